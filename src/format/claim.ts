@@ -8,7 +8,7 @@ import { parseJson, serialize } from './manifest.ts';
 
 export interface Claim {
   readonly schema: number;
-  /** The IDs of the new cluster and of those that it supersedes. */
+  /** The IDs of the new cluster and of those that it supersedes, also through earlier recoveries. */
   readonly successor: string;
   readonly predecessors: readonly string[];
   /** Of the claims for one successor, the highest serial counts. */
@@ -22,7 +22,7 @@ export interface Claim {
 
 export const CLAIM_SCHEMA = 1;
 export const CLAIM_MAX_BYTES = 4096;
-const MAX_PREDECESSORS = 64;
+export const MAX_PREDECESSORS = 64;
 
 const FIELDS: Fields<Claim> = {
   schema: integer,

@@ -22,7 +22,7 @@ import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
 import { recordedIn } from './decide/progress.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
-import { recoveriesLeadingTo } from './decide/undo.ts';
+import { recoveriesLeadingTo } from './decide/ancestors.ts';
 import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';

@@ -14,6 +14,7 @@ import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
 import { serveClaim } from './claim-port.ts';
 import { accessAt, type RecoverContext } from './context.ts';
+import { claimedBy } from './decide/ancestors.ts';
 import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
 import { locationOf, othersOf, ownClusterOf } from './decide/members.ts';
 import { hasChangedHost, recordedIn } from './decide/progress.ts';
@@ -179,7 +180,7 @@ async function nextClaim(journal: RebuildJournal, { now }: RecoverContext): Prom
   const serial = (journal.claimSerial ?? 0) + 1;
   journal.claimSerial = serial;
   await saveJournal(journal);
-  const predecessors = [...new Set(journal.rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []))];
+  const predecessors = claimedBy(journal, journal.earlier);
   const { clientUrl } = journal.member;
   const successor = recordedIn(journal, 'successor');
   return { schema: CLAIM_SCHEMA, successor, predecessors, serial, time: now().toISOString(), clientUrl };

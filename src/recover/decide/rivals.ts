@@ -13,7 +13,7 @@ export interface Rival {
    * `successor`: a record names it. `claim`: it is about to start, or did. `unidentified`: it runs at the address of an
    * old member, and its records cannot be read. `predecessor`: the recovery that replaced it was undone or overruled.
    * `superseded`: it runs at the address of an old member, although the records say that it was replaced.
-   * `recovered`: it runs there, and comes from a recovery that no record in force relates to this host.
+   * `recovered`: it comes from a recovery that no record in force relates to this host.
    */
   readonly kind: 'successor' | 'claim' | 'unidentified' | 'predecessor' | 'superseded' | 'recovered';
   readonly host: string;
@@ -42,11 +42,12 @@ interface Family {
  * 4. It runs at the address of an old member, and its records cannot be read.
  * 5. It runs at the address of an old member, and belongs to the family or was built by any recovery.
  * 6. It belongs to the family, and most of its voters respond.
+ * 7. It was recovered from a cluster that an undo has taken out of the family.
  *
  * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
  * again during the steps, because a rival may appear after the confirmation.
  *
- * Each rival is listed once, for the first case that applies.
+ * Each rival is listed once.
  * @param successor the cluster that this host builds, which is no rival of itself
  */
 export function rivalsOf(observed: Observation, successor?: string): Rival[] {
@@ -54,6 +55,7 @@ export function rivalsOf(observed: Observation, successor?: string): Rival[] {
   return firstPerCluster([
     ...supersedingRivals(observed, family),
     ...returnedRivals(observed, family),
+    ...successorsOfUndone(observed, family),
     ...claimingRivals(observed, family, successor),
     ...rivalsAtOldAddresses(observed, family),
   ]);
@@ -106,6 +108,17 @@ function returnedRivals(observed: Observation, family: Family): Rival[] {
   return lostClusterIdsOf(observed.clusters)
     .filter((id) => responds(id, observed))
     .map((id) => recordedRivalOf(id, observed, family));
+}
+
+/** Example: B supersedes A. That recovery is undone while a member of B is stopped, whose host then recovers B as C. */
+function successorsOfUndone(observed: Observation, family: Family): Rival[] {
+  const { ids, records } = family;
+  const undone = records.filter(({ predecessor, withdrawn }) => withdrawn === true && ids.has(predecessor));
+  return records
+    .filter(({ predecessor, withdrawn }) => withdrawn !== true && undone.some(({ successor }) => successor === predecessor))
+    .map(({ successor }) => supersededBy(records, successor) ?? successor)
+    .filter((id) => !ids.has(id))
+    .map((id): Rival => ({ ...recordedRivalOf(id, observed, family), kind: 'recovered' }));
 }
 
 /** A claim counts while its process responds. One that is only stored counts until its outcome is known. Live rivals come first. */
@@ -193,8 +206,8 @@ function responds(clusterId: string, { running }: Observation): boolean {
 }
 
 /** Whether it is a rival only by running at an old member's address. In a StatefulSet, the recovery stops that pod anyway. */
-export function isLeftRunning({ kind }: Rival): boolean {
-  return kind === 'superseded' || kind === 'recovered';
+export function isLeftRunning({ kind, isLive }: Rival): boolean {
+  return isLive && (kind === 'superseded' || kind === 'recovered');
 }
 
 export function firstPerCluster(rivals: readonly Rival[]): Rival[] {
@@ -234,8 +247,8 @@ export function rivalRefusal({ clusterId, kind, host, time, isLive }: Rival, may
   if (kind === 'recovered')
     return new Refusal(
       'rival',
-      `cluster ${clusterId} of another recovery runs on ${host}, and may accept writes`,
-      `to keep it, make this host its member: use \`etcd-warden member replace\` with its --endpoints, and --peer-urls. ${giveUp}`,
+      `cluster ${clusterId} of another recovery ${isLive ? 'runs' : 'may run'} on ${host}, and may accept writes`,
+      `to keep it, make this host its member: use \`etcd-warden member replace\` with its --endpoints, and --peer-urls${isLive ? `. ${giveUp}` : ifLost}`,
     );
   if (kind === 'superseded')
     return new Refusal(

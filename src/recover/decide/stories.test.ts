@@ -49,7 +49,7 @@ describe('after an undo that reached no store', () => {
 
   test('a member that was left behind does not recover beside the old cluster', () => {
     const script = leaveN2Behind(new Script(1, 1));
-    expect(script.recover('n2')).toContain('a different cluster has a quorum');
+    expect(script.recover('n2')).toContain('cluster c0 runs on n1 and may accept writes');
   });
 
   test('it is a limit if that member cannot reach the old cluster either', () => {
@@ -100,6 +100,26 @@ describe('after an undo that reached no store', () => {
     expect(script.recover('n1', OWN_DATA)).toContain('of another recovery runs on n2');
     expect(script.writable()).toEqual(['n2']);
   });
+
+  test('that recovery has to be declared lost if only the store shows it', () => {
+    const script = leaveN2Behind();
+    script.suffer('n1', 'stops etcd', 'toggles the store', 'changes sides');
+    script.recover('n2', OWN_DATA);
+    const lost = `--lost ${script.clusterOn('n2')}`;
+    expect(script.recover('n1', OWN_DATA)).toContain(`add ${lost}`);
+    script.recover('n1', `${OWN_DATA} ${lost}`);
+    expect(script.writable()).toEqual(['n1']);
+  });
+});
+
+test('a stored claim stops a host that has missed the recovery before it, as the store has', () => {
+  const script = new Script(2);
+  script.suffer('n2', 'changes sides');
+  script.suffer('n1', 'toggles the store');
+  recoverOnN1(script, []);
+  script.suffer('n1', 'toggles the store');
+  script.recover('n1', OWN_DATA, ({ journal }) => journal?.state === 'running' && journal.done.includes('start-etcd'));
+  expect(script.recover('n2')).toContain('the recovery on n1 has claimed');
 });
 
 test('a host that has left since the backup does not count on its old vote', () => {

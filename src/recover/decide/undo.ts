@@ -1,8 +1,9 @@
 /** Decides `recover --undo`. */
-import { type Succession, supersededBy } from '../../format/succession.ts';
+import { supersededBy } from '../../format/succession.ts';
 import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
+import { ancestorsOf } from './ancestors.ts';
 import {
   isDeclared,
   isNamedIn,
@@ -67,7 +68,8 @@ function refuseWithoutData(run: PastRun, host: HostFacts): Refusal | undefined {
 function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Refusal | UndoDecision {
   const later = supersededBy(successions, recordedIn(run, 'successor'));
   const recovery = successions.findLast(({ successor }) => successor === later);
-  if (recovery !== undefined && !ancestorsOf(run, successions).has(later)) {
+  // An operator may have chosen one of the ancestors since.
+  if (recovery !== undefined && !ancestorsOf(run, successions).includes(recovery.successor)) {
     const { host } = recovery;
     return new Refusal(
       'successor-in-use',
@@ -83,20 +85,6 @@ function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Re
     `the new cluster has ${plural(running.length, 'another running member', 'other running members')}: ${running.map(({ name }) => name).join(', ')}`,
     `run \`etcd-warden recover --undo\` on ${running.map(locationOf).join(', then on ')}, and last on this host. A host that has nothing to undo leaves with \`etcd-warden member remove\`; without a quorum, stop its etcd`,
   );
-}
-
-/** Returns the clusters that this recovery and the earlier ones have replaced. An operator may have chosen any of them since. */
-function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): Set<string | undefined> {
-  const ids = rebuild.clusters.map(({ clusterId }) => clusterId);
-  const earlier = ids.flatMap((id) => recoveriesLeadingTo(id, records));
-  return new Set([...ids, ...earlier.map(({ predecessor }) => predecessor)]);
-}
-
-/** Returns the records of the recoveries that have built this cluster and its predecessors. */
-export function recoveriesLeadingTo(clusterId: string | undefined, records: readonly Succession[]): Succession[] {
-  const ids = new Set([clusterId]);
-  for (const id of ids) for (const { predecessor, successor } of records) if (successor === id) ids.add(predecessor);
-  return records.filter(({ successor }) => ids.has(successor));
 }
 
 /** A host that joined is removed first, so the others need the majority of a smaller cluster. */

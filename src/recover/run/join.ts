@@ -3,7 +3,7 @@ import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { Step } from '../../step.ts';
 import { hasApiServer } from '../decide/order.ts';
 import type { JoinDecision } from '../decide/types.ts';
-import { recoveriesLeadingTo } from '../decide/undo.ts';
+import { recoveriesLeadingTo } from '../decide/ancestors.ts';
 import { listOldData, locateOldData } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
 import { checkJoin, type JoinCheck, joinSteps, readJoinLoss } from '../join.ts';

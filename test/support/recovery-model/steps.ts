@@ -8,7 +8,7 @@ import { allMembersOf, othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Command, Target } from '../../../src/recover/decide/types.ts';
-import { recoveriesLeadingTo } from '../../../src/recover/decide/undo.ts';
+import { claimedBy, recoveriesLeadingTo } from '../../../src/recover/decide/ancestors.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { addLateMembers, addReportedMembers, unseenMembersOf } from './late-members.ts';
@@ -158,7 +158,7 @@ function* waitForOthers(journal: ModelRebuild, running: readonly string[], run: 
 function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
   const { world, host } = run;
   const publish = (withdrawn: Partial<Claim>): Claim => {
-    const predecessors = journal.rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []);
+    const predecessors = claimedBy(journal, journal.earlier);
     const serial = (journal.claimSerial = (journal.claimSerial ?? 0) + 1);
     const claim = {
       schema: CLAIM_SCHEMA,

@@ -1,0 +1,23 @@
+/** Follows the succession records back from a cluster. */
+import { MAX_PREDECESSORS } from '../../format/claim.ts';
+import type { Succession } from '../../format/succession.ts';
+import type { PastRebuild } from './types.ts';
+
+/** Returns the records of the recoveries that have built this cluster and its predecessors. */
+export function recoveriesLeadingTo(clusterId: string | undefined, records: readonly Succession[]): Succession[] {
+  const ids = new Set([clusterId]);
+  for (const id of ids) for (const { predecessor, successor } of records) if (successor === id) ids.add(predecessor);
+  return records.filter(({ successor }) => ids.has(successor));
+}
+
+/** Returns the clusters that this recovery replaces, and then those that the earlier ones have replaced. */
+export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): string[] {
+  const ids = rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []);
+  const earlier = ids.flatMap((id) => recoveriesLeadingTo(id, records).toReversed());
+  return [...new Set([...ids, ...earlier.map(({ predecessor }) => predecessor)])];
+}
+
+/** A claim names the ancestors too, because a host and the stores may both have missed the recoveries in between. */
+export function claimedBy(run: PastRebuild, records: readonly Succession[]): string[] {
+  return ancestorsOf(run, records).slice(0, MAX_PREDECESSORS);
+}
