@@ -5,6 +5,7 @@ import type { OtherHistory } from '../../restore/loss/account/types.ts';
 import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
 import { listClaims, listRecoveries, publishClaim } from '../../backup/succession/claims.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
+import { claimedBy } from '../decide/ancestors.ts';
 import { findRivalAtStart } from '../decide/pods/rivals.ts';
 import type { Surroundings } from '../decide/pods/types.ts';
 import { AddressProbe } from '../old-cluster.ts';
@@ -45,7 +46,7 @@ export async function claim(
   const own: Claim = {
     schema: CLAIM_SCHEMA,
     successor: builtOf(journal).restoreRecord.clusterId,
-    predecessors: [...new Set(journal.rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []))],
+    predecessors: claimedBy(journal, journal.earlier),
     serial,
     time: now().toISOString(),
     clientUrl: member.clientUrl,

@@ -63,7 +63,7 @@ export function inStore(world: World, isListed: boolean, backups = openBackupsOf
   return backups.map((backup) => ({ kind: 'backup', name: world.idOf(backup), data: [backup], isReadable: true }));
 }
 
-function isOverruled({ store }: World, { clusterId }: Data): boolean {
+export function isOverruled({ store }: World, { clusterId }: Data): boolean {
   const records = mergeSuccessions(store.records);
   return records.some((each) => each.successor === clusterId && winnerOf(each) === each.predecessor);
 }

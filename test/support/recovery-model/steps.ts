@@ -12,7 +12,7 @@ import { claimedBy, recoveriesLeadingTo } from '../../../src/recover/decide/ance
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { addLateMembers, addReportedMembers, unseenMembersOf } from './late-members.ts';
-import { onDisks, showAccount } from './screens.ts';
+import { isOverruled, onDisks, showAccount } from './screens.ts';
 import {
   clientUrlOf,
   type Data,
@@ -304,10 +304,15 @@ function peerClusterOf(viewer: Host, host: Host): string | undefined {
   return reaches(viewer, host) && (isPublic(host) || host.isPrivate) ? host.data!.clusterId : undefined;
 }
 
-/** The store shows that the old cluster counts again only if the undo has reached it. */
-function reviveCluster(world: World, { successor, owesStores }: ModelRebuild, { clusterId }: Data): void {
+/** The store shows that the old cluster counts again only if the undo has reached it, and it records no choice against that cluster. */
+function reviveCluster(world: World, { successor, owesStores }: ModelRebuild, old: Data): void {
+  const { clusterId } = old;
   if (clusterId === 'c0') world.undone.add(successor);
   const ended = world.successors.get(clusterId);
   if (ended?.isEnded !== true || ended.isUndone === true) return;
-  world.successors.set(clusterId, { ...ended, isEnded: false, reachedStore: ended.reachedStore && owesStores !== true });
+  world.successors.set(clusterId, {
+    ...ended,
+    isEnded: false,
+    reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old),
+  });
 }
