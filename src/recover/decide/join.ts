@@ -2,7 +2,7 @@
 import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../../format/succession.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { majorityOf, ownClusterOf } from './members.ts';
+import { majorityOf, ownClusterOf, quorumOf } from './members.ts';
 import { effectiveRunOf, isHalfway, unfinishedRefusal } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Command, Facts, Gather, JoinDecision, NothingToDo, PastRun, SituationFacts, Target } from './types.ts';
@@ -33,12 +33,12 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
   if (target === undefined) return probeTarget;
 
   // Until the result is final, a `recover` on the other host may still be about to start.
-  const { endpoint, found, isAnnounced, isFinal } = target;
+  const { endpoint, isAnnounced, isFinal } = target;
+  const hasRecovered = start === 'new' && hasBuiltOwnCluster(facts);
+  const mayLeaveParallel = !hasRecovered && !hasOwnQuorum(facts);
+  const found = mayLeaveParallel ? target.found : withoutParallel(target.found, host.clusterId);
   if (found.kind === 'barred') return new Refusal('disputed', found.refusal.message, found.refusal.hint ?? '');
-  if (found.kind === 'unrelated') {
-    const hasRecovered = start === 'new' && hasBuiltOwnCluster(facts);
-    return isFinal ? unrelatedRefusal(endpoint, found, { name: host.name, hasRecovered }) : probeTarget;
-  }
+  if (found.kind === 'unrelated') return isFinal ? unrelatedRefusal(endpoint, found, { name: host.name, hasRecovered }) : probeTarget;
   const isRepeatedCommand = found.kind === 'same' && !isAnnounced && isHealthyAfterJoin(facts);
   if (isRepeatedCommand) return isFinal ? { action: 'none', why: 'joined' } : probeTarget;
 
@@ -49,6 +49,17 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
     succession: found.kind === 'successor' ? found.succession : undefined,
     endsQuorum: situation !== undefined && isNeededForQuorum(situation),
   };
+}
+
+/** Only a member that was left behind may change to a parallel recovery. Between two that work, the operator has to choose. */
+function withoutParallel(found: Target, predecessor: string | undefined): Target {
+  if (found.kind !== 'successor' || found.isParallel !== true) return found;
+  return { kind: 'unrelated', clusterId: found.succession.successor, predecessor };
+}
+
+function hasOwnQuorum({ host, situation }: Facts): boolean {
+  if (situation === undefined || ownClusterOf(situation).clusterId !== host.clusterId) return false;
+  return quorumOf(situation, []).state === 'yes';
 }
 
 function hasBuiltOwnCluster({ host, journal }: Facts): boolean {
@@ -126,10 +137,18 @@ export function targetOf(
     if (dispute !== undefined) return dispute;
     // The recovery may not have known how this member's cluster leads to one that it supersedes, for example by an undo.
     const ofOthers = known.filter(({ successor }) => successor !== clusterId);
-    if (supersededBy(mergeSuccessions([...merged, ...ofOthers]), predecessor) !== clusterId) return unrelated;
+    const all = mergeSuccessions([...merged, ...ofOthers]);
+    if (supersededBy(all, predecessor) !== clusterId)
+      return supersedesRelative(clusterId, predecessor, all) ? { kind: 'successor', succession: origin, isParallel: true } : unrelated;
   }
   const later = findLaterRecovery(mergeSuccessions([...merged, ...known]), clusterId);
   return later ?? { kind: 'successor', succession: inForce.at(-1) ?? origin };
+}
+
+/** `recover` on the member's host then refuses to rebuild, and sends the operator to that cluster. */
+function supersedesRelative(clusterId: string, memberClusterId: string, records: readonly Succession[]): boolean {
+  const inForce = records.filter(({ withdrawn }) => withdrawn !== true);
+  return successionsAround(inForce, memberClusterId).some(({ predecessor }) => supersededBy(records, predecessor) === clusterId);
 }
 
 /** A member without data is known only by its name and address. */

@@ -77,6 +77,18 @@ describe('after an undo that reached no store', () => {
     expect(script.writable()).toEqual(['n1']);
   });
 
+  test('a member that was left behind joins a later recovery of the old cluster, although no host remembers the undo', () => {
+    const script = new Script(3);
+    script.suffer('n3', 'stops etcd');
+    leaveN2Behind(script);
+    script.suffer('n1', 'is lost');
+    script.recover('n3', `${OWN_DATA} --lost n1,n2`);
+    Object.assign(script.world.host('n2'), { isUp: true, isDead: false });
+    expect(script.recover('n2')).toContain('--join n3');
+    script.recover('n2', '--join n3');
+    expect(script.writable()).toEqual(['n2,n3']);
+  });
+
   test('a member that was left behind gives way to the claim of the next recovery', () => {
     const script = leaveN2Behind();
     script.recover('n1', OWN_DATA, ({ claim }) => claim !== undefined);
@@ -110,6 +122,18 @@ describe('after an undo that reached no store', () => {
     script.recover('n1', `${OWN_DATA} ${lost}`);
     expect(script.writable()).toEqual(['n1']);
   });
+});
+
+test('no member of a recovery that works joins a parallel one', () => {
+  const script = new Script(3);
+  script.world.isCovered = false;
+  script.suffer('n3', 'changes sides', 'toggles the store');
+  recoverOnN1(script, ['n2']);
+  script.recover('n3', '--lost n1,n2');
+  for (const host of script.world.hosts) Object.assign(host, { isUp: true, isDead: false, side: 0 });
+  script.story.check();
+  for (const name of ['n1', 'n2']) expect(script.recover(name, '--join n3')).toContain('has no record that it supersedes');
+  expect(script.writable()).toEqual(['n1,n2', 'n3']);
 });
 
 test('a stored claim stops a host that has missed the recovery before it, as the store has', () => {
