@@ -181,6 +181,31 @@ test('after an undo without the store, another host does not recover beside the 
   expect([await victim.listVoters(b), await victim.read(b, 'key')]).toEqual([['m1', 'm2'], 'after the undo']);
 });
 
+test('hosts that join during a recovery, and are then cut off, are neither overlooked nor undone beside it', async () => {
+  const victim = await startVictim(site, ['o1', 'o2', 'o3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await Promise.all([b, c].map((host) => host.sh('systemctl stop etcd')));
+  await recover(a, ['--lost', 'o2,o3']);
+  await a.sh('systemctl stop etcd');
+  const again = ['--from-data-dir', DATA];
+  await recover(a, again, { crashAt: 'recover-stop-etcd' });
+  // Without a store and a running member, only the database has the record of the first recovery.
+  expect(JSON.parse(await a.sh('cat /var/lib/etcd-warden-recover/*.json')).earlier).toHaveLength(1);
+
+  // The member runs again, as it does while a recovery waits at its prompt.
+  await a.sh('cp -a /var/lib/etcd-warden-recover/*.json /run/');
+  await recover(a, ['--undo']);
+  await recover(b, ['--join', a.address]);
+  await recover(c, ['--join', b.address]);
+  await a.sh('systemctl stop etcd; cp -a /run/systemd-*.json /var/lib/etcd-warden-recover/');
+  await partition([a], [b, c]);
+  expect(await recover(a, [...again, '--timeout', '1s'], { code: 1 })).toContain('o2, o3 did not stop');
+  expect(await recover(a, again, { code: 14 })).toContain('add --lost o2,o3');
+
+  await recover(b, ['--undo', '--lost', 'o1']);
+  expect(await recover(c, ['--undo'], { code: 3 })).toContain(`--undo\` on ${a.address}`);
+});
+
 test('a learner whose only voter is off is diagnosed, and recovered only after a declaration', async () => {
   const victim = await startVictim(site, ['l1'], '3.6');
   const { etcd } = victim;
