@@ -333,6 +333,18 @@ test('a silent member of a cluster that the store has missed is not taken for on
   expect(script.writable()).toEqual(['n3,n4']);
 });
 
+test('a stopped member of a recovery that the store has missed is not sent to the backed-up cluster', () => {
+  const script = new Script(3);
+  script.world.store.backups.push({ ...script.world.host('n1').data! });
+  script.suffer('n1', 'toggles the store');
+  script.suffer('n3', 'loses power');
+  recoverOnN1(script, ['n2']);
+  script.suffer('n1', 'is lost');
+  for (const name of ['n2', 'n3']) script.suffer(name, 'reboots');
+  script.recover('n2');
+  expect(script.writable()).toEqual(['n2']);
+});
+
 test('--lost also covers a rival that only another lost rival leads to', () => {
   const script = new Script(3);
   script.suffer('n3', 'loses its disk');

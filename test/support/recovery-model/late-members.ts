@@ -41,8 +41,11 @@ function addMemberList(journal: ModelRebuild, data: Data | undefined, { world, h
 }
 
 /** Returns the data of the old members that this host cannot reach, and that no member list in its reach has named. */
-export function unseenMembersOf(journal: ModelRebuild, { world, host }: Place): Data[] {
-  const { rebuild, seen = [] } = journal;
+export function unseenMembersOf(journal: ModelRebuild, { world, host, hasStore }: Place & { readonly hasStore: boolean }): Data[] {
+  const { rebuild } = journal;
+  const backup = hasStore ? world.store.backups.at(-1) : undefined;
+  const inBackup = rebuild.clusters.some(({ clusterId }) => clusterId === backup?.clusterId) ? (backup?.members ?? []) : [];
+  const seen = [...(journal.seen ?? []), ...inBackup];
   const unseen = world.hosts.filter(
     (each) => !reaches(host, each) && !isListed(journal, each) && seen.every(({ name }) => name !== each.name),
   );
