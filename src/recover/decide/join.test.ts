@@ -19,7 +19,11 @@ import type { GatheredFacts, PastRun, Read, Target } from './types.ts';
 test.each<[string, unknown, PastRun]>([
   ['a finished join of the same host', 'new', joinRun()],
   ['a rebuild that clients may have used', 'new', rebuildRun({ mayHaveServed: true })],
-  ['half an undo of that', expect.objectContaining({ rule: 'unfinished' }), rebuildRun({ mayHaveServed: true, state: 'undoing' })],
+  [
+    'half an undo of that',
+    expect.objectContaining({ rule: 'unfinished' }),
+    rebuildRun({ mayHaveServed: true, state: 'undoing', done: ['undo-stop-etcd'] }),
+  ],
   ['half a new control plane', expect.objectContaining({ rule: 'unfinished' }), rebuildRun({}, { controlPlane: { isNewHost: true } })],
 ])('a join after %s starts as %o', (_, expected, journal) => {
   expect(joinStartOf(journal, 'n2')).toEqual(expected);

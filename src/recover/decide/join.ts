@@ -19,7 +19,8 @@ export function joinStartOf(journal: PastRun | undefined, joinHost: string): Joi
   if (run === undefined || !isHalfway(run)) return 'new';
   if (run.mode === 'join' || run.rebuild.controlPlane !== undefined) return unfinishedRefusal(run);
   if (run.mayHaveServed !== true) return 'take-back';
-  return run.state === 'running' ? 'new' : unfinishedRefusal(run);
+  // Until it has stopped etcd, an undo has moved no data, and a later recovery can still rule it out.
+  return run.done.includes('undo-stop-etcd') ? unfinishedRefusal(run) : 'new';
 }
 
 export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | NothingToDo {

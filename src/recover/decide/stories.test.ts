@@ -208,6 +208,18 @@ test('the advice finishes an interrupted undo whose cluster has got a member wit
   expect(script.writable()).toHaveLength(1);
 });
 
+test('a host whose undo has only begun joins the recovery that has superseded its cluster since', () => {
+  const script = new Script(2);
+  recoverOnN1(script, ['n2']);
+  script.suffer('n2', 'stops etcd');
+  script.recover('n1', '--undo', ({ isHeld }) => isHeld);
+  script.suffer('n1', 'kills recover');
+  script.recover('n2');
+  expect(script.recover('n1', '--undo')).toContain('--join n2');
+  script.recover('n1', '--join n2');
+  expect(script.writable()).toEqual(['n1,n2']);
+});
+
 test('a resumed join names the writes of a learner that was started with --force-new-cluster', () => {
   const script = new Script(2);
   script.suffer('n2', 'stops etcd');
