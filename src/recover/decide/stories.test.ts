@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { acceptCluster } from '../../../test/support/recovery-model/by-hand.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
 
 const OWN_DATA = '--from-data-dir /data';
@@ -453,6 +454,19 @@ test('the backups of emptied members do not outvote the only original data after
   for (const name of ['n2', 'n1', 'n2']) script.recover(name, '--undo');
   backUp();
   expect(script.recover('n3')).toContain('n1 has a different history than /data');
+});
+
+test('an acceptance before the first backup does not hide the writes of another cluster with the same ID', () => {
+  const script = new Script(2);
+  const { world } = script;
+  world.isManual = world.isTampered = true;
+  for (const { name, data } of world.hosts) Object.assign(data!, { history: world.next(), members: [{ name, learner: false }] });
+  acceptCluster(world, world.host('n2'));
+  script.story.write();
+  for (const { data } of world.hosts) world.backUp(data!);
+  script.suffer('n1', 'is lost');
+  script.finish();
+  expect(world.trace.at(-1)).toContain('the writes that only backup backup-0 has');
 });
 
 describe('a write that only a destroyed disk had', () => {

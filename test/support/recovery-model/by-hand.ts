@@ -102,7 +102,8 @@ export function acceptCluster(world: World, host: Host): boolean {
   if (supersededBy(records, data.clusterId) === undefined) {
     if (world.store.accepted.has(generationOf(data))) return false;
     showAccount(world, data, inStore(world, true));
-    world.store.accepted.add(generationOf(data));
+    if (world.hasBackupOf(data)) world.store.accepted.add(generationOf(data));
+    else world.announced.add(data.clusterId);
     return true;
   }
   const chosen = withWinner(records, data.clusterId, new Date(0));

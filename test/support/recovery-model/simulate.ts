@@ -274,7 +274,7 @@ export class Story {
         data!.history > last.history &&
         (world.isManual || world.store.backups.length > 0) &&
         supersededBy(mergeSuccessions(world.store.records), data!.clusterId) === undefined;
-      if (reachesStore && (continues || isNew) && world.chance(20)) world.store.backups.push({ ...data! });
+      if (reachesStore && (continues || isNew) && world.chance(20)) world.backUp(data!);
     }
   }
 

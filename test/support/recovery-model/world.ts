@@ -80,6 +80,8 @@ export class World {
   readonly hosts: Host[];
   readonly initial: readonly Seat[];
   readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
+  /** The IDs of the clusters that were accepted before their first backup. */
+  readonly announced = new Set<string>();
   readonly catalogs = new CatalogCache<Data>();
   readonly acknowledged: number[] = [];
   /** The revisions that screens have named as given up. */
@@ -146,6 +148,19 @@ export class World {
 
   idOf(backup: Data): string {
     return `backup-${this.store.backups.indexOf(backup)}`;
+  }
+
+  hasBackupOf({ clusterId, history }: Data): boolean {
+    return this.store.backups.some((each) => each.clusterId === clusterId && each.history === history);
+  }
+
+  /** An announcement names only a cluster ID, so it accepts whichever generation starts first with that ID. */
+  backUp(data: Data): void {
+    if (this.announced.has(data.clusterId) && !this.hasBackupOf(data)) {
+      this.announced.delete(data.clusterId);
+      this.store.accepted.add(generationOf(data));
+    }
+    this.store.backups.push({ ...data });
   }
 
   note(text: string): void {
