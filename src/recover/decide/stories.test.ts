@@ -456,6 +456,16 @@ test('the backups of emptied members do not outvote the only original data after
   expect(script.recover('n3')).toContain('n1 has a different history than /data');
 });
 
+test('a cluster is no rival once a recovery has superseded it, even if an operator has started the new member', () => {
+  const script = new Script(1);
+  recoverOnN1(script, []);
+  script.recover('n1', OWN_DATA, ({ journal }) => journal?.state === 'running' && journal.done.includes('check'));
+  script.world.host('n1').isHeld = false;
+  script.proceed('n1');
+  recoverOnN1(script, []);
+  expect(script.world.isCovered).toBe(true);
+});
+
 test('an acceptance before the first backup does not hide the writes of another cluster with the same ID', () => {
   const script = new Script(2);
   const { world } = script;

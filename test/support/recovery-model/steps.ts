@@ -95,6 +95,8 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
     host.isPrivate = false;
   } else if (name === 'start-etcd' || name === 'record') {
     if (!isPublic(host)) yield* startWithoutRival(journal, run);
+    // An operator has started the new member, which supersedes the old clusters all the same.
+    if (!world.successors.has(journal.successor!)) endSuperseded(journal, world);
     record(journal, run);
   } else if (name === 'publish' && isStored) world.store.records.push(...journal.earlier, ...journal.successions);
   else if (name === 'backup' && isStored) {
@@ -188,6 +190,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
       gate = gateOf(journal, [], stored, run);
     }
     if (gate.action === 'go') {
+      endSuperseded(journal, world);
       checkRivals(journal, reachedStore, run);
       world.unseenBy.set(journal.successor!, unseen);
       journal.mayHaveServed = true;
@@ -203,12 +206,15 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
   }
 }
 
+function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {
+  for (const [id, other] of successors) other.isEnded ||= rebuild.clusters.some(({ clusterId }) => clusterId === id);
+}
+
 /** Judges a start by what the model knows, without the product's rules. */
 function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean, { world, host }: Run): void {
   const superseded = rebuild.clusters.map(({ clusterId }) => clusterId);
   const asked = othersOf(rebuild.clusters).map(({ name }) => world.host(name));
   for (const [id, other] of world.successors) {
-    if (superseded.includes(id)) other.isEnded = true;
     if (id === successor || other.isEnded) continue;
     const isSeen = asked.some(
       (each) => (responds(host, each) && each.data!.clusterId === id) || (reaches(host, each) && each.claim?.successor === id),
