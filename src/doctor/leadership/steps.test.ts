@@ -18,6 +18,6 @@ test.each([
   const checkContext = { view: clusterViewOf([memberView(1n), memberView(2n)]) } as CheckContext;
   const steps = await planLeadershipSteps(checkContext, { suspects: ['2'], cause: 'process', current: undefined, preVote: false });
   const line = steps.at(-1)!.commands.at(-1)!.replace('/proc/$(pidof -s etcd)', directory).replace('/sys/fs/cgroup', directory);
-  expect(execFileSync('sh', ['-c', `${line}; true`], { encoding: 'utf8' })).toBe('nr_throttled 7\n');
+  expect(execFileSync('sh', ['-c', line], { encoding: 'utf8' })).toBe('nr_throttled 7\n');
   removeDirectory(directory);
 });

@@ -54,8 +54,8 @@ function diskStep(member: Member): Step {
   return { title: 'check which processes write to the disk', where: locationOf(member), commands: [command('iotop', '-obt', '-n', '10')] };
 }
 
-/** cgroup v1, as on RHEL 8, has a directory per controller: `4:cpu,cpuacct:/etcd` instead of `0::/etcd`. */
-const THROTTLED = String.raw`for group in $(sed -E 's/^[^:]*:([^:]*):/\1/' /proc/$(pidof -s etcd)/cgroup); do grep -s nr_throttled /sys/fs/cgroup/$group/cpu.stat; done`;
+/** cgroup v1, as on RHEL 8, has a directory per controller: `4:cpu,cpuacct:/etcd` instead of `0::/etcd`. Most have no cpu.stat. */
+const THROTTLED = String.raw`for group in $(sed -E 's/^[^:]*:([^:]*):/\1/' /proc/$(pidof -s etcd)/cgroup); do grep -s nr_throttled /sys/fs/cgroup/$group/cpu.stat || true; done`;
 
 function processStep(member: Member): Step {
   return {
