@@ -26,6 +26,12 @@ test.each<[string, object, PastRebuild]>([
   expect(evaluateOthers(observed(ALL_UP, { reads: QUORUM }), run, [])).toMatchObject(expected);
 });
 
+test('a recovery waits for a member of its second old cluster that runs at the address of a member of the first', () => {
+  const clusters = [clusterOf(['self', 'replaced']), { ...clusterOf(['self', 'responds']), clusterId: 'd4' }];
+  const found = observed([], { clusters, running: runningOnN2('d4') });
+  expect(evaluateOthers(found, rebuildRun({}, { clusters }), [])).toMatchObject({ action: 'wait', members: [{ name: 'n2' }] });
+});
+
 describe('after an undo, the old member', () => {
   const STOPPED: State[] = ['self', 'stopped', 'stopped'];
   const running = runningOnN2('b2');

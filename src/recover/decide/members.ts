@@ -44,12 +44,20 @@ export function locationOf({ name, peerUrls }: Pick<OldMember, 'name' | 'peerUrl
   return memberLocation(name, hostOf(peerUrls[0] ?? ''));
 }
 
-/** Returns the members of all clusters apart from this host's. Of several at one address, the first counts. */
+/**
+ * Returns the members of all clusters apart from this host's. Of several at one address, the first counts, unless a later
+ * one runs in its place.
+ */
 export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
-  const others = clusters.flatMap(({ members }) => members).filter(({ state }) => state !== 'self');
-  return others.filter(
-    (member, index) => others.findIndex(({ peerUrls }) => peerUrls.some((url) => member.peerUrls.includes(url))) === index,
-  );
+  const all = clusters.flatMap(({ members }) => members).filter(({ state }) => state !== 'self');
+  const isTakenOver = (member: OldMember): boolean =>
+    member.state === 'replaced' && all.some((each) => isRunning(each) && shareAddress(each, member));
+  const others = all.filter((member) => !isTakenOver(member));
+  return others.filter((member, index) => others.findIndex((each) => shareAddress(each, member)) === index);
+}
+
+function shareAddress(one: OldMember, other: OldMember): boolean {
+  return one.peerUrls.some((url) => other.peerUrls.includes(url));
 }
 
 /** A cluster can have several member lists, and any may be the current one. Of several members at one address, the last counts. */
