@@ -221,6 +221,17 @@ test('a host whose undo has only begun joins the recovery that has superseded it
   expect(script.writable()).toEqual(['n1,n2']);
 });
 
+test('an undo is not blamed for the quorum that the operator ends after its screen', () => {
+  const script = new Script(3);
+  script.suffer('n3', 'stops etcd');
+  recoverOnN1(script, ['n2']);
+  script.recover('n2', '--undo');
+  const undone = recoverOnN1(script, []);
+  script.recover('n1', '--undo');
+  for (const name of ['n2', 'n3']) script.recover(name, '--join n1');
+  expect(script.recover('n3', `--undo --lost ${undone}`)).toMatch(/n1 is turned off.*n3: undo-restore/s);
+});
+
 test('a resumed join names the writes of a learner that was started with --force-new-cluster', () => {
   const script = new Script(2);
   script.suffer('n2', 'stops etcd');

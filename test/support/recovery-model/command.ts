@@ -155,14 +155,10 @@ function* execute(
     yield* addAndPromote(run, other);
     host.journal = undefined;
   } else if (plan.action === 'undo') {
+    // The screen cannot know of the hosts that the operator turns off after it.
+    const endsQuorum = wouldEndQuorum(world, host);
     declare(run, plan.undeclared, plan.cluster === undefined ? [] : [plan.cluster], operator);
-    if (
-      !world.isManual &&
-      last!.mode === 'join' &&
-      !plan.endsQuorum &&
-      wouldEndQuorum(world, host) &&
-      host.data!.clusterId === last!.successor
-    )
+    if (!world.isManual && last!.mode === 'join' && !plan.endsQuorum && endsQuorum && host.data!.clusterId === last!.successor)
       world.fail(`the undo on ${host.name} ends the quorum without saying so`);
     showUndo(run, last!, plan.cluster);
     Object.assign(last!, { state: 'undoing', owesStores: false, done: last!.done.filter((name) => !plan.again.includes(name)) });
