@@ -29,7 +29,7 @@ import type { RebuildRequest } from './rebuild.ts';
 import { healthOf, openLocalReplace, type Replacement } from './repair.ts';
 import { readSituation, type Situation } from './situation.ts';
 import { newestBackupIn } from './source.ts';
-import { storedSuccessions } from './succession.ts';
+import { listedStoresOf, storedSuccessions } from './succession.ts';
 import { observeSuccessor, withdrawnOf } from './undo.ts';
 
 const POLL_MS = 500;
@@ -103,9 +103,7 @@ export async function planRun(
 }
 
 async function readRecorded(journal: SavedJournal | undefined, context: RecoverContext): Promise<Recorded> {
-  const { stores, catalog } = context.inputs;
-  const listed = stores.filter(({ name }) => catalog?.unreachable.every(({ store }) => store !== name));
-  const { claims } = await listClaims(listed, context.cluster.name, context);
+  const { claims } = await listClaims(listedStoresOf(context), context.cluster.name, context);
   return { claims, successions: [...storedSuccessions(context), ...(journal === undefined ? [] : withdrawnOf(journal))] };
 }
 

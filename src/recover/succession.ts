@@ -8,6 +8,7 @@ import type { StepNote } from '../member/procedure.ts';
 import { writeSuccessions } from '../backup/succession/in-etcd.ts';
 import { publishSuccessions as publish } from '../backup/succession/in-stores.ts';
 import { newSuccession } from '../backup/succession/record.ts';
+import type { Store } from '../store/types.ts';
 import { wait } from '../util/waiting.ts';
 import { hasConfiguredStore, type RecoverContext, withCluster } from './context.ts';
 import { allMembersOf } from './decide/members.ts';
@@ -158,4 +159,9 @@ export async function withdrawSuccessions(
 /** Returns what the stores know, as far as they could be listed. */
 export function storedSuccessions({ inputs: { catalog } }: RecoverContext): Succession[] {
   return catalog === undefined ? [] : successionsOf(catalog);
+}
+
+/** Returns the stores that have responded when the command started. */
+export function listedStoresOf({ inputs: { stores, catalog } }: RecoverContext): Store[] {
+  return stores.filter(({ name }) => catalog?.unreachable.every(({ store }) => store !== name));
 }

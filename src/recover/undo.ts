@@ -14,6 +14,7 @@ import { readAttempts } from '../platform/attempts/read.ts';
 import { isSet, settingOf } from '../platform/settings.ts';
 import { clusterIdOf } from '../restore/build/identity.ts';
 import { inspectMemberData } from '../restore/from-member/inspect.ts';
+import { listRecoveries } from '../backup/succession/claims.ts';
 import type { RecoverContext } from './context.ts';
 import { uninstallControlPlane } from './control-plane.ts';
 import { findSecondQuorum, type OldStart } from './decide/gates.ts';
@@ -32,7 +33,7 @@ import { AddressProbe, listedOf, type Recorded } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
 import { type RecoveryStep, stepsOf, type StepWork } from './run/runner.ts';
 import { hostWorkOf } from './steps.ts';
-import { withdrawSuccessions } from './succession.ts';
+import { listedStoresOf, withdrawSuccessions } from './succession.ts';
 import { countWrites, type WrittenKeys } from './writes.ts';
 import { memberText } from '../util/names.ts';
 
@@ -209,9 +210,11 @@ async function startOnPresentData(journal: SavedJournal, request: UndoRequest, c
   return [failure === undefined ? `started ${member.label}` : { warning: `${member.label} is down: ${failure}` }];
 }
 
-async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: UndoRequest, context: RecoverContext): Promise<void> {
+async function refuseSecondQuorum(journal: SavedJournal, request: UndoRequest, context: RecoverContext): Promise<void> {
   const { member } = journal;
   const { signal } = context;
+  const { lost } = request;
+  const recorded = await readStoresAgain(request.recorded, context);
   const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
   const endpoint = journal.mode === 'join' ? journal.joining.endpoint : undefined;
   const inJournal = journal.mode === 'rebuild' ? ownClusterOf(journal.rebuild).members : [];
@@ -230,6 +233,12 @@ async function refuseSecondQuorum(journal: SavedJournal, { lost, recorded }: Und
   const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
   const refusal = findSecondQuorum(observed, journal, { lost, joinedPeer, firstMember, isForced });
   if (refusal !== undefined) throw refusal;
+}
+
+/** The confirmation can be hours old. A store that no longer responds has not withdrawn anything. */
+async function readStoresAgain(before: Recorded, context: RecoverContext): Promise<Recorded> {
+  const { claims, successions, isComplete } = await listRecoveries(listedStoresOf(context), context.cluster.name, context);
+  return { claims: isComplete ? claims : [...before.claims, ...claims], successions: [...before.successions, ...successions] };
 }
 
 /** A recovered cluster starts with one member, and etcd derives the cluster ID from the ID of that member. */

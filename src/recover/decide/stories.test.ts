@@ -232,6 +232,17 @@ test('an undo is not blamed for the quorum that the operator ends after its scre
   expect(script.recover('n3', `--undo --lost ${undone}`)).toMatch(/n1 is turned off.*n3: undo-restore/s);
 });
 
+test('an undo finds the recovery that has reached the store since its confirmation', () => {
+  const script = new Script(1, 1);
+  script.suffer('n2', 'changes sides');
+  recoverOnN1(script, []);
+  script.recover('n1', '--undo', ({ journal }) => journal?.done.includes('undo-withdraw') === true);
+  script.world.host('n2').data!.members = script.world.initial.map((seat) => ({ ...seat, learner: false }));
+  script.recover('n2');
+  script.proceed('n1');
+  expect(script.writable()).toEqual(['n2']);
+});
+
 test('a resumed join names the writes of a learner that was started with --force-new-cluster', () => {
   const script = new Script(2);
   script.suffer('n2', 'stops etcd');

@@ -283,7 +283,9 @@ export function* addAndPromote({ world, host }: Pick<Run, 'world' | 'host'>, oth
   }
 }
 
-function startOld(journal: ModelJournal, { world, host, lost, recorded }: Run): void {
+function startOld(journal: ModelJournal, run: Run): void {
+  const { world, host, lost } = run;
+  const recorded = run.hasStore && host.reachesStore ? readStore(world, host) : run.recorded;
   if (journal.old === undefined) return void (host.isHeld = false);
   const there = journal.mode === 'join' ? world.host(hostOf(journal.joining.endpoint)) : undefined;
   const origins = recoveriesLeadingTo(journal.old.clusterId, journal.earlier);
