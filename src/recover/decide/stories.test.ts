@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { acceptCluster } from '../../../test/support/recovery-model/by-hand.ts';
+import { acceptCluster, backUp } from '../../../test/support/recovery-model/by-hand.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
 
 const OWN_DATA = '--from-data-dir /data';
@@ -495,10 +495,26 @@ test('an acceptance before the first backup does not hide the writes of another 
   for (const { name, data } of world.hosts) Object.assign(data!, { history: world.next(), members: [{ name, learner: false }] });
   acceptCluster(world, world.host('n2'));
   script.story.write();
-  for (const { data } of world.hosts) world.backUp(data!);
+  for (const { data } of world.hosts) backUp(world, data!);
   script.suffer('n1', 'is lost');
   script.finish();
   expect(world.trace.at(-1)).toContain('the writes that only backup backup-0 has');
+});
+
+test('it is a limit if a cluster is rolled back between its acceptance and its first backup', () => {
+  const script = new Script(1);
+  const { world } = script;
+  const host = world.host('n1');
+  world.isManual = world.isTampered = true;
+  const early = { ...host.data! };
+  script.story.write();
+  backUp(world, host.data!);
+  host.data = { ...host.data!, history: world.next() };
+  acceptCluster(world, host);
+  host.data = { ...early, history: world.next() };
+  backUp(world, host.data);
+  script.finish();
+  expect([...world.limits]).toEqual(['replaced after acceptance']);
 });
 
 describe('a write that only a destroyed disk had', () => {

@@ -2,7 +2,7 @@
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
 import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.ts';
 import { responds } from './facts.ts';
-import { atAddress, excuseDestroyed, inStore, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
+import { atAddress, excuseDestroyed, inStore, onDisk, openBackupsOf, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 
@@ -102,8 +102,8 @@ export function acceptCluster(world: World, host: Host): boolean {
   if (supersededBy(records, data.clusterId) === undefined) {
     if (world.store.accepted.has(generationOf(data))) return false;
     showAccount(world, data, inStore(world, true));
-    if (world.hasBackupOf(data)) world.store.accepted.add(generationOf(data));
-    else world.announced.add(data.clusterId);
+    if (hasBackup(world, data)) world.store.accepted.add(generationOf(data));
+    else world.announced.set(data.clusterId, data.history);
     return true;
   }
   const chosen = withWinner(records, data.clusterId, new Date(0));
@@ -118,6 +118,21 @@ export function acceptCluster(world: World, host: Host): boolean {
   world.store.records.push(...chosen);
   for (const [id, successor] of world.successors) successor.isEnded ||= losers.includes(id);
   return true;
+}
+
+function hasBackup({ store }: World, { clusterId, history }: Data): boolean {
+  return store.backups.some((each) => each.clusterId === clusterId && each.history === history);
+}
+
+/** The store has only the cluster ID of an early acceptance, so that goes to whichever generation starts first with this ID. */
+export function backUp(world: World, data: Data): void {
+  const meant = world.announced.get(data.clusterId);
+  if (meant !== undefined && !hasBackup(world, data)) {
+    if (meant !== data.history) world.closedUnseen.push(...openBackupsOf(world));
+    world.announced.delete(data.clusterId);
+    world.store.accepted.add(generationOf(data));
+  }
+  world.store.backups.push({ ...data });
 }
 
 /** The members that have nothing to undo leave the cluster of this host, so that its undo can go on. */

@@ -4,7 +4,7 @@ import { mergeSuccessions, supersededBy } from '../../../src/format/succession.t
 import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
 import type { Command, CommandMode } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
-import { acceptCluster, ManualOperator, removeOthers, settle } from './by-hand.ts';
+import { acceptCluster, backUp, ManualOperator, removeOthers, settle } from './by-hand.ts';
 import { backupsOfferedIn } from './catalog.ts';
 import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
 import { checkLosses, onDisk, showAccount } from './screens.ts';
@@ -274,7 +274,7 @@ export class Story {
         data!.history > last.history &&
         (world.isManual || world.store.backups.length > 0) &&
         supersededBy(mergeSuccessions(world.store.records), data!.clusterId) === undefined;
-      if (reachesStore && (continues || isNew) && world.chance(20)) world.backUp(data!);
+      if (reachesStore && (continues || isNew) && world.chance(20)) backUp(world, data!);
     }
   }
 

@@ -73,15 +73,17 @@ export interface Successor {
   isUndone?: boolean;
 }
 
-export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes';
+export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes' | 'replaced after acceptance';
 
 export class World {
   readonly random: Random;
   readonly hosts: Host[];
   readonly initial: readonly Seat[];
   readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
-  /** The IDs of the clusters that were accepted before their first backup. */
-  readonly announced = new Set<string>();
+  /** By cluster ID: the history that was accepted before its first backup. */
+  readonly announced = new Map<string, number>();
+  /** The backups that stopped counting when another history took such an acceptance. */
+  readonly closedUnseen: Data[] = [];
   readonly catalogs = new CatalogCache<Data>();
   readonly acknowledged: number[] = [];
   /** The revisions that screens have named as given up. */
@@ -148,19 +150,6 @@ export class World {
 
   idOf(backup: Data): string {
     return `backup-${this.store.backups.indexOf(backup)}`;
-  }
-
-  hasBackupOf({ clusterId, history }: Data): boolean {
-    return this.store.backups.some((each) => each.clusterId === clusterId && each.history === history);
-  }
-
-  /** An announcement names only a cluster ID, so it accepts whichever generation starts first with that ID. */
-  backUp(data: Data): void {
-    if (this.announced.has(data.clusterId) && !this.hasBackupOf(data)) {
-      this.announced.delete(data.clusterId);
-      this.store.accepted.add(generationOf(data));
-    }
-    this.store.backups.push({ ...data });
   }
 
   note(text: string): void {
