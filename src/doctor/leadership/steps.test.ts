@@ -9,7 +9,7 @@ import { planLeadershipSteps } from './steps.ts';
 
 test.each([
   ['cgroups', '0::/system.slice/etcd.service\n', 'system.slice/etcd.service'],
-  ['cgroup v1', '9:name=systemd:/etcd\n4:cpu,cpuacct:/etcd\n', 'cpu,cpuacct/etcd'],
+  ['cgroup v1', '9:name=systemd:/etcd\n4:cpu,cpuacct:/etcd\n0::/etcd\n', 'cpu,cpuacct/etcd'],
 ])('the suggested command finds the CPU throttling of etcd with %s', async (_, groups, limited) => {
   const directory = temporaryDirectory('cgroup');
   mkdirSync(join(directory, limited), { recursive: true });
