@@ -1,15 +1,15 @@
 /**
  * Adds to a rebuild the members that have joined its old cluster since the confirmation. Each function returns the names
- * of the members that the rebuild now has to wait for.
+ * of the members that the rebuild now has to wait for, and refuses if others have to be declared lost.
  */
 import { hex } from '../etcd/ids.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import type { RecoverContext } from './context.ts';
-import { addsHosts, type LateMember, membersToAwaitIn, possibleJoinersOf, withLateMembers } from './decide/late-members.ts';
+import { addsHosts, evaluateLateList, type LateMember, possibleJoinersOf, withLateMembers } from './decide/late-members.ts';
 import { othersOf, ownClusterOf } from './decide/members.ts';
 import { locateOldData } from './host/old-data.ts';
 import { readMembersIn } from './host/stopped-database.ts';
-import type { RebuildJournal } from './journal.ts';
+import { type RebuildJournal, saveJournal } from './journal.ts';
 import { AddressProbe } from './old-cluster.ts';
 import { listedFrom } from './situation.ts';
 
@@ -34,13 +34,17 @@ export async function addReportedMembers(journal: RebuildJournal, probe: Address
   return names;
 }
 
-async function addMemberList({ rebuild }: RebuildJournal, members: readonly ListedMember[], probe: AddressProbe): Promise<string[]> {
+async function addMemberList(journal: RebuildJournal, members: readonly ListedMember[], probe: AddressProbe): Promise<string[]> {
+  const { rebuild } = journal;
   const identities = members.map(({ id, peerUrls }) => ({ id: hex(id), peerUrls }));
   if (!addsHosts(identities, rebuild.clusters)) return [];
   const list = await probe.describe(ownClusterOf(rebuild).clusterId, members);
-  const names = membersToAwaitIn(list, rebuild);
-  if (names.length > 0) rebuild.clusters = [...rebuild.clusters, list];
-  return names;
+  const { running, refusal } = evaluateLateList(list, rebuild);
+  if (running.length === 0 && refusal === undefined) return [];
+  rebuild.clusters = [...rebuild.clusters, list];
+  await saveJournal(journal);
+  if (refusal !== undefined) throw refusal;
+  return running;
 }
 
 async function addRespondingJoiners({ rebuild, earlier }: RebuildJournal, probe: AddressProbe): Promise<string[]> {

@@ -199,8 +199,8 @@ test('hosts that join during a recovery, and are then cut off, are neither overl
   await recover(c, ['--join', b.address]);
   await a.sh('systemctl stop etcd; cp -a /run/systemd-*.json /var/lib/etcd-warden-recover/');
   await partition([a], [b, c]);
-  expect(await recover(a, [...again, '--timeout', '1s'], { code: 1 })).toContain('o2, o3 did not stop');
   expect(await recover(a, again, { code: 14 })).toContain('add --lost o2,o3');
+  await recover(a, [...again, '--lost', 'o2,o3', '--dry-run']);
 
   await recover(b, ['--undo', '--lost', 'o1']);
   expect(await recover(c, ['--undo'], { code: 3 })).toContain(`--undo\` on ${a.address}`);

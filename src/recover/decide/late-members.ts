@@ -1,6 +1,7 @@
 /** A recovered cluster grows while its hosts join, also after the next recovery has listed its members. */
+import type { WardenError } from '../../errors.ts';
 import { type Succession, successionsAround } from '../../format/succession.ts';
-import { isDeclared, isRunning, mustBeDeclared, othersOf } from './members.ts';
+import { findUndeclared, isDeclared, isRunning, mustBeDeclared, othersOf } from './members.ts';
 import type { ConfirmedRebuild, OldCluster, OldMember } from './types.ts';
 
 export interface LateMember {
@@ -42,12 +43,17 @@ export function addsHosts(list: readonly Identity[], clusters: readonly OldClust
   return known.length > 0 && known.length < list.length;
 }
 
-/**
- * Applies the rules of the confirmation to a member list that has turned up since.
- * @returns the names of the members that run, and of the unreachable ones if those could form a quorum
- */
-export function membersToAwaitIn(list: OldCluster, { clusters, running, lost, survivors = [] }: ConfirmedRebuild): string[] {
+interface LateList {
+  /** The names of the new members that run, and have to stop. */
+  readonly running: string[];
+  /** Set if members that are neither reachable nor declared lost could form a quorum. */
+  readonly refusal: WardenError | undefined;
+}
+
+/** Applies the rules of the confirmation to a member list that has turned up since. */
+export function evaluateLateList(list: OldCluster, { clusters, running, lost, survivors = [] }: ConfirmedRebuild): LateList {
   const started = list.members.filter((member) => isRunning(member) && !isListedIn(clusters, member));
-  const undeclared = mustBeDeclared([list], [...running, ...survivors]).filter((member) => !isDeclared(member, lost));
-  return [...started, ...undeclared].map(({ name }) => name);
+  const needed = mustBeDeclared([list], [...running, ...survivors]);
+  const declared = needed.filter((member) => isDeclared(member, lost));
+  return { running: started.map(({ name }) => name), refusal: findUndeclared(needed, declared) };
 }

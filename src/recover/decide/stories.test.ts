@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { acceptCluster, backUp } from '../../../test/support/recovery-model/by-hand.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
+import type { Fault } from '../../../test/support/recovery-model/simulate.ts';
 
 const OWN_DATA = '--from-data-dir /data';
 
@@ -285,7 +286,7 @@ test.each(['n1', 'n4'])('a recovery on %s waits for the hosts that have joined s
 });
 
 describe('hosts that join after the confirmation, and are then cut off,', () => {
-  function joinLate(recovering: string): Script {
+  function joinLate(recovering: string, fault: Fault = 'changes sides'): Script {
     const script = new Script(4);
     script.suffer('n4', 'loses its disk');
     script.suffer('n3', 'stops etcd');
@@ -293,7 +294,7 @@ describe('hosts that join after the confirmation, and are then cut off,', () => 
     script.recover('n2', '--undo');
     script.recover(recovering, '--latest', () => true);
     for (const late of ['n2', 'n3']) script.recover(late, '--join n1');
-    for (const late of ['n2', 'n3']) script.suffer(late, 'changes sides');
+    for (const late of ['n2', 'n3']) script.suffer(late, fault);
     return script;
   }
 
@@ -305,6 +306,13 @@ describe('hosts that join after the confirmation, and are then cut off,', () => 
     expect(script.writable()).toEqual(['n2,n3']);
     script.recover('n1', '--latest --lost n2,n3');
     expect(script.writable()).toEqual(['n1']);
+  });
+
+  test('have to be declared lost even if their hosts refuse connections', () => {
+    const script = joinLate('n1', 'stops etcd');
+    script.proceed('n1');
+    expect(script.world.trace.at(-1)).toContain('add --lost n2,n3');
+    expect(script.writable()).toEqual([]);
   });
 
   test('are found through a member for which the recovery waits', () => {

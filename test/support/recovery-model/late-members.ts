@@ -1,5 +1,5 @@
 /** How a modelled rebuild finds the members that have joined its old cluster since the confirmation. */
-import { addsHosts, membersToAwaitIn, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
+import { addsHosts, evaluateLateList, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
 import { othersOf } from '../../../src/recover/decide/members.ts';
 import { describe, responds } from './facts.ts';
 import { type Data, type Host, type ModelRebuild, reaches, type World } from './world.ts';
@@ -35,9 +35,11 @@ function addMemberList(journal: ModelRebuild, data: Data | undefined, { world, h
   if (data.members.every((seat) => isListed(journal, seat))) return [];
   journal.seen = [...new Set([...(journal.seen ?? []), ...data.members])];
   const list = describe(world, host, data.clusterId, data.members);
-  const names = addsHosts(list.members, rebuild.clusters) ? membersToAwaitIn(list, rebuild) : [];
-  if (names.length > 0) rebuild.clusters = [...rebuild.clusters, list];
-  return names;
+  if (!addsHosts(list.members, rebuild.clusters)) return [];
+  const { running, refusal } = evaluateLateList(list, rebuild);
+  if (running.length > 0 || refusal !== undefined) rebuild.clusters = [...rebuild.clusters, list];
+  if (refusal !== undefined) throw refusal;
+  return running;
 }
 
 /** Returns the data of the old members that this host cannot reach, and that no member list in its reach has named. */
