@@ -21,7 +21,7 @@ import { findSecondQuorum, type OldStart } from './decide/gates.ts';
 import { isNamedIn, majorityOf, ownClusterOf } from './decide/members.ts';
 import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
-import { recordedIn } from './decide/progress.ts';
+import { isTakenBack, recordedIn } from './decide/progress.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
 import { recoveriesLeadingTo } from './decide/ancestors.ts';
 import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
@@ -179,7 +179,7 @@ async function putBack(journal: SavedJournal, { signal }: RecoverContext): Promi
 
 /** Returns the records of the recoveries that were undone on this host, which the stores may not know yet. */
 export function withdrawnOf(journal: SavedJournal): Succession[] {
-  const isUndone = journal.mode === 'rebuild' && (journal.state === 'undone' || journal.state === 'undoing');
+  const isUndone = journal.mode === 'rebuild' && isTakenBack(journal);
   const own = isUndone ? (journal.successions ?? []).map((each) => ({ ...each, withdrawn: true as const })) : [];
   return [...journal.earlier.filter(({ withdrawn }) => withdrawn === true), ...own];
 }

@@ -3,7 +3,7 @@ import { mergeSuccessions, type Succession, successionsAround, supersededBy, win
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { majorityOf, ownClusterOf, quorumOf } from './members.ts';
-import { effectiveRunOf, isHalfway, unfinishedRefusal } from './progress.ts';
+import { effectiveRunOf, isHalfway, isTakenBack, unfinishedRefusal } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Command, Facts, Gather, JoinDecision, NothingToDo, PastRun, SituationFacts, Target } from './types.ts';
 
@@ -20,7 +20,7 @@ export function joinStartOf(journal: PastRun | undefined, joinHost: string): Joi
   if (run.mode === 'join' || run.rebuild.controlPlane !== undefined) return unfinishedRefusal(run);
   if (run.mayHaveServed !== true) return 'take-back';
   // Until it has stopped etcd, an undo has moved no data, and a later recovery can still rule it out.
-  return run.done.includes('undo-stop-etcd') ? unfinishedRefusal(run) : 'new';
+  return isTakenBack(run) ? unfinishedRefusal(run) : 'new';
 }
 
 export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | NothingToDo {

@@ -58,6 +58,12 @@ export function mayBeInUse(run: PastRun): boolean {
   return run.mode === 'join' ? run.successor !== undefined : run.mayHaveServed === true;
 }
 
+/** Whether the new cluster of a rebuild is given up. Until an undo has stopped a member that is in use, a join can replace that undo. */
+export function isTakenBack(run: PastRun): boolean {
+  if (run.state !== 'undoing') return run.state === 'undone';
+  return !mayBeInUse(run) || run.done.includes('undo-stop-etcd');
+}
+
 export function unfinishedRefusal(run: PastRun, found = 'a different recovery on this host has not finished'): Refusal {
   if (run.state === 'undoing')
     return new Refusal('unfinished', 'an undo on this host has not finished', 'run `etcd-warden recover --undo` again');

@@ -220,6 +220,8 @@ test('a host whose undo has only begun joins the recovery that has superseded it
   expect(script.recover('n1', '--undo')).toContain('--join n2');
   script.recover('n1', '--join n2');
   expect(script.writable()).toEqual(['n1,n2']);
+  recoverOnN1(script, ['n2']);
+  expect(script.world.store.records.filter(({ withdrawn }) => withdrawn)).toEqual([]);
 });
 
 test('an undo is not blamed for the quorum that the operator ends after its screen', () => {

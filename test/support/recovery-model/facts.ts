@@ -1,6 +1,7 @@
 /** What `recover` can find out from one modelled host. */
 import { standingClaimsOf } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../../../src/format/succession.ts';
+import { isTakenBack } from '../../../src/recover/decide/progress.ts';
 import type { Observation, OldCluster, OldMember, SituationFacts } from '../../../src/recover/decide/types.ts';
 import type { ModelCatalog } from './catalog.ts';
 import { clientUrlOf, type Data, type Host, isPublic, peerUrlOf, reaches, type Seat, type World } from './world.ts';
@@ -127,7 +128,7 @@ export function readSituation(
 }
 
 export function withdrawnOn({ journal }: Host): Succession[] {
-  const isUndone = journal?.mode === 'rebuild' && (journal.state === 'undone' || journal.state === 'undoing');
+  const isUndone = journal?.mode === 'rebuild' && isTakenBack(journal);
   const own = isUndone ? journal.successions.map((each) => ({ ...each, withdrawn: true as const })) : [];
   return [...(journal?.earlier ?? []).filter(({ withdrawn }) => withdrawn === true), ...own];
 }
