@@ -25,7 +25,7 @@ import { command } from '../util/quote.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { accessAt, type RecoverContext } from './context.ts';
-import { targetOf, unrelatedRefusal, waitedInVainHint } from './decide/join.ts';
+import { targetOf, unrelatedRefusal, waitedInVainHint, withoutParallel } from './decide/join.ts';
 import { joinOrder } from './decide/order.ts';
 import type { GatheredFacts, JoinDecision, OldMember, Target } from './decide/types.ts';
 import { checkJoinTarget } from './host/join-target.ts';
@@ -172,15 +172,19 @@ export function joinSteps({ member, joining, done }: JoinJournal): RecoveryStep<
   return stepsOf(joinOrder(member), work, done);
 }
 
+async function readTargetAgain({ member, joining, earlier, mayJoinParallel }: JoinJournal, context: RecoverContext): Promise<Target> {
+  const found = await readTarget(joining.endpoint, member, [...earlier, ...storedSuccessions(context)], context);
+  return mayJoinParallel === true ? found : withoutParallel(found, member.identity?.clusterId);
+}
+
 async function waitForSuccessor(journal: JoinJournal, context: RecoverContext): Promise<StepNote[]> {
   const { member } = journal;
   const { endpoint } = journal.joining;
   const { signal, waitMs } = context;
-  const known = [...journal.earlier, ...storedSuccessions(context)];
   const disk = await inspectDisk(member, signal);
   if (disk !== undefined && disk.unfit !== true) journal.survivor = formatSurvivorArg(disk, member.dataDir);
   return poll({ timeoutMs: waitMs, intervalMs: POLL_MS, signal }, async ({ attempt, isOverdue }) => {
-    const target = await readTarget(endpoint, member, known, context);
+    const target = await readTargetAgain(journal, context);
     if (target.kind === 'barred') throw target.refusal;
     if (target.kind === 'successor') return [`${target.succession.host} has recovered the cluster`];
     if (attempt === 1 && journal.survivor !== undefined)
@@ -203,7 +207,7 @@ async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Pro
   const { member } = journal;
   const { endpoint } = journal.joining;
   const { signal } = context;
-  const target = await readTarget(endpoint, member, [...journal.earlier, ...storedSuccessions(context)], context);
+  const target = await readTargetAgain(journal, context);
   if (target.kind === 'unreachable') throw new WardenError('unreachable', target.reason);
   if (target.kind === 'barred') throw target.refusal;
   if (target.kind !== 'successor')

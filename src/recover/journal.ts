@@ -61,6 +61,8 @@ export interface RebuildJournal extends JournalBase, PastRebuild {
 export interface JoinJournal extends JournalBase, PastJoin {
   /** The `--survivor` value of the member's old data. */
   survivor?: string;
+  /** As the last command has decided it. */
+  mayJoinParallel?: boolean;
 }
 
 /** It is never saved: a replacement keeps its progress in the cluster. */

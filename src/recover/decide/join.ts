@@ -2,7 +2,7 @@
 import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../../format/succession.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { majorityOf, ownClusterOf, quorumOf } from './members.ts';
+import { majorityOf, ownClusterOf } from './members.ts';
 import { effectiveRunOf, isHalfway, isTakenBack, unfinishedRefusal } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Command, Facts, Gather, JoinDecision, NothingToDo, PastRun, SituationFacts, Target } from './types.ts';
@@ -36,8 +36,8 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
   // Until the result is final, a `recover` on the other host may still be about to start.
   const { endpoint, isAnnounced, isFinal } = target;
   const hasRecovered = start === 'new' && hasBuiltOwnCluster(facts);
-  const mayLeaveParallel = !hasRecovered && !hasOwnQuorum(facts);
-  const found = mayLeaveParallel ? target.found : withoutParallel(target.found, host.clusterId);
+  const mayJoinParallel = !hasRecovered && !mayHaveOwnQuorum(facts);
+  const found = mayJoinParallel ? target.found : withoutParallel(target.found, host.clusterId);
   if (found.kind === 'barred') return new Refusal('disputed', found.refusal.message, found.refusal.hint ?? '');
   if (found.kind === 'unrelated') return isFinal ? unrelatedRefusal(endpoint, found, { name: host.name, hasRecovered }) : probeTarget;
   const isRepeatedCommand = found.kind === 'same' && !isAnnounced && isHealthyAfterJoin(facts);
@@ -47,20 +47,21 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
     action: 'join',
     endpoint,
     start,
+    mayJoinParallel,
     succession: found.kind === 'successor' ? found.succession : undefined,
     endsQuorum: situation !== undefined && isNeededForQuorum(situation),
   };
 }
 
 /** Only a member that was left behind may change to a parallel recovery. Between two that work, the operator has to choose. */
-function withoutParallel(found: Target, predecessor: string | undefined): Target {
+export function withoutParallel(found: Target, predecessor: string | undefined): Target {
   if (found.kind !== 'successor' || found.isParallel !== true) return found;
   return { kind: 'unrelated', clusterId: found.succession.successor, predecessor };
 }
 
-function hasOwnQuorum({ host, situation }: Facts): boolean {
+function mayHaveOwnQuorum({ host, situation }: Facts): boolean {
   if (situation === undefined || ownClusterOf(situation).clusterId !== host.clusterId) return false;
-  return quorumOf(situation, []).state === 'yes';
+  return situation.reads.some(({ outcome }) => outcome !== 'no-quorum');
 }
 
 function hasBuiltOwnCluster({ host, journal }: Facts): boolean {

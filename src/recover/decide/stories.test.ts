@@ -136,6 +136,13 @@ test('no member of a recovery that works joins a parallel one', () => {
   script.story.check();
   for (const name of ['n1', 'n2']) expect(script.recover(name, '--join n3')).toContain('has no record that it supersedes');
   expect(script.writable()).toEqual(['n1,n2', 'n3']);
+
+  // The same holds if that one responds only after the confirmation.
+  script.suffer('n3', 'changes sides');
+  script.recover('n1', '--join n3', ({ isHeld }) => isHeld);
+  script.suffer('n3', 'reconnects all');
+  script.proceed('n1');
+  expect(script.clusterOn('n1')).toBe(script.clusterOn('n2'));
 });
 
 test('a stored claim stops a host that has missed the recovery before it, as the store has', () => {

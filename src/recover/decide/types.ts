@@ -254,6 +254,8 @@ export interface JoinDecision {
   readonly endpoint: string;
   /** `take-back`: an unfinished rebuild on this host is taken back first. */
   readonly start: 'new' | 'resume' | 'take-back';
+  /** This member was left behind, so it may join a parallel recovery, even one that responds only later. */
+  readonly mayJoinParallel: boolean;
   /** Undefined if the new cluster does not run yet. */
   readonly succession: Succession | undefined;
   readonly endsQuorum: boolean;

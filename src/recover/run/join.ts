@@ -29,7 +29,11 @@ export interface PreparedJoin extends PreparedRun, JoinCheck {
 }
 
 /** @param joinHost the value of `--join` */
-export async function prepareJoin(host: HostRun, { endpoint, start, succession }: JoinDecision, joinHost: string): Promise<PreparedJoin> {
+export async function prepareJoin(
+  host: HostRun,
+  { endpoint, start, succession, mayJoinParallel }: JoinDecision,
+  joinHost: string,
+): Promise<PreparedJoin> {
   const { context, journal: last } = host;
   const { situation, recorded } = host.readings;
   const unfinished = start === 'new' ? undefined : last;
@@ -56,6 +60,7 @@ export async function prepareJoin(host: HostRun, { endpoint, start, succession }
         await perform(host, unfinished, takeBack, shown);
         journal = await newRun();
       }
+      journal.mayJoinParallel = mayJoinParallel;
       const performed = await perform(host, journal, joinSteps(journal), shown);
       // The steps make the account again, when the member is stopped and the new cluster runs.
       const loss = journal.loss ?? shown;

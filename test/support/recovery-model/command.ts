@@ -173,7 +173,7 @@ function* execute(
     const joining = { host: joinHostOf(facts.command), endpoint: plan.endpoint };
     const journal: ModelJournal =
       plan.start === 'resume' ? last! : { ...fresh(), mode: 'join', joining, old: host.data, earlier: [...earlier, ...withdrawnOn(host)] };
-    yield* perform(run, journal, joinOrder(shape(journal)));
+    yield* perform({ ...run, mayJoinParallel: plan.mayJoinParallel }, journal, joinOrder(shape(journal)));
   } else {
     const { clusters, running } = plan;
     const lost = declare(run, plan.undeclared, clusters, operator, plan.action === 'resume');

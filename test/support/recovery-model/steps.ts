@@ -3,7 +3,7 @@ import { WardenError } from '../../../src/errors.ts';
 import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession, successionsAround } from '../../../src/format/succession.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
-import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint } from '../../../src/recover/decide/join.ts';
+import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint, withoutParallel } from '../../../src/recover/decide/join.ts';
 import { allMembersOf, othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
@@ -37,6 +37,7 @@ export interface Run {
   /** The store could be listed when the command started. */
   readonly hasStore: boolean;
   readonly recorded: Recorded;
+  readonly mayJoinParallel?: boolean;
   /** Receives what the command tells the operator. */
   readonly print: (advice: string) => void;
 }
@@ -253,7 +254,8 @@ function* runJoinStep(name: StepName, journal: Exclude<ModelJournal, ModelRebuil
     return;
   }
   for (let polls = 0; polls < MAX_POLLS; polls++, yield) {
-    const target = readTarget(run, endpoint, journal.old, [...journal.earlier, ...run.recorded.successions]);
+    const found = readTarget(run, endpoint, journal.old, [...journal.earlier, ...run.recorded.successions]);
+    const target = run.mayJoinParallel === true ? found : withoutParallel(found, journal.old?.clusterId);
     if (target.kind === 'barred') throw target.refusal;
     if (name === 'join' && target.kind === 'unrelated') throw unrelatedRefusal(endpoint, target, host);
     if (target.kind !== 'successor') continue;
