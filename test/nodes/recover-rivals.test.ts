@@ -199,7 +199,7 @@ test('hosts that join during a recovery, and are then cut off, are neither overl
   await recover(c, ['--join', b.address]);
   await a.sh('systemctl stop etcd; cp -a /run/systemd-*.json /var/lib/etcd-warden-recover/');
   await partition([a], [b, c]);
-  expect(await recover(a, again, { code: 14 })).toContain('add --lost o2,o3');
+  expect(await recover(a, again, { code: 1 })).toContain('add --lost o2,o3');
   await recover(a, [...again, '--lost', 'o2,o3', '--dry-run']);
 
   await recover(b, ['--undo', '--lost', 'o1']);
