@@ -107,7 +107,8 @@ function couldRegainQuorum(observed: Observation, lost: readonly string[]): bool
   const canVote = (member: OldMember): boolean => !member.learner && member.state !== 'replaced' && !staysOff(member);
   // This member may have stopped before the last change of the list, which the recovery has recorded.
   const recorded = recoveries.map((each) => recordedMembersOf(each, observed)).filter((list) => list.some(({ state }) => state === 'self'));
-  return [members, ...recorded].some((list) => list.filter(canVote).length >= majorityOf(list));
+  // Members may also have left after the recovery listed them, so two votes can be a quorum whatever these lists say.
+  return [members, ...recorded].some((list) => list.filter(canVote).length >= Math.min(majorityOf(list), 2));
 }
 
 function recordedMembersOf({ predecessor, members }: Succession, observed: Observation): OldMember[] {

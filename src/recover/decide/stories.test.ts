@@ -188,7 +188,7 @@ test('an undo does not count a listed host whose old member runs again', () => {
   script.suffer('n2', 'changes sides');
   script.recover('n2', '--undo');
   script.suffer('n2', 'reconnects all');
-  script.recover('n2', '--undo');
+  script.recover('n2', '--undo --lost n4');
   expect(script.recover('n3', '--undo')).toContain('n3: undo-restore');
 });
 
@@ -467,6 +467,19 @@ test.each([
   script.recover('n3', '--undo');
   expect(script.recover('n2', '--undo')).toContain('stays stopped');
   expect(script.writable()).toEqual(['n1,n4']);
+});
+
+test('an undo starts no second old member, because the old cluster may have shrunk after the confirmation', () => {
+  const script = new Script(4);
+  recoverOnN1(script, ['n2', 'n3', 'n4']);
+  script.recover('n1', OWN_DATA, () => true);
+  script.recover('n3', '--join n1', ({ isHeld }) => isHeld);
+  script.recover('n2', '--undo');
+  for (const name of ['n2', 'n4']) script.recover(name, '--join n1', ({ isHeld }) => isHeld);
+  for (const name of ['n1', 'n2', 'n3', 'n4']) script.proceed(name);
+  script.recover('n4', '--undo');
+  expect(script.recover('n3', '--undo')).toContain('stays stopped');
+  expect(script.writable()).toEqual(['n1,n2']);
 });
 
 test('a member of an undone recovery joins a later one that has not heard of it', () => {
