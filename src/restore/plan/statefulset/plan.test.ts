@@ -98,6 +98,13 @@ describe('the steps', () => {
     );
   });
 
+  test('stop the pods for a rollback only once their PVCs are retained again', () => {
+    const [, stop] = stepOf(planRestore(plannedInPods(sidecarManifest())), 'roll-back').notes[0]!.split('\n');
+    const run = (patch: string): string => shell(`kubectl() { echo "$*"; [ "$1" != patch ] || ${patch}; }`, `${stop} || true`);
+    expect(run('true')).toMatch(/"whenScaled":"Retain".*--replicas=0/s);
+    expect(run('false')).not.toContain('--replicas=0');
+  });
+
   test('have an end to every wait', () => {
     const commands = [sidecarManifest(), bitnamiManifest()]
       .flatMap((text) => planRestore(plannedInPods(text)).steps)

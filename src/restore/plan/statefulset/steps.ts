@@ -33,6 +33,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
   const names = jobs.filter((job) => job.step === 'restore').map(({ manifest }) => nameOfJob(manifest));
   const readJob = jobs.find((job) => job.step === 'read-backup')!.manifest;
   const wasRead = kubectl('wait', '--for=condition=complete', nameOfJob(readJob), '--timeout=5s');
+  const retainClaims = kubectl('patch', object, ...policy({ whenDeleted: 'Retain', whenScaled: 'Retain' }));
   const stopPods = `${wasRead} && ${kubectl('scale', object, '--replicas=0')} && ${waitForPodDeletion}`;
   const startPods = [
     kubectl('scale', object, `--replicas=${count}`),
@@ -51,7 +52,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       title: 'retain the PVCs when the pods are removed',
       why: 'with the retention policy Delete, Kubernetes would delete the PVCs along with the pods',
       where: KUBECTL_HOST,
-      commands: [kubectl('patch', object, ...policy({ whenDeleted: 'Retain', whenScaled: 'Retain' }))],
+      commands: [retainClaims],
       answer: '"patched", possibly with "(no change)"',
     }),
     step({
@@ -123,13 +124,14 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       decision: true,
       notes: [
         [
-          'repeat the steps that pause Argo CD or Flux, retain the PVCs and stop the clients. Then swap the data:',
-          stopPods,
+          'repeat the steps that pause Argo CD or Flux and stop the clients. Then swap the data:',
+          // GitOps or the clean-up may have put the policy Delete back.
+          `${retainClaims} && ${stopPods}`,
           ...guarded(waitForPodDeletion, rollback.create),
           rollback.wait,
         ].join('\n'),
         [
-          'when each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps after the check:',
+          'when each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps between the check and this one:',
           ...startPods,
         ].join('\n'),
       ],
