@@ -140,7 +140,7 @@ function gatherersOf(request: PlanRequest, readings: Readings, context: RecoverC
   let targetDeadlineMs: number | undefined;
   return {
     async situation() {
-      const found = await readSituation(request.member, recorded, context);
+      const found = await readSituation(request.member, request.journal, recorded, context);
       readings.probe = found.probe;
       readings.situation = (await request.fromCluster?.refine(found)) ?? found;
       return readings.situation;

@@ -15,13 +15,14 @@ import type { MemberResponse } from '../backup/succession/member-responses.ts';
 import { maxOf } from '../util/values.ts';
 import { EMPTY_REVISION } from '../restore/loss/account/account.ts';
 import type { RecoverContext } from './context.ts';
+import { lateListIn } from './decide/late-members.ts';
 import { othersOf } from './decide/members.ts';
-import type { DiskFacts, OldCluster, OldMember, SituationFacts, StoredCluster } from './decide/types.ts';
+import type { DiskFacts, OldCluster, OldMember, PastRun, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
 import { readSuccessionsOnDisk } from './host/stopped-database.ts';
 import type { LocalMember } from './host/types.ts';
-import { AddressProbe, type Reads, type Recorded } from './old-cluster.ts';
+import { AddressProbe, listedOf, type Reads, type Recorded } from './old-cluster.ts';
 
 export interface Situation extends SituationFacts, Reads {
   readonly member: LocalMember;
@@ -52,7 +53,12 @@ interface IdentifiedCluster extends Pick<Situation, 'current' | 'memberResponses
   readonly successions: readonly Succession[];
 }
 
-export async function readSituation(member: LocalMember, given: Recorded, context: RecoverContext): Promise<Situation> {
+export async function readSituation(
+  member: LocalMember,
+  journal: PastRun | undefined,
+  given: Recorded,
+  context: RecoverContext,
+): Promise<Situation> {
   context.progress({ step: 'look', message: 'probing the members' });
   const probe = new AddressProbe(member, context);
   const evidence = await readEvidence(member, probe, context);
@@ -64,7 +70,7 @@ export async function readSituation(member: LocalMember, given: Recorded, contex
   const { reads, quorum } = await probe.readThrough(current);
   const own = await checkOwnDisk(evidence, current, context);
   const unlisted = await probeUnlisted(evidence, current, probe);
-  const staleMembers = await probeStaleMembers(evidence, cluster, probe);
+  const staleMembers = await probeStaleMembers(evidence, journal, cluster, probe);
   const observed = await probe.observe([current], reads, recorded);
 
   const servesData = revisions.local !== undefined && revisions.local > EMPTY_REVISION;
@@ -133,11 +139,13 @@ async function readMembersOnDisk(
 /** A member that reports its status also has the current list. */
 async function probeStaleMembers(
   { staleMembers }: Evidence,
+  journal: PastRun | undefined,
   { current, memberResponses }: IdentifiedCluster,
   probe: AddressProbe,
 ): Promise<readonly OldMember[]> {
   if (memberResponses.some(({ status }) => status !== undefined)) return [];
-  const { members } = await probe.describe(current.clusterId, staleMembers);
+  const late = lateListIn(journal, current.clusterId).map(listedOf);
+  const { members } = await probe.describe(current.clusterId, late.length > 0 ? late : staleMembers);
   return members;
 }
 

@@ -2,7 +2,7 @@
 import type { WardenError } from '../../errors.ts';
 import { type Succession, successionsAround } from '../../format/succession.ts';
 import { findUndeclared, isDeclared, isRunning, mustBeDeclared, othersOf } from './members.ts';
-import type { ConfirmedRebuild, OldCluster, OldMember } from './types.ts';
+import type { ConfirmedRebuild, OldCluster, OldMember, PastRun } from './types.ts';
 
 export interface LateMember {
   /** The cluster that responds at its address. */
@@ -56,4 +56,11 @@ export function evaluateLateList(list: OldCluster, { clusters, running, lost, su
   const needed = mustBeDeclared([list], [...running, ...survivors]);
   const declared = needed.filter((member) => isDeclared(member, lost));
   return { running: started.map(({ name }) => name), refusal: findUndeclared(needed, declared) };
+}
+
+/** Returns the last list that an interrupted rebuild has added for this cluster. The member that reported it may have stopped since. */
+export function lateListIn(run: PastRun | undefined, clusterId: string | undefined): readonly OldMember[] {
+  if (run?.mode !== 'rebuild' || run.state !== 'running') return [];
+  const [_confirmed, ...added] = run.rebuild.clusters.filter((cluster) => cluster.clusterId === clusterId);
+  return added.at(-1)?.members ?? [];
 }

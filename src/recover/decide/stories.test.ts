@@ -328,8 +328,10 @@ describe('hosts that join after the confirmation, and are then cut off,', () => 
     const script = joinLate('n4');
     script.proceed('n4');
     script.recover('n1', '--join n4');
-    script.proceed('n4');
+    expect(script.recover('n4', '--latest')).toContain('add --lost n2,n3');
     expect(script.writable()).toEqual(['n2,n3']);
+    script.recover('n4', '--latest --lost n2,n3');
+    expect(script.writable()).toEqual(['n4']);
   });
 
   test('are a limit if that member has stopped before it is asked', () => {

@@ -76,7 +76,7 @@ export interface SituationFacts extends Observation {
   readonly stored: StoredCluster | undefined;
   /** Former members that run as clusters of their own, with the cluster ID of this host. */
   readonly twins?: readonly OldMember[];
-  /** What this host's damaged disk lists. That may be older or newer than any other list. */
+  /** What this host's damaged disk, or its interrupted rebuild, lists. That may be older or newer than any other list. */
   readonly staleMembers?: readonly OldMember[];
   /** Undefined if this host has no readable database of that cluster. */
   readonly own: DiskFacts | undefined;

@@ -1,6 +1,7 @@
 /** What `recover` can find out from one modelled host. */
 import { standingClaimsOf } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../../../src/format/succession.ts';
+import { lateListIn } from '../../../src/recover/decide/late-members.ts';
 import { isTakenBack } from '../../../src/recover/decide/progress.ts';
 import type { Observation, OldCluster, OldMember, SituationFacts } from '../../../src/recover/decide/types.ts';
 import type { ModelCatalog } from './catalog.ts';
@@ -120,6 +121,7 @@ export function readSituation(
       : undefined,
     own: displacing === undefined ? own : undefined,
     displaced: displacing && data && { clusterId: data.clusterId, revision: revisionOf(data) },
+    staleMembers: revisions.length > 0 ? [] : describe(world, viewer, clusterId, lateListIn(viewer.journal, clusterId)).members,
     twins: describe(world, viewer, clusterId, unlisted).members.filter(({ state }) => state === 'responds'),
     reported,
     runsOnDeletedFiles: false,
