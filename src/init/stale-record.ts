@@ -1,5 +1,6 @@
 /** Compares the record of the local etcd with what root reads now. The service cannot do that itself. */
 import { stat } from 'node:fs/promises';
+import { hasBegun, readOpenJournals } from '../platform/attempts/journals.ts';
 import { readText } from '../platform/instances/files.ts';
 import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
 import { memberText } from '../util/names.ts';
@@ -11,6 +12,10 @@ import { APPLY_DROP_INS } from './installed-service.ts';
 
 /** @throws only when the signal aborts */
 export async function findRecordWarnings(signal: AbortSignal): Promise<string[]> {
+  // A recovery gives etcd temporary settings, which must not be recorded.
+  const isRecovering = (await readOpenJournals()).open.some(hasBegun);
+  if (isRecovering) return describeDirectBinds(undefined);
+
   const plan = await planRecord(signal).catch(() => undefined);
   signal.throwIfAborted();
   const ofBinds = await describeDirectBinds(plan);

@@ -25,6 +25,7 @@ async function expectUnfinished(...flags: readonly string[]): Promise<void> {
     expect(stdout).toMatch(/^ +etcd-warden recover --latest\b/m);
     expect(stdout).toMatch(/^ +etcd-warden recover --undo\b/m);
     expect(stdout).not.toContain('systemctl start');
+    expect(stdout).not.toContain('init --record');
     expect(code).not.toBe(0);
   }
 }
