@@ -27,7 +27,7 @@ test('an undo that a later restore prevents names the way back', () => {
 
 test('after an undo, the cluster of the newest backup is a rival of the restored one only if it runs', () => {
   const members = [{ name: 'n1', id: '1', peerUrls: [], clientUrls: [], voter: true }];
-  const successions = [succession({ withdrawn: true }), succession({ id: '2', predecessor: 'a0', members, withdrawn: true })];
+  const successions = [succession({ withdrawn: true, members }), succession({ id: '2', predecessor: 'a0', members, withdrawn: true })];
   expect(rivalsOf(observed(['self'], { successions }), 'b2')).toEqual([]);
   expect(rivalsOf(observed(['self'], { successions, running: runningOnN2('a0') }), 'b2')).toMatchObject([{ clusterId: 'a0' }]);
 });

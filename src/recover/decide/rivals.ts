@@ -73,7 +73,7 @@ function familyOf({ clusters, successions }: Observation, successor: string | un
 /** Follows each cluster of the family to the one that runs in its place. That must be one of our own. */
 function supersedingRivals(observed: Observation, family: Family): Rival[] {
   return [...family.ids]
-    .flatMap((id) => heirsOf(id, family))
+    .flatMap((id) => [...heirsOf(id, family), ...revivedByUndoOf(id, family)])
     .filter((id) => !family.ownIds.includes(id))
     .filter((id) => responds(id, observed) || !wasSupersededAlongside(id, family))
     .map((id) => recordedRivalOf(id, observed, family));
@@ -92,14 +92,26 @@ function heirsOf(clusterId: string, { records }: Family): string[] {
   return wasHeirGivenUp ? [heir, clusterId] : [heir];
 }
 
+/** The records of an undone recovery can lead to a rival that it had declared lost, but the undo has started the other cluster. */
+function revivedByUndoOf(clusterId: string, { records }: Family): string[] {
+  const undone = records.filter(({ successor, withdrawn }) => successor === clusterId && withdrawn === true);
+  if (undone.every(listsMembers)) return [];
+  return undone.filter(listsMembers).map(({ predecessor }) => supersededBy(records, predecessor) ?? predecessor);
+}
+
+/** The record of a cluster that was declared lost lists none. */
+function listsMembers({ members }: Succession): boolean {
+  return members.length > 0;
+}
+
 /**
  * A recovery also supersedes the cluster of the newest backup, which a restore may have replaced before. Its undo goes
  * back to the cluster of this host, not to that one.
  */
 function wasSupersededAlongside(clusterId: string, { ownIds, ids, records }: Family): boolean {
   if (ids.has(clusterId)) return false;
-  const undone = records.filter(({ withdrawn, successor }) => withdrawn === true && ownIds.includes(successor));
-  const listed = undone.find(({ predecessor, members }) => predecessor === clusterId && members.length > 0);
+  const undone = records.filter(({ withdrawn, successor }) => withdrawn === true && ownIds.includes(successor)).filter(listsMembers);
+  const listed = undone.find(({ predecessor }) => predecessor === clusterId);
   return undone.some(({ predecessor, successor }) => successor === listed?.successor && ownIds.includes(predecessor));
 }
 

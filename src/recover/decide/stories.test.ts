@@ -416,6 +416,22 @@ test('--lost also covers a rival that only another lost rival leads to', () => {
   expect(script.writable()).toEqual(['n3']);
 });
 
+test('a lost rival of an undone recovery does not hide the cluster that the undo has started again', () => {
+  const script = new Script(3);
+  script.suffer('n3', 'loses its disk');
+  const revived = recoverOnN1(script, ['n2']);
+  script.suffer('n1', 'stops etcd');
+  script.recover('n2', OWN_DATA, ({ journal }) => journal?.done.includes('record') === true);
+  script.suffer('n2', 'is lost');
+  const lost = `--lost ${script.clusterOn('n2')}`;
+  script.recover('n1', lost);
+  script.recover('n1', `--undo ${lost}`);
+  script.suffer('n1', 'is lost');
+  expect(script.recover('n3', `backup-1 ${lost},n1`)).toContain(`add --lost ${revived}`);
+  script.recover('n3', `backup-1 ${lost},n1,${revived}`);
+  expect(script.writable()).toEqual(['n3']);
+});
+
 test('a host without data does not recover a lost cluster beside its predecessor, whose hosts have never joined it', () => {
   const script = new Script(5);
   const waiting = ['n2', 'n3', 'n4'];
