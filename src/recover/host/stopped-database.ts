@@ -5,28 +5,25 @@ import { openBolt } from '../../boltdb/bolt.ts';
 import { findMemberDirectory } from '../../data-dir/member-directory.ts';
 import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { decodeSuccessions, type Succession, successionsAround } from '../../format/succession.ts';
-import { keyOf, valueOf } from '../../mvcc/key-value.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
-import { isTombstone } from '../../mvcc/revision.ts';
+import { readNewestValue } from '../../mvcc/newest-value.ts';
 import type { KeyOptions } from '../../backup/succession/in-etcd.ts';
-import { withRecords } from '../history.ts';
 
-/** Returns the succession records that concern this cluster. A database has no index of its keys, so this reads all of it. */
+/** Returns the succession records that concern this cluster. This reads the whole file. */
 export async function readSuccessionsOnDisk(
   database: string | undefined,
   clusterId: string,
   { keyPrefix, signal }: KeyOptions,
 ): Promise<Succession[]> {
+  if (database === undefined) return [];
   const key = Buffer.from(ownKey(keyPrefix, 'succession'));
-  const found = await withRecords(database, signal, async (records) => {
-    let newest: Succession[] = [];
-    for await (const batch of records.batches({ signal })) {
-      const record = batch.findLast(({ value }) => keyOf(value).equals(key));
-      if (record !== undefined) newest = isTombstone(record.key) ? [] : decodeSuccessions(valueOf(record.value));
-    }
-    return newest;
-  });
-  return successionsAround(found ?? [], clusterId);
+  try {
+    const value = await withFile(database, async (file) => readNewestValue(await openBolt(file, signal), key, signal));
+    return value === undefined ? [] : successionsAround(decodeSuccessions(value), clusterId);
+  } catch {
+    signal.throwIfAborted();
+    return [];
+  }
 }
 
 export async function readMembersIn(dataDir: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
