@@ -61,6 +61,7 @@ const PLAIN_FILES = new Set([
   'util/quote.ts',
   'step.ts',
   'format/claim.ts',
+  'format/fingerprint.ts',
   'restore/loss/account/account.ts',
   'restore/loss/account/types.ts',
   'format/succession.ts',
