@@ -63,7 +63,7 @@ export function restoreJob(plan: JobPlan, member: PodMember): JsonObject {
 
 /** Runs the line in {@link ROLLBACK_VARIABLE}, which the command that creates the Job adds. */
 export function rollbackJob({ pods, id }: JobPlan, member: PodMember): JsonObject {
-  const withoutLine = 'echo nothing changed: no log of a restore Job names old data of this volume';
+  const withoutLine = 'echo nothing changed: no log of a restore Job names old data of this volume; exit 1';
   return jobOf(pods, {
     name: `etcd-rollback-${id}-${member.pod.ordinal}`,
     command: ['/bin/sh', '-c', `eval "\${${ROLLBACK_VARIABLE}:-${withoutLine}}"`],

@@ -105,6 +105,20 @@ describe('the steps', () => {
     expect(run('false')).not.toContain('--replicas=0');
   });
 
+  test('fail the rollback of a volume whose line is missing, so that nobody takes it for rolled back', () => {
+    const [swap] = stepOf(planRestore(plannedInPods(sidecarManifest())), 'roll-back').notes;
+    const [job] = readManifests(
+      shell(
+        'kubectl() { case "$*" in "set "*|"replace "*) cat; echo; echo ---;; *jsonpath*) echo Failed Failed Failed;; esac; }',
+        ...swap!.split('\n').slice(1),
+      ),
+      'the output',
+    );
+    const script = (containerOf(job as JsonObject)['command'] as string[])[2];
+    expect(shell(`(ROLLBACK=; ${script}); echo $?`)).toMatch(/^nothing changed.*\n1\n$/);
+    expect(shell(`(ROLLBACK='echo done'; ${script}); echo $?`)).toBe('done\n0\n');
+  });
+
   test('have an end to every wait', () => {
     const commands = [sidecarManifest(), bitnamiManifest()]
       .flatMap((text) => planRestore(plannedInPods(text)).steps)
