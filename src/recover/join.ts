@@ -186,7 +186,7 @@ async function waitForSuccessor(journal: JoinJournal, context: RecoverContext): 
   return poll({ timeoutMs: waitMs, intervalMs: POLL_MS, signal }, async ({ attempt, isOverdue }) => {
     const target = await readTargetAgain(journal, context);
     if (target.kind === 'barred') throw target.refusal;
-    if (target.kind === 'successor') return [`${target.succession.host} has recovered the cluster`];
+    if (target.kind === 'successor') return [`${target.origin.host} has recovered the cluster`];
     if (attempt === 1 && journal.survivor !== undefined)
       context.print(
         `\n${memberText(member.name)} is stopped. If \`recover\` has not started yet, add this to it, so that it compares the data:\n\n    --survivor ${journal.survivor}\n`,
@@ -212,7 +212,7 @@ async function joinSuccessor(journal: JoinJournal, context: RecoverContext): Pro
   if (target.kind === 'barred') throw target.refusal;
   if (target.kind !== 'successor')
     throw unrelatedRefusal(endpoint, { ...target, kind: 'unrelated', predecessor: member.identity?.clusterId }, member);
-  await renewAccount(journal, target.succession, context);
+  await renewAccount(journal, target.origin, context);
   let failures = 0;
   return poll({ timeoutMs: context.waitMs, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
     try {

@@ -211,7 +211,7 @@ describe('--join', () => {
   const command = { mode: 'join', joinHost: 'n2' } as const;
   const target = {
     endpoint: 'https://10.0.0.2:2379',
-    found: { kind: 'successor', succession: succession() },
+    found: { kind: 'successor', succession: succession(), origin: succession() },
     isAnnounced: false,
     isFinal: true,
   } as const;

@@ -49,7 +49,11 @@ describe('a join', () => {
     ['that is repeated does nothing', { why: 'joined' }, {}],
     ['that is repeated first waits for a recovery there', { fact: 'target' }, at(SAME, { isFinal: false })],
     ['follows a new recovery there', { ...JOIN, endsQuorum: false }, at(SAME, { isAnnounced: true })],
-    ['follows a successor at once', { succession: succession() }, at({ kind: 'successor', succession: succession() }, { isFinal: false })],
+    [
+      'follows a successor at once',
+      { succession: succession() },
+      at({ kind: 'successor', succession: succession(), origin: succession() }, { isFinal: false }),
+    ],
     ['is new after the join of another cluster', JOIN, { journal: joinRun({ successor: 'a1' }) }],
     ['is new after an undo', JOIN, { journal: joinRun({ state: 'undone' }) }],
     ['is new under an alarm', JOIN, { situation: situation(ALL_UP, { reads, hasAlarm: true }) }],
@@ -70,6 +74,12 @@ describe('a join', () => {
     ['advises no undo of what it would take back', advising('member add'), { ...at(UNRELATED), journal: rebuildRun({ successor: 'b2' }) }],
   ])('%s', (_, expected, given) => {
     expect(decideOn({ ...joined, ...given })).toMatchObject(expected);
+  });
+
+  test('shows the recovery whose data it gets, if its host has missed an earlier attempt', () => {
+    const second = succession({ id: 'second', predecessor: 'b2', successor: 'e5' });
+    const found = targetOf({ clusterId: 'e5', records: [succession(), second] }, { name: 'n1', peerUrls: [], clusterId: 'c1' }, []);
+    expect(decideOn({ ...joined, ...at(found) })).toMatchObject({ succession: { successor: 'e5' } });
   });
 
   test('reads the old cluster as long as its member is in place, and always the target', () => {

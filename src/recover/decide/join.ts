@@ -48,7 +48,7 @@ export function decideJoin(facts: Facts): Gather | Refusal | JoinDecision | Noth
     endpoint,
     start,
     mayJoinParallel,
-    succession: found.kind === 'successor' ? found.succession : undefined,
+    succession: found.kind === 'successor' ? found.origin : undefined,
     endsQuorum: situation !== undefined && isNeededForQuorum(situation),
   };
 }
@@ -141,10 +141,12 @@ export function targetOf(
     const ofOthers = known.filter(({ successor }) => successor !== clusterId);
     const all = mergeSuccessions([...merged, ...ofOthers]);
     if (supersededBy(all, predecessor) !== clusterId)
-      return supersedesRelative(clusterId, predecessor, all) ? { kind: 'successor', succession: origin, isParallel: true } : unrelated;
+      return supersedesRelative(clusterId, predecessor, all)
+        ? { kind: 'successor', succession: origin, origin, isParallel: true }
+        : unrelated;
   }
   const later = findLaterRecovery(mergeSuccessions([...merged, ...known]), clusterId);
-  return later ?? { kind: 'successor', succession: inForce.at(-1) ?? origin };
+  return later ?? { kind: 'successor', succession: inForce.at(-1) ?? origin, origin };
 }
 
 /** `recover` on the member's host then refuses to rebuild, and sends the operator to that cluster. */

@@ -193,8 +193,15 @@ export type Target =
   | { readonly kind: 'unreachable'; readonly reason: string }
   | { readonly kind: 'same'; readonly clusterId: string }
   | { readonly kind: 'unrelated'; readonly clusterId: string; readonly predecessor: string | undefined }
-  /** `isParallel`: it does not follow the cluster of this member. Both were recovered from a common one. */
-  | { readonly kind: 'successor'; readonly succession: Succession; readonly isParallel?: true }
+  | {
+      readonly kind: 'successor';
+      /** The recovery that superseded the cluster of this member. */
+      readonly succession: Succession;
+      /** The recovery that built the cluster there. After a second attempt, it is a later one. */
+      readonly origin: Succession;
+      /** It does not follow the cluster of this member. Both were recovered from a common one. */
+      readonly isParallel?: true;
+    }
   | { readonly kind: 'barred'; readonly refusal: WardenError };
 
 /** These facts cost time or load, so the decision requests each one when it needs it. */
