@@ -446,6 +446,15 @@ test('a host without data does not recover a lost cluster beside its predecessor
   expect(script.writable()).toEqual(['n2,n3,n4']);
 });
 
+test('the only voter of an earlier cluster is a rival, however many learners it had', () => {
+  const script = new Script(1, 2);
+  for (const name of ['n1', 'n3']) script.suffer(name, 'stops etcd');
+  script.recover('n2', '--lost n1');
+  script.suffer('n2', 'stops etcd');
+  script.world.host('n1').isStopped = false;
+  expect(script.recover('n2', OWN_DATA)).toContain('cluster c0 runs on n1');
+});
+
 describe('an undo that returns to a recovered cluster which the store has missed', () => {
   function undoBesideRival({ wasStopped }: { readonly wasStopped: boolean }): Script {
     const script = new Script(2);

@@ -123,7 +123,7 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
     revision: '1',
     members: members.map((member) => ({ ...member, voter: !member.learner })),
     lost,
-    voters: members.length,
+    voters: members.filter(({ learner }) => !learner).length,
   }));
   journal.successions = [...journal.successions, ...added];
   const records = mergeSuccessions([...(journal.source?.records ?? []), ...journal.earlier, ...journal.successions]);
