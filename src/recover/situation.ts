@@ -15,7 +15,7 @@ import type { MemberResponse } from '../backup/succession/member-responses.ts';
 import { maxOf } from '../util/values.ts';
 import { EMPTY_REVISION } from '../restore/loss/account/account.ts';
 import type { RecoverContext } from './context.ts';
-import { lateListIn } from './decide/late-members.ts';
+import { lateListIn, possibleJoinersOf } from './decide/late-members.ts';
 import { othersOf } from './decide/members.ts';
 import type { DiskFacts, OldCluster, OldMember, PastRun, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
@@ -71,6 +71,8 @@ export async function readSituation(
   const own = await checkOwnDisk(evidence, current, context);
   const unlisted = await probeUnlisted(evidence, current, probe);
   const staleMembers = await probeStaleMembers(evidence, journal, cluster, probe);
+  // An earlier cluster can run again on hosts that have never joined this one. A recovery takes them out of `initial-cluster`.
+  await probe.probeMembers(possibleJoinersOf([current], cluster.successions));
   const observed = await probe.observe([current], reads, recorded);
 
   const servesData = revisions.local !== undefined && revisions.local > EMPTY_REVISION;

@@ -206,6 +206,17 @@ test('hosts that join during a recovery, and are then cut off, are neither overl
   expect(await recover(c, ['--undo'], { code: 3 })).toContain(`--undo\` on ${a.address}`);
 });
 
+test('a recovered cluster is not recovered again beside its predecessor, whose hosts its settings no longer name', async () => {
+  const victim = await startVictim(site, ['p1', 'p2', 'p3'], '3.6');
+  const [a, b, c] = victim.hosts;
+  await Promise.all([b, c].map((host) => host.sh('systemctl stop etcd')));
+  await recover(a, ['--lost', 'p2,p3']);
+  await a.sh('systemctl stop etcd');
+  await Promise.all([b, c].map((host) => host.sh('systemctl start etcd')));
+  await untilWritten(victim, b, 'the old cluster');
+  expect(await recover(a, ['--from-data-dir', DATA], { code: 14 })).toContain('may accept writes, although a recovery has superseded it');
+});
+
 test('a learner whose only voter is off is diagnosed, and recovered only after a declaration', async () => {
   const victim = await startVictim(site, ['l1'], '3.6');
   const { etcd } = victim;
