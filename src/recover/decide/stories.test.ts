@@ -545,6 +545,12 @@ test('a cluster is no rival once a recovery has superseded it, even if an operat
   expect(script.world.isCovered).toBe(true);
 });
 
+test('emptied learners form no cluster with writes of its own', () => {
+  const script = new Script(1, 2);
+  script.suffer('n1', 'sees the others emptied');
+  expect(script.world.host('n2').data?.writes).toEqual(script.world.acknowledged);
+});
+
 test('an acceptance before the first backup does not hide the writes of another cluster with the same ID', () => {
   const script = new Script(2);
   const { world } = script;

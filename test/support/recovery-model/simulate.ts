@@ -175,7 +175,9 @@ export class Story {
     const isUntouched = world.hosts.every(
       ({ journal, process, data }) => journal === undefined && process === undefined && data?.history === 0,
     );
-    if (!isUntouched || others.length < 2) return;
+    // Learners alone accept no write.
+    const hasVoter = world.initial.some(({ name, learner }) => name !== kept.name && !learner);
+    if (!isUntouched || others.length < 2 || !hasVoter) return;
     kept.isStopped = world.isTampered = true;
     const writes = Array.from({ length: world.random.below(2 * kept.data!.writes.length + 2) }, () => world.next());
     for (const host of others) {
