@@ -551,6 +551,18 @@ test('emptied learners form no cluster with writes of its own', () => {
   expect(script.world.host('n2').data?.writes).toEqual(script.world.acknowledged);
 });
 
+test.each(['--undo', '--join n2'])('%s names the backup of a new member that an operator has started', (args) => {
+  const script = new Script(2);
+  const host = script.world.host('n1');
+  script.suffer('n2', 'stops etcd');
+  script.recover('n1', OWN_DATA, ({ journal }) => journal?.done.includes('check') === true);
+  script.suffer('n1', 'kills recover');
+  host.isHeld = false;
+  script.story.write();
+  backUp(script.world, host.data!);
+  expect(script.recover('n1', args)).toContain('in backup backup-0');
+});
+
 test('an acceptance before the first backup does not hide the writes of another cluster with the same ID', () => {
   const script = new Script(2);
   const { world } = script;

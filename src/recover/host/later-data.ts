@@ -1,10 +1,12 @@
 /** Between two runs, an operator may have started the new member, or restored other data. A journal does not show that. */
+import { newestBackupOf } from '../../changes/newest-point.ts';
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { readAttempts } from '../../platform/attempts/read.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
+import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
 import type { RecoverContext } from '../context.ts';
 import { listsOnly } from '../decide/join.ts';
@@ -27,6 +29,19 @@ async function isOnlyMember({ member }: SavedJournal, signal: AbortSignal): Prom
 
 /** Returns what is given up if a run is taken back that has not opened its member to clients. */
 export async function readUnexpectedData(journal: SavedJournal, context: RecoverContext): Promise<DataCopy[]> {
+  return [...(await readUnexpectedDisk(journal, context)), ...(await readUnexpectedBackup(journal, context))];
+}
+
+/** The daemon backs up a new member that an operator has started. After the take-back, that backup no longer counts. */
+async function readUnexpectedBackup({ successor }: SavedJournal, { inputs, signal }: RecoverContext): Promise<DataCopy[]> {
+  const { catalog } = inputs;
+  if (catalog === undefined || successor === undefined) return [];
+  const backup = newestBackupOf(catalog, successor);
+  if (backup === undefined) return [];
+  return readStoredCopies(await listStoredData(catalog, inputs, signal), [backup], signal);
+}
+
+async function readUnexpectedDisk(journal: SavedJournal, context: RecoverContext): Promise<DataCopy[]> {
   const content = await identifyContent(journal);
   if (content === 'old') return [];
   const disk = await readDiskCopy(journal.member, context.signal);

@@ -11,7 +11,7 @@ import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecis
 import { recoveriesLeadingTo } from '../../../src/recover/decide/ancestors.ts';
 import { givenUpByUndo } from '../../../src/recover/decide/undo.ts';
 import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn, withPeersIdentified } from './facts.ts';
-import { atAddress, declaredLost, inStore, onDisk, onDisks, showAccount, showLaterWrites, silentCluster } from './screens.ts';
+import { atAddress, declaredLost, inStore, onDisk, onDisks, type Seen, showAccount, showLaterWrites, silentCluster } from './screens.ts';
 import { addAndPromote, readTarget, type Run, runStep, type StepName } from './steps.ts';
 import { clientUrlOf, type Data, type Host, isPublic, type ModelJournal, type ModelRebuild, type World, generationOf } from './world.ts';
 
@@ -165,7 +165,10 @@ function* execute(
     yield* perform(run, last!, undoOrder(shape(last!), last!));
   } else if (plan.action === 'join') {
     if (plan.start === 'take-back') {
-      showAccount(world, plan.succession && world.host(joinHostOf(facts.command)).data, onDisks(host, last!.old));
+      showAccount(world, plan.succession && world.host(joinHostOf(facts.command)).data, [
+        ...onDisks(host, last!.old),
+        ...unexpectedBackupOf(last!, run),
+      ]);
       last!.state = 'undoing';
       yield* perform(run, last!, takeBackOrder(shape(last!), last!));
       earlier.push(...recoveriesLeadingTo(last!.old?.clusterId, last!.earlier));
@@ -205,9 +208,19 @@ function showRebuild({ world, host, hasStore }: Run, { source, old, successor, r
   if (source !== old) showLaterWrites(world, source, seen);
 }
 
+function unexpectedBackupOf({ successor }: ModelJournal, { world, hasStore }: Pick<Run, 'world' | 'hasStore'>): Seen[] {
+  const backup = world.store.backups.findLast(({ clusterId }) => clusterId === successor);
+  return hasStore && backup !== undefined ? inStore(world, true, [backup]) : [];
+}
+
 function showUndo({ world, host, hasStore, lost }: Run, journal: ModelJournal, cluster: OldCluster | undefined): void {
   const declared = givenUpByUndo(journal, cluster, lost).map(({ name }) => declaredLost(world, name));
-  if (!mayBeInUse(journal)) return showAccount(world, journal.old, [...(host.data === journal.old ? [] : onDisk(host)), ...declared]);
+  if (!mayBeInUse(journal))
+    return showAccount(world, journal.old, [
+      ...(host.data === journal.old ? [] : onDisk(host)),
+      ...unexpectedBackupOf(journal, { world, hasStore }),
+      ...declared,
+    ]);
   const others = othersOf(cluster === undefined ? [] : [cluster]).map(({ name }) => atAddress(world, host, name));
   showAccount(world, journal.old, [
     ...onDisk(host),
