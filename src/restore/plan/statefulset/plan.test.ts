@@ -114,7 +114,7 @@ describe('the steps', () => {
       ),
       'the output',
     );
-    const script = (containerOf(job as JsonObject)['command'] as string[])[2];
+    const script = (containerOf(job)['command'] as string[])[2];
     expect(shell(`(ROLLBACK=; ${script}); echo $?`)).toMatch(/^nothing changed.*\n1\n$/);
     expect(shell(`(ROLLBACK='echo done'; ${script}); echo $?`)).toBe('done\n0\n');
   });
