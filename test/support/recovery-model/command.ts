@@ -286,8 +286,10 @@ function declare(
   const members = resolveLost(known, clusters, isResumed);
   const refusal = findUndeclared(needed, members);
   if (refusal !== undefined) throw refusal;
+  // The own journal can name a cluster whose data was replaced since. Nobody turns off the host that runs the command for that.
+  const hasBuilt = (each: Host, clusterId: string): boolean => each !== host && each.journal?.successor === clusterId;
   const hosts = declaredOffBy(host, { mode, lost }).flatMap((word) =>
-    world.hosts.filter((each) => each.name === word || each.data?.clusterId === word || each.journal?.successor === word),
+    world.hosts.filter((each) => each.name === word || each.data?.clusterId === word || hasBuilt(each, word)),
   );
   for (const each of hosts.filter(({ isDead }) => !isDead)) {
     const { state } = members.find(({ name }) => name === each.name) ?? {};
