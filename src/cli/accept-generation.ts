@@ -56,7 +56,7 @@ export async function showLossOfFlag(invocation: Invocation, settings: ClusterCo
 function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' }>, generation: Generation): string {
   if (plan.kind === 'running')
     return `the running cluster ${plan.next.clusterId} is accepted (${plan.next.reason}): its next backup starts a new generation`;
-  if (isAccepted(generation))
+  if (isAccepted(generation) && plan.uncertainIds.length > 0)
     return `${plan.uncertainIds.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`;
   return `${nameOf(generation)} is accepted; the newest verified backup of each earlier generation is kept until you release it`;
 }

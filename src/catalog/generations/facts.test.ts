@@ -11,6 +11,7 @@ const ofCluster = { lineage: IMPORTED_GENERATION, clusterId: 'b' };
 test.each([
   ['acceptance', { ...ofGeneration, kind: 'accept', backup, reason: 'moved' }],
   ['advance-acceptance', { ...ofCluster, kind: 'restore', reason: 'rebuilt' }],
+  ['advance-acceptance', { ...ofCluster, kind: 'restore', backup, reason: 'rebuilt' }],
   ['restore', { ...ofGeneration, kind: 'restore', restore: sampleRestore({ clusterId: 'b' }) }],
   ['restore-without-record', { ...ofCluster, kind: 'restore' }],
   ['succession', { ...ofCluster, kind: 'succession', succession: sampleSuccession() }],

@@ -13,8 +13,8 @@ export type NewFact = Exclude<Meaning, UnreadableSuccession> & { readonly cluste
 type Meaning =
   /** An operator has accepted the generation. Discontinuities after `backup` are not covered. */
   | { readonly kind: 'acceptance'; readonly generationId: string; readonly backup: string | undefined; readonly reason: string | undefined }
-  /** An operator has accepted a running cluster, whose generation starts with its next backup. */
-  | { readonly kind: 'advance-acceptance'; readonly reason: string }
+  /** An operator has accepted a running cluster, whose generation starts with its next backup. `backup` was the newest at that time. */
+  | { readonly kind: 'advance-acceptance'; readonly reason: string; readonly backup?: string | undefined }
   /** `restore` has created the cluster. It may replace its source, or run beside it as a clone. */
   | { readonly kind: 'restore'; readonly sourceGenerationId: string; readonly record: RestoreRecord }
   /**
@@ -53,7 +53,7 @@ function meaningOf({ kind, lineage: generationId, backup, reason, restore, succe
       return { kind: 'acceptance', generationId, backup, reason };
     case 'restore':
       if (restore !== undefined) return { kind: 'restore', sourceGenerationId: generationId, record: restore };
-      if (reason !== undefined) return { kind: 'advance-acceptance', reason };
+      if (reason !== undefined) return { kind: 'advance-acceptance', reason, backup };
       return { kind: 'restore-without-record', sourceGenerationId: generationId };
     case 'succession':
       return succession === undefined ? { kind: 'succession-without-record' } : { kind: 'succession', record: succession };

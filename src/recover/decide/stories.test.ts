@@ -576,6 +576,33 @@ test('an acceptance before the first backup does not hide the writes of another 
   expect(world.trace.at(-1)).toContain('the writes that only backup backup-0 has');
 });
 
+test('an acceptance before the first backup does not hide what the old cluster backs up afterwards', () => {
+  const script = new Script(2);
+  const { world } = script;
+  world.isManual = world.isTampered = true;
+  for (const { name, data } of world.hosts) Object.assign(data!, { history: world.next(), members: [{ name, learner: false }] });
+  backUp(world, world.host('n1').data!);
+  acceptCluster(world, world.host('n2'));
+  script.story.write();
+  for (const { data } of world.hosts) backUp(world, data!);
+  script.suffer('n1', 'is lost');
+  script.finish();
+  expect(world.trace.at(-1)).toContain('the writes that only backup backup-1 has');
+});
+
+test('the host that runs the command stays on if only its journal names the lost cluster', () => {
+  const script = new Script(1);
+  const { world } = script;
+  const host = world.host('n1');
+  const original = { ...host.data! };
+  script.recover('n1', '--from-data-dir /data');
+  const replaced = script.clusterOn('n1');
+  world.isManual = world.isTampered = true;
+  Object.assign(host.data!, original);
+  script.recover('n1', `--from-data-dir /data --lost ${replaced}`);
+  expect(script.writable()).toEqual(['n1']);
+});
+
 test('it is a limit if a cluster is rolled back between its acceptance and its first backup', () => {
   const script = new Script(1);
   const { world } = script;

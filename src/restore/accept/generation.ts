@@ -4,6 +4,7 @@ import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { nothingFound } from '../../catalog/find.ts';
 import { isAnnounced } from '../../catalog/generations/announcements.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
+import { highestBackupId, unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { Generation } from '../../catalog/generations/types.ts';
@@ -74,7 +75,8 @@ export async function planAcceptance(request: AcceptanceRequest, context: JobCon
     const isOtherCluster = probe.next.clusterId !== newestGenerationOf(catalog).clusterId;
     if (areAccepted || isOtherCluster) return runningPlanOf(request, probe.next, await readLoss(request, probe, context));
   }
-  if (!areAccepted) return planStored(request, probe, context);
+  const hasUnseenBackups = unseenBackupsOf(catalog).length > 0;
+  if (!areAccepted || hasUnseenBackups) return planStored(request, probe, context);
   if (probe.kind === 'unknown') return { kind: 'nothing', probeFailure: probe.failure };
   return planRollbackInChangeLog(request, probe, context);
 }
@@ -114,8 +116,13 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
 }
 
 /** As after a restore, the generation gets its ID only with its first backup. */
-function runningPlanOf({ reason }: AcceptanceRequest, next: NewHistory, loss: LossAccount): AcceptancePlan {
-  const fact = { kind: 'advance-acceptance', clusterId: next.clusterId, reason: reason ?? next.reason } as const;
+function runningPlanOf({ catalog, reason }: AcceptanceRequest, next: NewHistory, loss: LossAccount): AcceptancePlan {
+  const fact = {
+    kind: 'advance-acceptance',
+    clusterId: next.clusterId,
+    reason: reason ?? next.reason,
+    backup: highestBackupId(catalog),
+  } as const;
   return { kind: 'running', next, fact, loss };
 }
 

@@ -1,5 +1,6 @@
 /** Finds the histories in the stores: the newest backup of a generation, and the change log after it. */
 import { isAccepted } from '../../catalog/generations/states.ts';
+import { unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
@@ -33,9 +34,10 @@ export async function listStoredData(catalog: Catalog, inputs: StoreInputs, sign
 /** Returns the newest backup of each history that no operator has given up, oldest first. */
 export function openBackupsOf(catalog: Catalog): Backup[] {
   const counting = catalog.backups.filter((backup) => holdsHistory(backup) && backup.supersededBy === undefined);
+  const unseen = unseenBackupsOf(catalog);
   const generations = catalog.generations.flatMap((generation) => {
     const newest = counting.findLast(({ generationId }) => generationId === generation.id);
-    return newest === undefined ? [] : { newest, accepted: isAccepted(generation) };
+    return newest === undefined ? [] : { newest, accepted: isAccepted(generation), hasUnseenBackup: unseen.includes(newest) };
   });
   return openGenerationsOf(generations).map(({ newest }) => newest);
 }

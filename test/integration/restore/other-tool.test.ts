@@ -48,6 +48,29 @@ test('backups of a cluster that etcdutl restored are refused until accept-cluste
   expect((await warden(['accept-cluster', '--from', store, ...endpoints])).stdout).toContain('is already accepted');
 });
 
+test('doctor names what the old cluster has backed up after the acceptance, until the operator accepts that too', async () => {
+  const shared = join(directory, 'shared');
+  await using old = await startCluster({ minor: '3.6', members: 1 });
+  await using rebuilt = await startCluster({ minor: '3.6', members: 1 });
+  const ofRebuilt = ['--from', shared, '--endpoints', rebuilt.endpoints[0]!];
+  const writeAndBackUp = async (cluster: typeof old, key: string): Promise<string> => {
+    await cluster.etcdctl(['put', key, 'value']);
+    const { code, stdout } = await warden(['backup', '--json', '--to', shared, '--endpoints', cluster.endpoints[0]!]);
+    expect(code, stdout).toBe(0);
+    return JSON.parse(stdout).id;
+  };
+  await writeAndBackUp(old, 'seen');
+  expect(await warden(['accept-cluster', ...ofRebuilt])).toMatchObject({ code: 0 });
+  const unseen = await writeAndBackUp(old, 'unseen');
+  await old.stop();
+  await writeAndBackUp(rebuilt, 'new');
+
+  expect((await warden(['doctor', '--json', ...ofRebuilt])).stdout).toContain('writes-left-behind');
+  const { loss } = JSON.parse((await warden(['accept-cluster', '--json', ...ofRebuilt])).stdout);
+  expect(loss.givenUp).toMatchObject([{ name: unseen }]);
+  expect((await warden(['doctor', '--json', ...ofRebuilt])).stdout).not.toContain('writes-left-behind');
+});
+
 test('in a terminal, `restore --json --replace` needs --yes; without a terminal, --replace is enough', async () => {
   const [site] = await newSites(1, join(directory, 'sites'));
   mkdirSync(join(site!.dataDir, 'member'), { recursive: true });

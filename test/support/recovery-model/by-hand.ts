@@ -79,6 +79,7 @@ export class ManualOperator {
       start(host);
     }
     world.store.accepted.add(generationOf(restored));
+    world.seenBackups = Infinity;
     return true;
   }
 }
@@ -102,6 +103,7 @@ export function acceptCluster(world: World, host: Host): boolean {
   if (supersededBy(records, data.clusterId) === undefined) {
     if (world.store.accepted.has(generationOf(data))) return false;
     showAccount(world, data, inStore(world, true));
+    world.seenBackups = hasBackup(world, data) ? Infinity : world.store.backups.length;
     if (hasBackup(world, data)) world.store.accepted.add(generationOf(data));
     else world.announced.set(data.clusterId, data.history);
     return true;
@@ -115,7 +117,7 @@ export function acceptCluster(world: World, host: Host): boolean {
   };
   const backups = losers.flatMap((id) => world.store.backups.findLast(({ clusterId }) => clusterId === id) ?? []);
   showAccount(world, data, [...losers.map(sideOf), ...inStore(world, true, backups)]);
-  world.store.records.push(...chosen);
+  world.storeRecords(chosen);
   for (const [id, successor] of world.successors) successor.isEnded ||= losers.includes(id);
   return true;
 }

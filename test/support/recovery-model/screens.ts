@@ -74,7 +74,12 @@ export function openBackupsOf(world: World): Data[] {
     store.backups.filter((backup) => !isOverruled(world, backup)),
     generationOf,
   );
-  const generations = Array.from(byGeneration, ([key, backups]) => ({ newest: backups.at(-1)!, accepted: store.accepted.has(key) }));
+  const unseen = store.backups.slice(world.seenBackups);
+  const generations = Array.from(byGeneration, ([key, backups]) => ({
+    newest: backups.at(-1)!,
+    accepted: store.accepted.has(key),
+    hasUnseenBackup: unseen.includes(backups.at(-1)!),
+  }));
   return openGenerationsOf(generations).map(({ newest }) => newest);
 }
 

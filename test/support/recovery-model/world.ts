@@ -82,6 +82,8 @@ export class World {
   readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
   /** By cluster ID: the history that was accepted before its first backup. */
   readonly announced = new Map<string, number>();
+  /** The number of backups at such an acceptance, until the next decision. */
+  seenBackups = Infinity;
   /** The backups that stopped counting when another history took such an acceptance. */
   readonly closedUnseen: Data[] = [];
   readonly catalogs = new CatalogCache<Data>();
@@ -150,6 +152,11 @@ export class World {
 
   idOf(backup: Data): string {
     return `backup-${this.store.backups.indexOf(backup)}`;
+  }
+
+  storeRecords(records: readonly Succession[]): void {
+    this.store.records.push(...records);
+    if (records.length > 0) this.seenBackups = Infinity;
   }
 
   note(text: string): void {
