@@ -131,7 +131,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
           rollback.wait,
         ].join('\n'),
         [
-          'when each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps between the check and this one:',
+          'the Job of a volume that had no data fails: replace its member afterwards. When each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps between the check and this one:',
           ...startPods,
         ].join('\n'),
       ],
