@@ -4,6 +4,7 @@ import { isAnnounced } from '../../catalog/generations/announcements.ts';
 import { dataLossOf } from '../../catalog/generations/emptied.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
 import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.ts';
+import { unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
 import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
@@ -46,8 +47,9 @@ export async function findWritesLeftBehind(
     return open.flatMap((backup): Finding[] => {
       const lacking = givenUp.find(({ name }) => name === backup.id);
       if (lacking === undefined) return [];
-      // Compaction often prevents the comparison with the cluster's own backups.
-      if (lacking.certainty === 'unknown' && isOwn(backup, catalog, view)) return [];
+      // Compaction often prevents the comparison with the cluster's own backups, and with those of a cluster that it has replaced.
+      const needsProof = isOwn(backup, catalog, view) || unseenBackupsOf(catalog).includes(backup);
+      if (lacking.certainty === 'unknown' && needsProof) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
       const newerData = newestPointAfter(backup, stored.segments);
       const backupHosts = mayBeFromCopy(backup, catalog, view) ? describeHosts(catalog, backup.manifest.clusterId) : undefined;

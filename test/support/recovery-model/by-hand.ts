@@ -79,7 +79,6 @@ export class ManualOperator {
       start(host);
     }
     world.store.accepted.add(generationOf(restored));
-    world.seenBackups = Infinity;
     return true;
   }
 }
@@ -101,11 +100,12 @@ export function acceptCluster(world: World, host: Host): boolean {
   const responding = world.hosts.filter((each) => responds(host, each));
   const records = mergeSuccessions([...world.store.records, ...responding.flatMap((each) => each.data!.records)]);
   if (supersededBy(records, data.clusterId) === undefined) {
-    if (world.store.accepted.has(generationOf(data))) return false;
+    const isFullyAccepted = world.store.accepted.has(generationOf(data)) && !world.seenBackups.has(generationOf(data));
+    if (isFullyAccepted) return false;
     showAccount(world, data, inStore(world, true));
-    world.seenBackups = hasBackup(world, data) ? Infinity : world.store.backups.length;
+    world.seenBackups.delete(generationOf(data));
     if (hasBackup(world, data)) world.store.accepted.add(generationOf(data));
-    else world.announced.set(data.clusterId, data.history);
+    else world.announced.set(data.clusterId, { history: data.history, seenBackups: world.store.backups.length });
     return true;
   }
   const chosen = withWinner(records, data.clusterId, new Date(0));
@@ -117,7 +117,7 @@ export function acceptCluster(world: World, host: Host): boolean {
   };
   const backups = losers.flatMap((id) => world.store.backups.findLast(({ clusterId }) => clusterId === id) ?? []);
   showAccount(world, data, [...losers.map(sideOf), ...inStore(world, true, backups)]);
-  world.storeRecords(chosen);
+  world.store.records.push(...chosen);
   for (const [id, successor] of world.successors) successor.isEnded ||= losers.includes(id);
   return true;
 }
@@ -130,7 +130,8 @@ function hasBackup({ store }: World, { clusterId, history }: Data): boolean {
 export function backUp(world: World, data: Data): void {
   const meant = world.announced.get(data.clusterId);
   if (meant !== undefined && !hasBackup(world, data)) {
-    if (meant !== data.history) world.closedUnseen.push(...openBackupsOf(world));
+    if (meant.history !== data.history) world.closedUnseen.push(...openBackupsOf(world));
+    world.seenBackups.set(generationOf(data), meant.seenBackups);
     world.announced.delete(data.clusterId);
     world.store.accepted.add(generationOf(data));
   }

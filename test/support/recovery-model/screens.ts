@@ -74,7 +74,8 @@ export function openBackupsOf(world: World): Data[] {
     store.backups.filter((backup) => !isOverruled(world, backup)),
     generationOf,
   );
-  const unseen = store.backups.slice(world.seenBackups);
+  const lastAccepted = [...byGeneration.keys()].findLast((key) => store.accepted.has(key)) ?? '';
+  const unseen = store.backups.slice(world.seenBackups.get(lastAccepted) ?? Infinity);
   const generations = Array.from(byGeneration, ([key, backups]) => ({
     newest: backups.at(-1)!,
     accepted: store.accepted.has(key),

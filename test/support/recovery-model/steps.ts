@@ -63,7 +63,7 @@ export function* runStep(name: StepName, journal: ModelJournal, run: Run): Work 
   } else if (name === 'undo-start-etcd') startOld(journal, run);
   else if (name === 'undo-withdraw') {
     journal.owesStores = !isStored;
-    if (isStored) world.storeRecords(withdrawnOn(host));
+    if (isStored) world.store.records.push(...withdrawnOn(host));
   } else if (journal.mode === 'join') yield* runJoinStep(name, journal, run);
   else yield* runRebuildStep(name, journal, run);
 }
@@ -99,7 +99,7 @@ function* runRebuildStep(name: StepName, journal: ModelRebuild, run: Run): Work 
     // An operator has started the new member, which supersedes the old clusters all the same.
     if (!world.successors.has(journal.successor!)) endSuperseded(journal, world);
     record(journal, run);
-  } else if (name === 'publish' && isStored) world.storeRecords([...journal.earlier, ...journal.successions]);
+  } else if (name === 'publish' && isStored) world.store.records.push(...journal.earlier, ...journal.successions);
   else if (name === 'backup' && isStored) {
     world.store.backups.push({ ...host.data! });
     world.store.accepted.add(generationOf(host.data!));

@@ -81,9 +81,9 @@ export class World {
   readonly initial: readonly Seat[];
   readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
   /** By cluster ID: the history that was accepted before its first backup. */
-  readonly announced = new Map<string, number>();
-  /** The number of backups at such an acceptance, until the next decision. */
-  seenBackups = Infinity;
+  readonly announced = new Map<string, { history: number; seenBackups: number }>();
+  /** By generation: the number of backups at such an acceptance, until an operator accepts it again. */
+  readonly seenBackups = new Map<string, number>();
   /** The backups that stopped counting when another history took such an acceptance. */
   readonly closedUnseen: Data[] = [];
   readonly catalogs = new CatalogCache<Data>();
@@ -152,11 +152,6 @@ export class World {
 
   idOf(backup: Data): string {
     return `backup-${this.store.backups.indexOf(backup)}`;
-  }
-
-  storeRecords(records: readonly Succession[]): void {
-    this.store.records.push(...records);
-    if (records.length > 0) this.seenBackups = Infinity;
   }
 
   note(text: string): void {
