@@ -64,6 +64,15 @@ describe('after an undo, the old member', () => {
 
   test.each<[string, RegExp, Observation, PastRun, More?]>([
     ['if members that are declared lost run', /--join 10.0.0.2`$/, observed(ALL_UP, { running }), joinRun(), { lost: ['n2,n3'] }],
+    [
+      'if a member that only the record lists may run again, although it was declared lost',
+      /--join 10.0.0.2`$/,
+      observed(['self', 'replaced'], {
+        running,
+        successions: [succession({ lost: ['n3'], members: clusterOf(STOPPED).members.map((each) => ({ ...each, voter: true })) })],
+      }),
+      joinRun(),
+    ],
     ['beside a rival that does not respond', /add --lost b2$/, observed(STOPPED, { successions: [succession()] }), rebuildRun()],
     ['beside a rival that runs', /--join 10.0.0.2`$/, observed(STOPPED, { running, successions: [succession()] }), rebuildRun()],
     ['beside its successor and a claim', /--join 10.0.0.2`$/, observed(STOPPED, { running, claims: [claimOf('e5')] }), joinRun()],

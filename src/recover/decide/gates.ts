@@ -103,7 +103,9 @@ function couldRegainQuorum(observed: Observation, lost: readonly string[]): bool
   const { clusterId, members } = ownClusterOf(observed);
   const recoveries = observed.successions.filter(({ predecessor }) => predecessor === clusterId);
   const declared = [...lost, ...recoveries.flatMap((each) => each.lost)];
-  const staysOff = (member: OldMember): boolean => isUnreachable(member) && isDeclared(member, declared);
+  // Only the members of this host's list were probed. Another may have been started since a recovery declared it off.
+  const wasProbed = ({ peerUrls }: OldMember): boolean => members.some((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+  const staysOff = (member: OldMember): boolean => isUnreachable(member) && isDeclared(member, wasProbed(member) ? declared : lost);
   const canVote = (member: OldMember): boolean => !member.learner && member.state !== 'replaced' && !staysOff(member);
   // This member may have stopped before the last change of the list, which the recovery has recorded.
   const recorded = recoveries.map((each) => recordedMembersOf(each, observed)).filter((list) => list.some(({ state }) => state === 'self'));
