@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { acceptCluster, backUp } from '../../../test/support/recovery-model/by-hand.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
-import type { Fault } from '../../../test/support/recovery-model/simulate.ts';
+import { type Fault, parseCommand } from '../../../test/support/recovery-model/simulate.ts';
 
 const OWN_DATA = '--from-data-dir /data';
 
@@ -588,6 +588,20 @@ test('an acceptance before the first backup does not hide what the old cluster b
   script.suffer('n1', 'is lost');
   script.finish();
   expect(world.trace.at(-1)).toContain('the writes that only backup backup-1 has');
+});
+
+test('it is a false declaration if a recovery is declared lost between its last look at the store and its start', () => {
+  const script = new Script(2);
+  const { world, story } = script;
+  const [first, second] = [world.host('n1'), world.host('n2')];
+  script.suffer('n2', 'changes sides');
+  story.type({ host: first, command: parseCommand('--lost n2') }, false);
+  script.proceed('n1', ({ claim }) => claim !== undefined);
+  story.advance(first);
+  story.type({ host: second, command: parseCommand(`--lost n1,${first.claim!.successor}`) }, false);
+  script.proceed('n2');
+  script.proceed('n1');
+  expect([script.writable(), [...world.limits]]).toEqual([['n1', 'n2'], ['false declaration']]);
 });
 
 test('the host that runs the command stays on if only its journal names the lost cluster', () => {

@@ -192,7 +192,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     }
     if (gate.action === 'go') {
       endSuperseded(journal, world);
-      checkRivals(journal, reachedStore, run);
+      checkRivals(journal, reachedStore, stored, run);
       world.unseenBy.set(journal.successor!, unseen);
       journal.mayHaveServed = true;
       yield;
@@ -212,7 +212,7 @@ function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {
 }
 
 /** Judges a start by what the model knows, without the product's rules. */
-function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean, { world, host }: Run): void {
+function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean, stored: Recorded, { world, host }: Run): void {
   const superseded = rebuild.clusters.map(({ clusterId }) => clusterId);
   const asked = othersOf(rebuild.clusters).map(({ name }) => world.host(name));
   for (const [id, other] of world.successors) {
@@ -223,6 +223,10 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
     const isRelated = world.store.claims.some(
       (claim) => claim.successor === id && claim.predecessors.some((each) => superseded.includes(each)),
     );
+    // A rival can claim after this host has read the store only if its operator has declared this cluster lost.
+    const hasDeclaredThis = world.store.claims.some((claim) => claim.successor === id && claim.predecessors.includes(successor!));
+    const wasRead = stored.claims.some((claim) => claim.successor === id);
+    if (hasDeclaredThis && !wasRead && !isSeen && world.limits.has('false declaration')) continue;
     // After a manual restore, a successor may be that of a cluster with another ID.
     const isStored = reachedStore && other.reachedStore;
     if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
