@@ -59,7 +59,7 @@ export function fakeClock(startMs: number): FakeClock {
 export async function settle(): Promise<void> {
   for (let quiet = 0; quiet < 12; quiet += 1) {
     await new Promise((resolve) => setImmediate(resolve));
-    if (process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq'))) quiet = 0;
+    if (process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq') || name === 'CloseReq')) quiet = 0;
   }
 }
 
