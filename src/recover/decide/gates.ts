@@ -2,7 +2,7 @@
 import { type Succession, supersededBy } from '../../format/succession.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf } from './members.ts';
+import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf, shareAddress } from './members.ts';
 import { hasChangedHost, hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import { isDeclaredLost, isLeftRunning, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';
@@ -104,7 +104,7 @@ function couldRegainQuorum(observed: Observation, lost: readonly string[]): bool
   const recoveries = observed.successions.filter(({ predecessor }) => predecessor === clusterId);
   const declared = [...lost, ...recoveries.flatMap((each) => each.lost)];
   // Only the members of this host's list were probed. Another may have been started since a recovery declared it off.
-  const wasProbed = ({ peerUrls }: OldMember): boolean => members.some((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+  const wasProbed = (member: OldMember): boolean => members.some((each) => shareAddress(each, member));
   const staysOff = (member: OldMember): boolean => isUnreachable(member) && isDeclared(member, wasProbed(member) ? declared : lost);
   const canVote = (member: OldMember): boolean => !member.learner && member.state !== 'replaced' && !staysOff(member);
   // This member may have stopped before the last change of the list, which the recovery has recorded.
@@ -116,7 +116,7 @@ function couldRegainQuorum(observed: Observation, lost: readonly string[]): bool
 function recordedMembersOf({ predecessor, members }: Succession, observed: Observation): OldMember[] {
   const taken = observed.running.filter(({ clusterId }) => clusterId !== predecessor).map(({ endpoint }) => endpoint);
   return members.map(({ id, name, peerUrls, clientUrls, voter }): OldMember => {
-    const probed = ownClusterOf(observed).members.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+    const probed = ownClusterOf(observed).members.find((each) => shareAddress(each, { peerUrls }));
     const isReplaced = clientUrls.some((url) => taken.includes(url));
     return { id, name, peerUrls, clientUrls, learner: !voter, state: probed?.state ?? (isReplaced ? 'replaced' : 'unknown') };
   });

@@ -1,7 +1,7 @@
 /** A recovered cluster grows while its hosts join, also after the next recovery has listed its members. */
 import type { WardenError } from '../../errors.ts';
 import { type Succession, successionsAround } from '../../format/succession.ts';
-import { findUndeclared, isDeclared, isRunning, mustBeDeclared, othersOf } from './members.ts';
+import { findUndeclared, isDeclared, isRunning, mustBeDeclared, othersOf, shareAddress } from './members.ts';
 import type { ConfirmedRebuild, OldCluster, OldMember, PastRun } from './types.ts';
 
 export interface LateMember {
@@ -33,8 +33,8 @@ export function withLateMembers(clusters: readonly OldCluster[], found: readonly
 
 type Identity = Pick<OldMember, 'id' | 'peerUrls'>;
 
-function isListedIn(clusters: readonly OldCluster[], { id, peerUrls }: Identity): boolean {
-  return clusters.some(({ members }) => members.some((each) => each.id === id || each.peerUrls.some((url) => peerUrls.includes(url))));
+function isListedIn(clusters: readonly OldCluster[], member: Identity): boolean {
+  return clusters.some(({ members }) => members.some((each) => each.id === member.id || shareAddress(each, member)));
 }
 
 /** Whether this member list adds hosts to the known ones. A list without a known member is that of a separate cluster. */

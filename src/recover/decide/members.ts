@@ -56,7 +56,7 @@ export function othersOf(clusters: readonly OldCluster[]): OldMember[] {
   return others.filter((member, index) => others.findIndex((each) => shareAddress(each, member)) === index);
 }
 
-function shareAddress(one: OldMember, other: OldMember): boolean {
+export function shareAddress(one: Pick<OldMember, 'peerUrls'>, other: Pick<OldMember, 'peerUrls'>): boolean {
   return one.peerUrls.some((url) => other.peerUrls.includes(url));
 }
 
