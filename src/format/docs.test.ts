@@ -25,7 +25,7 @@ const fullManifest: Required<Manifest> = {
   proof: { revision: '1', compactRevision: '1', hash: 1, members: ['m1'], tookMs: 1, bytes: 1 },
   unproved: { code: 'x', reason: 'x' },
   disagreement: { members: ['m2'], reason: 'x', wrong: [{ id: 'a1', name: 'm2' }] },
-  history: { relation: 'same', raftIndex: '1', records: ['41.0:09af'] },
+  history: { relation: 'same', raftIndex: '1', records: ['41.0:09af'], replaced: true },
   warnings: [{ code: 'x', message: 'x' }],
   imported: { name: 'x', sha256: 'd'.repeat(64), modified: '2026-11-22T10:00:00.123Z', members: 1, undated: true },
   files: {
@@ -78,6 +78,7 @@ const fullAcceptance: Required<Acceptance> = {
   ...sampleAcceptance(),
   backup: fullManifest.id,
   reason: 'x',
+  data: { revision: '41', records: ['41.0:09af'] },
   restore: fullRestore,
   succession: sampleSuccession(),
   cluster: 'prod',

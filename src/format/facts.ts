@@ -1,5 +1,6 @@
 /** Encodes and decodes checks of backups and facts about generations. They are immutable, and the newest of a kind wins. */
 import { WardenError } from '../errors.ts';
+import { MAX_FINGERPRINTS } from './fingerprint.ts';
 import { parseKey } from './object-keys.ts';
 import { parseJson, readProof, serialize, sanitizeText } from './manifest.ts';
 import { readEmbeddedRecord } from './restore-record.ts';
@@ -8,6 +9,7 @@ import { readEmbeddedSuccession } from './succession.ts';
 import type { Signer } from './sshsig.ts';
 import {
   decimal,
+  fingerprint,
   hexId,
   id,
   integer,
@@ -26,7 +28,7 @@ import {
   type Fields,
   type Reader,
 } from './json-readers.ts';
-import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type StoredCheck, type DrillStats } from './types.ts';
+import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type AcceptedData, type StoredCheck, type DrillStats } from './types.ts';
 
 export const FACT_SCHEMA = 1;
 
@@ -76,6 +78,7 @@ export const ACCEPTANCE_FIELDS: Fields<Acceptance> = {
   clusterId: hexId,
   backup: optional(id),
   reason: optional(text),
+  data: optional(record<AcceptedData>({ revision: decimal, records: list(fingerprint, MAX_FINGERPRINTS) })),
   restore: optional(readEmbeddedRecord as Reader<NonNullable<Acceptance['restore']>>),
   succession: optional(readEmbeddedSuccession as Reader<NonNullable<Acceptance['succession']>>),
   cluster: optional(name),

@@ -18,7 +18,7 @@ const full = sampleManifest({
   retention: '0123abcd',
   proof: { revision: '41', compactRevision: '12', hash: 4_294_967_295, members: ['m1'] },
   disagreement: { members: ['m2'], reason: 'm2 differs from m1' },
-  history: { relation: 'same', raftIndex: '50', records: ['41.0:09af'] },
+  history: { relation: 'same', raftIndex: '50', records: ['41.0:09af'], replaced: true },
   unproved: { code: 'no-root', reason: 'the user lacks the role root' },
   imported: { name: 'snapshot.db', sha256: 'e'.repeat(64), modified: '2026-11-22T09:00:00.000Z', members: 3, undated: true },
   files: {

@@ -122,6 +122,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
       relation: oneOf(...HISTORY_RELATIONS),
       raftIndex: decimal,
       records: list(fingerprint, MAX_FINGERPRINTS),
+      replaced: optional(onlyTrue),
     }),
   ),
   timings: record<Manifest['timings']>({ streamMs: integer, totalMs: integer }),

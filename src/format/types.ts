@@ -102,6 +102,8 @@ export interface Manifest {
     readonly raftIndex: string;
     /** Fingerprints of sampled records. See src/catalog/history/fingerprints.ts. */
     readonly records: readonly string[];
+    /** The generation lacks the data that an operator had accepted for its cluster ID. All its backups repeat this. */
+    readonly replaced?: true;
   };
   readonly timings: { readonly streamMs: number; readonly totalMs: number };
   /** A digest of the retention rules of the process that took the backup. See src/catalog/generations/forks.ts. */
@@ -263,6 +265,8 @@ export interface Acceptance {
    */
   readonly backup?: string;
   readonly reason?: string;
+  /** For a running cluster that an operator has accepted. */
+  readonly data?: AcceptedData;
   /** For `restore`. Also absent when the record has a newer schema than this version reads. */
   readonly restore?: RestoreRecord;
   /** For `succession`, on the same terms. */
@@ -270,6 +274,13 @@ export interface Acceptance {
   /** Present in signed facts, because the signature does not cover the object key. */
   readonly cluster?: string;
   readonly signature?: string;
+}
+
+/** Where the history of a cluster ended when it was accepted. */
+export interface AcceptedData {
+  readonly revision: string;
+  /** Fingerprints of its last records. Empty if they could not be read. */
+  readonly records: readonly string[];
 }
 
 /** Records that one cluster runs in place of another. Cluster and member IDs are in hex. See src/format/succession.ts. */

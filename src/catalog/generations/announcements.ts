@@ -1,8 +1,9 @@
 /**
  * A generation gets its ID only with its first backup. So a restore, a recovery or an operator *announces* a new
- * cluster by its cluster ID, and the first generation that then starts with this ID is accepted.
+ * cluster by its cluster ID, and the first generation that then starts with this ID is accepted. Other tools can replace
+ * the data and keep the ID, so an operator's acceptance holds only for the data that the cluster had.
  */
-import type { RestoreRecord } from '../../format/types.ts';
+import type { AcceptedData, RestoreRecord } from '../../format/types.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { type FactOf, factsOfKind, type GenerationFact } from './facts.ts';
 
@@ -47,19 +48,27 @@ export function isAnnounced(catalog: Pick<Catalog, 'backups' | 'facts'>, cluster
   return pendingAnnouncementOf(catalog, clusterId) !== undefined;
 }
 
+/** Returns the data that the next generation with this cluster ID must continue, if an operator has accepted it in advance. */
+export function acceptedDataOf(catalog: Pick<Catalog, 'backups' | 'facts'>, clusterId: string): AcceptedData | undefined {
+  const announcement = pendingAnnouncementOf(catalog, clusterId);
+  return announcement?.kind === 'advance-acceptance' ? announcement.data : undefined;
+}
+
 /**
  * Returns the first backup of the generation that was announced. It is only one, because another restore can produce the
  * same cluster ID.
  * @param firsts the first backup of each generation, oldest first
  */
 export function announcedStartOf<T extends Pick<Backup, 'timeMs' | 'manifest'>>(
-  { clusterId, time }: Announcement,
+  { kind, clusterId, time }: Announcement,
   firsts: readonly T[],
 ): T | undefined {
   const announcedMs = Date.parse(time);
   const withSameId = firsts.filter(({ manifest }) => manifest.clusterId === clusterId);
   const firstAfter = withSameId.find(({ timeMs }) => timeMs >= announcedMs);
-  return firstAfter ?? withSameId.findLast(({ timeMs }) => timeMs >= announcedMs - CLOCK_TOLERANCE_MS);
+  const start = firstAfter ?? withSameId.findLast(({ timeMs }) => timeMs >= announcedMs - CLOCK_TOLERANCE_MS);
+  const hasOtherData = kind === 'advance-acceptance' && start?.manifest.history?.replaced === true;
+  return hasOtherData ? undefined : start;
 }
 
 /** Returns the first backup of each generation, oldest first. */

@@ -102,6 +102,12 @@ export function refineAssignment(
   return { ...assignment, relation: 'unknown', accepts: request.acceptCluster ? reason : undefined, uncertainty };
 }
 
+/** For a cluster whose data was replaced after an operator had accepted it. Its backup is still taken. */
+export function withoutAcceptance(assignment: GenerationAssignment, { acceptCluster }: HistoryRequest): GenerationAssignment {
+  const opens = `${assignment.opens}, but its data has been replaced since`;
+  return { ...assignment, opens, announced: false, accepts: acceptCluster ? opens : undefined };
+}
+
 /** Returns the facts to store with a backup: the clones that it reveals, and the generation that the caller accepts with it. */
 export function factsOfBackup(
   catalog: Catalog,

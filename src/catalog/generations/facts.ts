@@ -3,7 +3,7 @@
  * meaning. Only this file knows that: everything else uses the union below, in which each kind has one meaning.
  */
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
-import type { Acceptance, RestoreRecord, Succession } from '../../format/types.ts';
+import type { Acceptance, AcceptedData, RestoreRecord, Succession } from '../../format/types.ts';
 
 export type GenerationFact = Meaning & { readonly clusterId: string; readonly time: string };
 
@@ -14,7 +14,12 @@ type Meaning =
   /** An operator has accepted the generation. Discontinuities after `backup` are not covered. */
   | { readonly kind: 'acceptance'; readonly generationId: string; readonly backup: string | undefined; readonly reason: string | undefined }
   /** An operator has accepted a running cluster, whose generation starts with its next backup. `backup` was the newest at that time. */
-  | { readonly kind: 'advance-acceptance'; readonly reason: string; readonly backup?: string | undefined }
+  | {
+      readonly kind: 'advance-acceptance';
+      readonly reason: string;
+      readonly backup?: string | undefined;
+      readonly data?: AcceptedData | undefined;
+    }
   /** `restore` has created the cluster. It may replace its source, or run beside it as a clone. */
   | { readonly kind: 'restore'; readonly sourceGenerationId: string; readonly record: RestoreRecord }
   /**
@@ -47,13 +52,13 @@ export function decodeFact(stored: Acceptance): GenerationFact {
   return { ...meaningOf(stored), clusterId: stored.clusterId, time: stored.time };
 }
 
-function meaningOf({ kind, lineage: generationId, backup, reason, restore, succession }: Acceptance): Meaning {
+function meaningOf({ kind, lineage: generationId, backup, reason, data, restore, succession }: Acceptance): Meaning {
   switch (kind) {
     case 'accept':
       return { kind: 'acceptance', generationId, backup, reason };
     case 'restore':
       if (restore !== undefined) return { kind: 'restore', sourceGenerationId: generationId, record: restore };
-      if (reason !== undefined) return { kind: 'advance-acceptance', reason, backup };
+      if (reason !== undefined) return { kind: 'advance-acceptance', reason, backup, data };
       return { kind: 'restore-without-record', sourceGenerationId: generationId };
     case 'succession':
       return succession === undefined ? { kind: 'succession-without-record' } : { kind: 'succession', record: succession };
@@ -77,7 +82,7 @@ export function storedFieldsOf(fact: NewFact): StoredFields {
     case 'acceptance':
       return { ...common, kind: 'accept', lineage: fact.generationId };
     case 'advance-acceptance':
-      return { ...common, kind: 'restore', lineage: IMPORTED_GENERATION };
+      return { ...common, kind: 'restore', lineage: IMPORTED_GENERATION, ...(fact.data !== undefined && { data: fact.data }) };
     case 'restore':
       return { ...common, kind: 'restore', lineage: fact.sourceGenerationId, restore: fact.record };
     case 'restore-without-record':

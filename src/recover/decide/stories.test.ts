@@ -617,7 +617,7 @@ test('the host that runs the command stays on if only its journal names the lost
   expect(script.writable()).toEqual(['n1']);
 });
 
-test('it is a limit if a cluster is rolled back between its acceptance and its first backup', () => {
+test('a screen names the lost writes if a cluster is rolled back between its acceptance and its first backup', () => {
   const script = new Script(1);
   const { world } = script;
   const host = world.host('n1');
@@ -630,7 +630,7 @@ test('it is a limit if a cluster is rolled back between its acceptance and its f
   host.data = { ...early, history: world.next() };
   backUp(world, host.data);
   script.finish();
-  expect([...world.limits]).toEqual(['replaced after acceptance']);
+  expect([...world.limits]).toEqual([]);
 });
 
 describe('a write that only a destroyed disk had', () => {

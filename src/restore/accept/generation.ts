@@ -20,6 +20,7 @@ import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData 
 import { withStores } from '../../store/stores.ts';
 import { clusterText } from '../../util/names.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
+import { readDataToAccept } from './accepted-data.ts';
 import { detectNewHistory, type NewHistory } from './new-history.ts';
 import { type ProbedCluster, probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
 
@@ -37,9 +38,11 @@ interface Recording {
   readonly loss: LossAccount;
 }
 
+/** The running cluster, which has no backup yet. */
+type RunningPlan = { readonly kind: 'running'; readonly next: NewHistory } & Recording;
+
 export type AcceptancePlan =
-  /** The running cluster, which has no backup yet. */
-  | ({ readonly kind: 'running'; readonly next: NewHistory } & Recording)
+  | RunningPlan
   /** The newest generation, with the backups that may not continue the ones before them. */
   | ({ readonly kind: 'stored'; readonly uncertainIds: readonly string[] } & Recording)
   | { readonly kind: 'nothing'; readonly probeFailure: Error | undefined };
@@ -73,7 +76,7 @@ export async function planAcceptance(request: AcceptanceRequest, context: JobCon
   if (probe.kind === 'running' && probe.next !== undefined) {
     // An unaccepted generation can also belong to a different cluster whose backups were copied here.
     const isOtherCluster = probe.next.clusterId !== newestGenerationOf(catalog).clusterId;
-    if (areAccepted || isOtherCluster) return runningPlanOf(request, probe.next, await readLoss(request, probe, context));
+    if (areAccepted || isOtherCluster) return planRunning(request, probe, probe.next, context);
   }
   const hasUnseenBackups = unseenBackupsOf(catalog).length > 0;
   if (!areAccepted || hasUnseenBackups) return planStored(request, probe, context);
@@ -116,12 +119,20 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
 }
 
 /** As after a restore, the generation gets its ID only with its first backup. */
-function runningPlanOf({ catalog, reason }: AcceptanceRequest, next: NewHistory, loss: LossAccount): AcceptancePlan {
+async function planRunning(
+  request: AcceptanceRequest,
+  running: ProbedCluster,
+  next: NewHistory,
+  context: JobContext,
+): Promise<RunningPlan> {
+  const { catalog, reason } = request;
+  const [data, loss] = await Promise.all([readDataToAccept(catalog, running, context.signal), readLoss(request, running, context)]);
   const fact = {
     kind: 'advance-acceptance',
     clusterId: next.clusterId,
     reason: reason ?? next.reason,
     backup: highestBackupId(catalog),
+    data,
   } as const;
   return { kind: 'running', next, fact, loss };
 }
@@ -148,9 +159,8 @@ async function planRollbackInChangeLog(request: AcceptanceRequest, running: Prob
   const clusterId = hex(running.view.clusterId);
   const isComparable = running.view.quorum && clusterId === newestGenerationOf(catalog).clusterId;
   if (!isComparable || isAnnounced(catalog, clusterId)) return nothing;
-  const loss = await readLoss(request, running, context);
-  if (loss.verdict !== 'lost') return nothing;
-  return runningPlanOf(request, { clusterId, reason: 'it does not continue the change log' }, loss);
+  const plan = await planRunning(request, running, { clusterId, reason: 'it does not continue the change log' }, context);
+  return plan.loss.verdict === 'lost' ? plan : nothing;
 }
 
 function readLoss(stores: ListedStores, { view, access }: ProbedCluster, context: JobContext): Promise<LossAccount> {

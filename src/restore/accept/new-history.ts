@@ -8,6 +8,7 @@ import { findLiveDifference } from '../../changes/recorder/live-records.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { detectReplacedData } from './accepted-data.ts';
 
 export interface NewHistory {
   /** The cluster ID in hex. */
@@ -29,6 +30,8 @@ export async function detectNewHistory(
   const clusterId = hex(view.clusterId);
   const reason = foreignHistoryReason(catalog, observedClusterOf(view), now.getTime());
   if (reason !== undefined) return { clusterId, reason };
+  if (await detectReplacedData(catalog, { view, access }, signal))
+    return { clusterId, reason: 'its data was replaced after the last acceptance' };
   const current = generationFor(catalog, clusterId);
   const newest = catalog.backups.findLast((backup) => backup.generationId === current?.id && backup.suspect === undefined);
   const [member] = chooseMembers(view, 'follower');

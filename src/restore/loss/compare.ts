@@ -45,6 +45,24 @@ export function compareCopies(kept: DataCopy, others: readonly DataCopy[], signa
   return Promise.all(others.map(async (other) => ({ ...other.history, evidence: await readEvidence(kept, other, signal) })));
 }
 
+/**
+ * Fingerprints the first record of each of the last revisions.
+ * @returns nothing if they cannot be read
+ * @throws only when the signal aborts
+ */
+export async function readNewestFingerprints(copy: DataCopy, salt: string, signal: AbortSignal): Promise<string[]> {
+  const { records } = copy;
+  const sample = sampleOf(copy, copy);
+  if (sample === undefined || records.kind === 'unreadable') return [];
+  try {
+    const digests = await withTimeout(COMPARE_TIMEOUT_MS, signal, (limited) => readDigests(records, { ...sample, salt }, limited));
+    return [...digests.values()].flatMap(([first]) => first ?? []);
+  } catch {
+    signal.throwIfAborted();
+    return [];
+  }
+}
+
 async function readEvidence(kept: DataCopy, other: DataCopy, signal: AbortSignal): Promise<Evidence> {
   const [ours, theirs] = [kept.records, other.records];
   if (theirs.kind === 'unreadable') return { kind: 'none', reason: theirs.reason };

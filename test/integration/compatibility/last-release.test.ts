@@ -164,6 +164,23 @@ async function revisionOf(etcd: PlainEtcd): Promise<string> {
   return String((JSON.parse(await etcd.etcdctl('get', 'k', '--write-out=json')) as { header: { revision: number } }).header.revision);
 }
 
+test.concurrent('the last release reads the backup of data that was replaced after its acceptance, and counts it as accepted', async (context) => {
+  const host = new Host(context, encryptedAndSigned);
+  for (const [command, keys] of [
+    ['backup', 20],
+    ['accept-cluster', 10],
+    ['backup', 2],
+  ] as const) {
+    const etcd = await host.startEtcd(`with-${keys}-keys`);
+    await etcd.fill(keys);
+    await host.run('today', command);
+    await etcd.stop();
+  }
+  await host.run('last', 'verify', '--all');
+  context.expect(await host.run('last', 'list')).toMatchObject({ generations: [{}, { accepted: true }], oddities: [] });
+  context.expect(await host.run('today', 'list')).toMatchObject({ generations: [{}, { accepted: false }], oddities: [] });
+});
+
 describe.concurrent.for([
   { name: 'a downgrade', before: 'today', after: 'last' },
   { name: 'an upgrade', before: 'last', after: 'today' },
@@ -233,7 +250,7 @@ describe.concurrent.for([
   });
 
   test('a rebuilt cluster is refused until it is accepted', async (context) => {
-    const host = new Host(context);
+    const host = new Host(context, encryptedAndSigned);
     const original = await host.startEtcd('original');
     await original.fill(20);
     const older = await host.backUp(before);

@@ -2,10 +2,11 @@
 /** Tests how backups resume for a cluster that etcdutl restored. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../../src/cli/run.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
+import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites } from '../../support/restore/restored-cluster.ts';
@@ -69,6 +70,60 @@ test('doctor names what the old cluster has backed up after the acceptance, unti
   const { loss } = JSON.parse((await warden(['accept-cluster', '--json', ...ofRebuilt])).stdout);
   expect(loss.givenUp).toMatchObject([{ name: unseen }]);
   expect((await warden(['doctor', '--json', ...ofRebuilt])).stdout).not.toContain('writes-left-behind');
+});
+
+describe('between an acceptance and the next backup', () => {
+  /** Backs up one etcd, and accepts another with the same IDs and five keys. */
+  async function acceptRebuilt() {
+    const own = temporaryDirectory('accepted');
+    let etcd: PlainEtcd | undefined;
+    onTestFinished(() => etcd?.stop());
+    const rebuild = async (name: string, keys: number): Promise<PlainEtcd> => {
+      await etcd?.stop();
+      etcd = await startPlainEtcd('3.6', join(own, name));
+      await etcd.etcdctl('put', 'name', name);
+      await etcd.fill(keys);
+      return etcd;
+    };
+    const json = async (command: string, ...flags: string[]) => {
+      const place = [command === 'backup' ? '--to' : '--from', join(own, 'store'), '--endpoints', etcd!.endpoint];
+      return JSON.parse((await warden([command, '--json', ...place, ...flags])).stdout);
+    };
+    await rebuild('original', 20);
+    const { id: original } = await json('backup');
+    const accepted = await rebuild('accepted', 5);
+    await json('accept-cluster');
+    return { original, accepted, rebuild, json };
+  }
+
+  test.each([
+    ['fewer', 0],
+    ['more', 10],
+  ])('other data with %s revisions is backed up, and stays unaccepted without its first backup', async (_, keys) => {
+    const { original, rebuild, json } = await acceptRebuilt();
+    await rebuild('other', keys);
+    const first = await json('backup');
+    expect(first.newGeneration).toMatchObject({ accepted: false, reason: expect.stringContaining('has been replaced since') });
+    await json('backup');
+    expect(await json('delete', first.id)).not.toHaveProperty('error');
+    expect(JSON.stringify(await json('doctor'))).toContain('writes-left-behind');
+    expect((await json('accept-cluster')).loss.givenUp).toMatchObject([{ name: original }]);
+    expect(JSON.stringify(await json('doctor'))).not.toContain('writes-left-behind');
+  });
+
+  test('other data can be accepted at once', async () => {
+    const { original, rebuild, json } = await acceptRebuilt();
+    await rebuild('other', 10);
+    expect((await json('accept-cluster')).loss.givenUp).toMatchObject([{ name: original }]);
+    expect((await json('backup')).newGeneration).toMatchObject({ accepted: true });
+  });
+
+  test('writes and a compaction keep the acceptance', async () => {
+    const { accepted, json } = await acceptRebuilt();
+    await accepted.fill(3);
+    await accepted.etcdctl('compact', '10', '--physical');
+    expect((await json('backup')).newGeneration).toMatchObject({ accepted: true });
+  });
 });
 
 test('in a terminal, `restore --json --replace` needs --yes; without a terminal, --replace is enough', async () => {

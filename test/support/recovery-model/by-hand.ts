@@ -2,7 +2,7 @@
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
 import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.ts';
 import { responds } from './facts.ts';
-import { atAddress, excuseDestroyed, inStore, onDisk, openBackupsOf, type Seen, showAccount, silentCluster } from './screens.ts';
+import { atAddress, excuseDestroyed, inStore, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 
@@ -105,7 +105,7 @@ export function acceptCluster(world: World, host: Host): boolean {
     showAccount(world, data, inStore(world, true));
     world.seenBackups.delete(generationOf(data));
     if (hasBackup(world, data)) world.store.accepted.add(generationOf(data));
-    else world.announced.set(data.clusterId, { history: data.history, seenBackups: world.store.backups.length });
+    else world.announced.set(data.clusterId, { writes: data.writes, seenBackups: world.store.backups.length });
     return true;
   }
   const chosen = withWinner(records, data.clusterId, new Date(0));
@@ -126,14 +126,15 @@ function hasBackup({ store }: World, { clusterId, history }: Data): boolean {
   return store.backups.some((each) => each.clusterId === clusterId && each.history === history);
 }
 
-/** The store has only the cluster ID of an early acceptance, so that goes to whichever generation starts first with this ID. */
+/** An early acceptance goes to the first generation that starts with its cluster ID, if that has the last accepted write. */
 export function backUp(world: World, data: Data): void {
   const meant = world.announced.get(data.clusterId);
   if (meant !== undefined && !hasBackup(world, data)) {
-    if (meant.history !== data.history) world.closedUnseen.push(...openBackupsOf(world));
-    world.seenBackups.set(generationOf(data), meant.seenBackups);
     world.announced.delete(data.clusterId);
-    world.store.accepted.add(generationOf(data));
+    if (data.writes[meant.writes.length - 1] === meant.writes.at(-1)) {
+      world.seenBackups.set(generationOf(data), meant.seenBackups);
+      world.store.accepted.add(generationOf(data));
+    }
   }
   world.store.backups.push({ ...data });
 }

@@ -68,7 +68,7 @@ export function isOverruled({ store }: World, { clusterId }: Data): boolean {
   return records.some((each) => each.successor === clusterId && winnerOf(each) === each.predecessor);
 }
 
-export function openBackupsOf(world: World): Data[] {
+function openBackupsOf(world: World): Data[] {
   const { store } = world;
   const byGeneration = Map.groupBy(
     store.backups.filter((backup) => !isOverruled(world, backup)),
@@ -133,7 +133,6 @@ export function checkLosses(world: World, final: Data): void {
     const hasIt = ({ writes }: Data): boolean => writes.includes(missing);
     const isUnknowable = !traces.some(hasIt) && [...world.doubted].some(hasIt);
     if (isUnknowable) world.limits.add('destroyed writes');
-    else if (world.closedUnseen.some(hasIt)) world.limits.add('replaced after acceptance');
     else world.fail(`write ${missing} is lost, and no screen said so`);
   }
 }

@@ -73,19 +73,17 @@ export interface Successor {
   isUndone?: boolean;
 }
 
-export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes' | 'replaced after acceptance';
+export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes';
 
 export class World {
   readonly random: Random;
   readonly hosts: Host[];
   readonly initial: readonly Seat[];
   readonly store = { backups: [] as Data[], records: [] as Succession[], claims: [] as Claim[], accepted: new Set(['c0 0']) };
-  /** By cluster ID: the history that was accepted before its first backup. */
-  readonly announced = new Map<string, { history: number; seenBackups: number }>();
+  /** By cluster ID: the data that was accepted before its first backup. */
+  readonly announced = new Map<string, { writes: Data['writes']; seenBackups: number }>();
   /** By generation: the number of backups at such an acceptance, until an operator accepts it again. */
   readonly seenBackups = new Map<string, number>();
-  /** The backups that stopped counting when another history took such an acceptance. */
-  readonly closedUnseen: Data[] = [];
   readonly catalogs = new CatalogCache<Data>();
   readonly acknowledged: number[] = [];
   /** The revisions that screens have named as given up. */

@@ -8,7 +8,13 @@ import type { Candidate, ClusterView } from '../../../etcd/types.ts';
 import type { RandomBytes } from '../../../format/ids.ts';
 import type { Manifest } from '../../../format/types.ts';
 import type { Head } from '../../../mvcc/head.ts';
-import { refineAssignment, type GenerationAssignment, type HistoryRequest } from '../../../catalog/generations/assignment.ts';
+import { acceptedDataOf } from '../../../catalog/generations/announcements.ts';
+import {
+  refineAssignment,
+  withoutAcceptance,
+  type GenerationAssignment,
+  type HistoryRequest,
+} from '../../../catalog/generations/assignment.ts';
 import { observedClusterOf } from '../../../changes/observed-cluster.ts';
 
 /** If no record of the newest backup is left, earlier ones are compared. */
@@ -37,6 +43,7 @@ export class HistoryCheck {
   readonly #clusterId: string;
   readonly #salt: string;
   #hasDiffered = false;
+  #lacksAcceptedData = false;
   #assignment: GenerationAssignment;
   #raftIndex = 0n;
   #records: readonly string[] = [];
@@ -53,7 +60,10 @@ export class HistoryCheck {
   }
 
   get history(): NonNullable<Manifest['history']> {
-    return { relation: this.#assignment.relation, raftIndex: String(this.#raftIndex), records: this.#records };
+    const { relation, generationId } = this.#assignment;
+    // Retention may remove the first backup of the generation.
+    const isReplaced = this.#lacksAcceptedData || wasReplaced(this.#options.catalog, generationId);
+    return { relation, raftIndex: String(this.#raftIndex), records: this.#records, ...(isReplaced && { replaced: true }) };
   }
 
   /**
@@ -102,6 +112,19 @@ export class HistoryCheck {
       });
     }
     this.#assignment = refineAssignment(assignment, comparison, catalog, this.#clusterId, request, random);
+    this.#lacksAcceptedData = this.#assignment.announced && (await this.#differsFromAccepted(records, head));
+    if (this.#lacksAcceptedData) this.#assignment = withoutAcceptance(this.#assignment, request);
+  }
+
+  async #differsFromAccepted(records: Bucket, head: Head): Promise<boolean> {
+    const { catalog, view, signal } = this.#options;
+    const accepted = acceptedDataOf(catalog, this.#clusterId);
+    if (accepted === undefined) return false;
+    // The snapshot may come from a lagging member, and the probe may be older than the acceptance.
+    const isBehind = [head.revision, observedClusterOf(view).revision].every((revision) => revision < BigInt(accepted.revision));
+    if (isBehind && view.quorum) return true;
+    const comparison = await compareFingerprints(accepted.records, records, head, { salt: this.#salt, signal });
+    return comparison.kind === 'other';
   }
 
   /** @returns undefined if there is nothing to compare with */
@@ -138,6 +161,10 @@ export class HistoryCheck {
       reason: `the cluster was rolled back to an earlier state after changes up to revision ${recorded.revision} were recorded`,
     };
   }
+}
+
+function wasReplaced({ backups }: Catalog, generationId: string): boolean {
+  return backups.some((backup) => backup.generationId === generationId && backup.manifest.history?.replaced === true);
 }
 
 /** A damaged snapshot from the last available member is kept, and marked as suspect. */
