@@ -633,6 +633,22 @@ test('a screen names the lost writes if a cluster is rolled back between its acc
   expect([...world.limits]).toEqual([]);
 });
 
+test('the undo of an unconnected recovery does not bring back a cluster that another recovery has superseded', () => {
+  const script = new Script(2, 1);
+  script.suffer('n3', 'loses its disk');
+  script.suffer('n2', 'loses its disk');
+  script.recover('n1');
+  script.recover('n2', '--join n1');
+  script.suffer('n2', 'changes sides', 'toggles the store');
+  script.recover('n1', '--latest');
+  script.recover('n3', '--join n1');
+  script.recover('n2', '--lost n1');
+  script.suffer('n2', 'toggles the store');
+  script.recover('n2', '--undo');
+  script.recover('n3', '--lost n1');
+  expect(script.writable()).toEqual(['n3']);
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);

@@ -318,8 +318,12 @@ function peerClusterOf(viewer: Host, host: Host): string | undefined {
   return reaches(viewer, host) && (isPublic(host) || host.isPrivate) ? host.data!.clusterId : undefined;
 }
 
-/** The store shows that the old cluster counts again only if the undo has reached it, and it records no choice against that cluster. */
-function reviveCluster(world: World, { successor, owesStores }: ModelRebuild, old: Data): void {
+/**
+ * The store shows that the old cluster counts again only if the undo has reached it, and it records neither a choice
+ * against that cluster nor another successor.
+ */
+function reviveCluster(world: World, journal: ModelRebuild, old: Data): void {
+  const { successor, owesStores } = journal;
   const { clusterId } = old;
   if (clusterId === 'c0') world.undone.add(successor);
   const ended = world.successors.get(clusterId);
@@ -327,6 +331,13 @@ function reviveCluster(world: World, { successor, owesStores }: ModelRebuild, ol
   world.successors.set(clusterId, {
     ...ended,
     isEnded: false,
-    reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old),
+    reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old) && !hasOtherSuccessor(world, journal, old),
   });
+}
+
+/** Whether the store has a recovery of the old cluster that this one has not superseded, because nothing connected their hosts. */
+function hasOtherSuccessor({ store }: World, { successor: own, rebuild }: ModelRebuild, old: Data): boolean {
+  const known = new Set([own, ...rebuild.clusters.map(({ clusterId }) => clusterId)]);
+  const inForce = mergeSuccessions(store.records).filter(({ withdrawn }) => withdrawn !== true);
+  return inForce.some(({ predecessor, successor }) => predecessor === old.clusterId && !known.has(successor));
 }
