@@ -447,6 +447,13 @@ test('as a sidecar, no probe, missing Secret or full volume of etcd-warden can m
   ]);
 });
 
+/** Runs one case against rules.yaml. All cases together can outlast the deadline of a process on a busy host. */
+function testRules(testCase: object): Promise<string> {
+  const file = join(directory, 'test.yaml');
+  writeFileSync(file, JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests: [testCase] }));
+  return run(program('promtool'), ['test', 'rules', file]);
+}
+
 test('the Job alerts fire when backups fail, do not start, are suspended or are deleted, also on OpenShift, and only warn about the other parts', async () => {
   const { manifests } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
   writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
@@ -501,11 +508,7 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
       exp_samples: firing.includes(alert) ? [{ labels: '{}', value: 1 }] : [],
     })),
   }));
-  writeFileSync(
-    join(directory, 'test.yaml'),
-    JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }),
-  );
-  expect(await run(program('promtool'), ['test', 'rules', join(directory, 'test.yaml')])).toContain('SUCCESS');
+  for (const each of tests) expect(await testRules(each)).toContain('SUCCESS');
 });
 
 test('with the Job alerts, only a run whose backup succeeded fails by the pod failure policy', async () => {
@@ -556,9 +559,5 @@ test('a cluster without backups gets a maintenance CronJob, and only the alerts 
       },
     ],
   }));
-  writeFileSync(
-    join(directory, 'test.yaml'),
-    JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests }),
-  );
-  expect(await run(program('promtool'), ['test', 'rules', join(directory, 'test.yaml')])).toContain('SUCCESS');
+  for (const each of tests) expect(await testRules(each)).toContain('SUCCESS');
 });
