@@ -81,8 +81,8 @@ async function expectNothingRemovedAndLatestOf({ name }: Site): Promise<void> {
   expect((await runInProcess(['get', 'latest', '/env', ...from])).stdout).toContain(name);
 }
 
-const RESTORED = { kind: 'a restored clone', create: restoreAsStaging };
-const COPIED = { kind: 'a copied VM', create: copyAsStaging };
+const RESTORED = { kind: 'a restored clone', create: restoreAsStaging, called: 'clone' };
+const COPIED = { kind: 'a copied VM', create: copyAsStaging, called: 'copy' };
 
 test.each([RESTORED, COPIED])('$kind that reaches its original is refused until it has a name of its own', async ({ create }) => {
   const staging = await create();
@@ -105,7 +105,7 @@ test.each(
       { ...COPIED, first: 'production' },
     ],
   ),
-)('$kind in another network leaves its original undisturbed, if $first runs first', async ({ create, first }) => {
+)('$kind in another network leaves its original undisturbed, if $first runs first', async ({ create, called, first }) => {
   const staging = await create();
   if (first === 'production') await backUpProduction();
   await outOfReach(() => runOnce(staging));
@@ -118,7 +118,7 @@ test.each(
 
   const told = await runOnce(staging);
   expect([told.code, textOf(told)]).toEqual([14, expect.stringMatching(/is a clone.*a name of its own/)]);
-  expect(textOf(await warden(staging, 'status'))).toContain('give the clone a name of its own');
+  expect(textOf(await warden(staging, 'status'))).toContain(`give the ${called} a name of its own`);
   expect((await warden(staging, 'prune', ...rulesOf(staging))).code).toBe(0);
   await expectNothingRemovedAndLatestOf(production);
 });
