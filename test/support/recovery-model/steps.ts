@@ -1,7 +1,7 @@
 /** What each step does to a modelled host. At each `yield`, other hosts act, and this one can crash. */
 import { WardenError } from '../../../src/errors.ts';
 import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
-import { mergeSuccessions, type Succession, successionsAround } from '../../../src/format/succession.ts';
+import { mergeSuccessions, type Succession, successionsAround, supersededBy } from '../../../src/format/succession.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
 import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint, withoutParallel } from '../../../src/recover/decide/join.ts';
 import { allMembersOf, othersOf } from '../../../src/recover/decide/members.ts';
@@ -23,6 +23,7 @@ import {
   type ModelRebuild,
   peerUrlOf,
   reaches,
+  type Successor,
   type World,
 } from './world.ts';
 
@@ -227,6 +228,7 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
     const hasDeclaredThis = world.store.claims.some((claim) => claim.successor === id && claim.predecessors.includes(successor!));
     const wasRead = stored.claims.some((claim) => claim.successor === id);
     if (hasDeclaredThis && !wasRead && !isSeen && world.limits.has('false declaration')) continue;
+    if (!isSeen && followsOtherSuccessor(id, other, superseded, stored)) continue;
     // After a manual restore, a successor may be that of a cluster with another ID.
     const isStored = reachedStore && other.reachedStore;
     if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
@@ -238,6 +240,21 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
   const seesFirstCluster = superseded.includes('c0') || asked.some((each) => responds(host, each) && each.data!.clusterId === 'c0');
   if (undone.length > 0 && !isUndoStored && !seesFirstCluster) world.unawareOfUndo.add(successor!);
   world.successors.set(successor!, { host, reachedStore, isEnded: false });
+}
+
+/**
+ * An undo takes back only its own recovery. If the store has another successor, of which that recovery did not know, a
+ * host may recover that one. The story must still have at most one writable cluster.
+ */
+function followsOtherSuccessor(
+  id: string,
+  { knownToUndo }: Successor,
+  superseded: readonly (string | undefined)[],
+  stored: Recorded,
+): boolean {
+  if (knownToUndo === undefined) return false;
+  const heir = supersededBy(mergeSuccessions(stored.successions), id);
+  return heir !== undefined && superseded.includes(heir) && !knownToUndo.includes(heir);
 }
 
 export function readTarget({ world, host }: Run, endpoint: string, old: Data | undefined, known: readonly Succession[]): Target {
@@ -318,12 +335,8 @@ function peerClusterOf(viewer: Host, host: Host): string | undefined {
   return reaches(viewer, host) && (isPublic(host) || host.isPrivate) ? host.data!.clusterId : undefined;
 }
 
-/**
- * The store shows that the old cluster counts again only if the undo has reached it, and it records neither a choice
- * against that cluster nor another successor.
- */
-function reviveCluster(world: World, journal: ModelRebuild, old: Data): void {
-  const { successor, owesStores } = journal;
+/** The store shows that the old cluster counts again only if the undo has reached it, and it records no choice against that cluster. */
+function reviveCluster(world: World, { successor, owesStores, rebuild }: ModelRebuild, old: Data): void {
   const { clusterId } = old;
   if (clusterId === 'c0') world.undone.add(successor);
   const ended = world.successors.get(clusterId);
@@ -331,13 +344,7 @@ function reviveCluster(world: World, journal: ModelRebuild, old: Data): void {
   world.successors.set(clusterId, {
     ...ended,
     isEnded: false,
-    reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old) && !hasOtherSuccessor(world, journal, old),
+    knownToUndo: rebuild.clusters.map((each) => each.clusterId),
+    reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old),
   });
-}
-
-/** Whether the store has a recovery of the old cluster that this one has not superseded, because nothing connected their hosts. */
-function hasOtherSuccessor({ store }: World, { successor: own, rebuild }: ModelRebuild, old: Data): boolean {
-  const known = new Set([own, ...rebuild.clusters.map(({ clusterId }) => clusterId)]);
-  const inForce = mergeSuccessions(store.records).filter(({ withdrawn }) => withdrawn !== true);
-  return inForce.some(({ predecessor, successor }) => predecessor === old.clusterId && !known.has(successor));
 }

@@ -71,6 +71,8 @@ export interface Successor {
   isEnded: boolean;
   /** Its own recovery was undone, so the undo of a later one does not make it count again. */
   isUndone?: boolean;
+  /** If an undo has brought it back: the clusters that the undone recovery had superseded. */
+  readonly knownToUndo?: readonly (string | undefined)[];
 }
 
 export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes';
