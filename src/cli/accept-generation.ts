@@ -21,6 +21,8 @@ import type { Text } from './output/text.ts';
 import { withCatalog } from './selection.ts';
 import { signedFactContext } from '../catalog/signing/settings.ts';
 
+const FIRST_BACKUP = 'its next backup starts a new generation, so take one now';
+
 /** @param choose decides a contested recovery */
 export function acceptGeneration(
   invocation: Invocation<[typeof REASON, typeof PREVIEW_ACCEPTANCE]>,
@@ -37,6 +39,10 @@ export function acceptGeneration(
     const generation = newestGenerationOf(catalog);
     const json = { cluster, lineage: generation.id, clusterId: generation.clusterId, accepted: true };
     if (plan.kind === 'nothing') return { json: { ...json, stores: [] }, text: alreadyAcceptedText(generation, plan.probeFailure) };
+    if (plan.kind === 'pending') {
+      const text = `the running cluster ${plan.next.clusterId} is already accepted: ${FIRST_BACKUP}`;
+      return { json: { ...json, accepted: isAccepted(generation), next: plan.next, stores: [] }, text };
+    }
 
     const ofRunning = plan.kind === 'running' ? { accepted: isAccepted(generation), next: plan.next } : {};
     return acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
@@ -53,9 +59,8 @@ export async function showLossOfFlag(invocation: Invocation, settings: ClusterCo
   return loss;
 }
 
-function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' }>, generation: Generation): string {
-  if (plan.kind === 'running')
-    return `the running cluster ${plan.next.clusterId} is accepted (${plan.next.reason}): its next backup starts a new generation`;
+function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' | 'pending' }>, generation: Generation): string {
+  if (plan.kind === 'running') return `the running cluster ${plan.next.clusterId} is accepted (${plan.next.reason}): ${FIRST_BACKUP}`;
   if (isAccepted(generation) && plan.uncertainIds.length > 0)
     return `${plan.uncertainIds.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`;
   return `${nameOf(generation)} is accepted; the newest verified backup of each earlier generation is kept until you release it`;

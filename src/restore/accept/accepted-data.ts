@@ -1,5 +1,5 @@
 /** Ties an acceptance to the data of the running cluster, because a rollback or another restore can keep the cluster ID. */
-import { acceptedDataOf } from '../../catalog/generations/announcements.ts';
+import { acceptedDataOf, isAnnounced } from '../../catalog/generations/announcements.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ProbedCluster } from '../../changes/probe-owner.ts';
@@ -22,15 +22,16 @@ export async function readDataToAccept(
   return { revision, records: await readNewestFingerprints(running, salt, signal) };
 }
 
-/** Whether an acceptance still waits for its first backup, and the cluster certainly lacks the data that was accepted. */
-export async function detectReplacedData(catalog: Catalog, { view, access }: ProbedCluster, signal: AbortSignal): Promise<boolean> {
+/** Whether an acceptance still waits for its first backup, and the cluster has the data that was accepted. */
+export async function checkPendingAcceptance(catalog: Catalog, { view, access }: ProbedCluster, signal: AbortSignal): Promise<boolean> {
   const clusterId = hex(view.clusterId);
   const data = acceptedDataOf(catalog, clusterId);
-  if (data === undefined || !view.quorum) return false;
+  if (data === undefined || !view.quorum) return isAnnounced(catalog, clusterId);
   const accepted: DataCopy = {
     history: { kind: 'cluster', name: clusterId, revision: data.revision },
     records: { kind: 'stored', branch: clusterId, salt: saltOf({ cluster: catalog.cluster, clusterId }), fingerprints: data.records },
   };
   const { verdict } = await readAccount(await readClusterCopy(view, access, signal), [accepted], signal);
-  return verdict === 'lost';
+  const hasOnlyRevision = data.records.length === 0;
+  return verdict === 'none' || (verdict === 'unknown' && hasOnlyRevision);
 }

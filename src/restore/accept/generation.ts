@@ -20,7 +20,7 @@ import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData 
 import { withStores } from '../../store/stores.ts';
 import { clusterText } from '../../util/names.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
-import { readDataToAccept } from './accepted-data.ts';
+import { checkPendingAcceptance, readDataToAccept } from './accepted-data.ts';
 import { detectNewHistory, type NewHistory } from './new-history.ts';
 import { type ProbedCluster, probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
 
@@ -45,10 +45,12 @@ export type AcceptancePlan =
   | RunningPlan
   /** The newest generation, with the backups that may not continue the ones before them. */
   | ({ readonly kind: 'stored'; readonly uncertainIds: readonly string[] } & Recording)
+  /** The running cluster is accepted already, and still has no backup. */
+  | { readonly kind: 'pending'; readonly next: NewHistory }
   | { readonly kind: 'nothing'; readonly probeFailure: Error | undefined };
 
 type Probe =
-  /** `next` is the history that the next backup will start, if that is not accepted. */
+  /** `next` is the history that the next backup will start, unless a restore or a recovery has announced it. */
   | ({ readonly kind: 'running'; readonly next: NewHistory | undefined } & ProbedCluster)
   | { readonly kind: 'unknown'; readonly failure?: Error };
 
@@ -74,9 +76,9 @@ export async function planAcceptance(request: AcceptanceRequest, context: JobCon
   const probe = await probeRunningCluster(request, context);
 
   if (probe.kind === 'running' && probe.next !== undefined) {
-    // An unaccepted generation can also belong to a different cluster whose backups were copied here.
-    const isOtherCluster = probe.next.clusterId !== newestGenerationOf(catalog).clusterId;
-    if (areAccepted || isOtherCluster) return planRunning(request, probe, probe.next, context);
+    // An unaccepted generation is then not that of this cluster: it may be empty, or its backups were copied here.
+    if (await checkPendingAcceptance(catalog, probe, context.signal)) return { kind: 'pending', next: probe.next };
+    return planRunning(request, probe, probe.next, context);
   }
   const hasUnseenBackups = unseenBackupsOf(catalog).length > 0;
   if (!areAccepted || hasUnseenBackups) return planStored(request, probe, context);

@@ -8,7 +8,6 @@ import { findLiveDifference } from '../../changes/recorder/live-records.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { detectReplacedData } from './accepted-data.ts';
 
 export interface NewHistory {
   /** The cluster ID in hex. */
@@ -17,21 +16,21 @@ export interface NewHistory {
 }
 
 /**
- * @returns the history that the next backup will start, or undefined if the cluster continues the newest history or is
- *   already accepted
+ * @returns the history that the next backup will start, or undefined if the cluster continues the newest history, or a
+ *   restore or a recovery has announced it
  * @throws WardenError if no member responds
  */
 export async function detectNewHistory(
-  catalog: Catalog,
+  listed: Catalog,
   access: ClusterAccess,
   view: ClusterView,
   { signal, now }: { readonly signal: AbortSignal; readonly now: Date },
 ): Promise<NewHistory | undefined> {
+  // An earlier acceptance may have been for other data.
+  const catalog = { ...listed, facts: listed.facts.filter(({ kind }) => kind !== 'advance-acceptance') };
   const clusterId = hex(view.clusterId);
   const reason = foreignHistoryReason(catalog, observedClusterOf(view), now.getTime());
   if (reason !== undefined) return { clusterId, reason };
-  if (await detectReplacedData(catalog, { view, access }, signal))
-    return { clusterId, reason: 'its data was replaced after the last acceptance' };
   const current = generationFor(catalog, clusterId);
   const newest = catalog.backups.findLast((backup) => backup.generationId === current?.id && backup.suspect === undefined);
   const [member] = chooseMembers(view, 'follower');

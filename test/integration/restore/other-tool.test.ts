@@ -118,6 +118,23 @@ describe('between an acceptance and the next backup', () => {
     expect((await json('backup')).newGeneration).toMatchObject({ accepted: true });
   });
 
+  test('the acceptance is not repeated, and not renewed for the original data', async () => {
+    const { rebuild, json } = await acceptRebuilt();
+    expect(await json('accept-cluster')).toMatchObject({ accepted: true, stores: [] });
+    await rebuild('original', 0);
+    expect(await json('accept-cluster')).toMatchObject({ accepted: true, stores: [] });
+  });
+
+  test('accepting the data again, also twice, does not accept the backup of an empty start', async () => {
+    const { rebuild, json } = await acceptRebuilt();
+    await rebuild('empty', 0);
+    await json('backup');
+    await rebuild('accepted', 0);
+    expect(await json('accept-cluster')).toMatchObject({ accepted: false, next: {}, stores: [{}] });
+    expect(await json('accept-cluster')).toMatchObject({ accepted: false, next: {}, stores: [] });
+    expect((await json('backup')).newGeneration).toMatchObject({ accepted: true });
+  });
+
   test('writes and a compaction keep the acceptance', async () => {
     const { accepted, json } = await acceptRebuilt();
     await accepted.fill(3);

@@ -204,6 +204,7 @@ export function backupText(result: BackupResult, newStores: readonly string[]): 
         result.warnings.filter(({ code }) => code !== 'unproved' && code !== NO_QUORUM_WARNING).map(({ message }) => `warning: ${message}`),
         takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
         newGeneration !== undefined && `a new generation starts: ${newGeneration.reason}`,
+        newGeneration?.accepted === false && 'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
         suspect !== undefined && `SUSPECT: ${suspect}`,
         outcome === 'partial' &&
           'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
