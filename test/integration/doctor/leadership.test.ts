@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
+import { HEALTH_THRESHOLDS } from '../../../src/telemetry/thresholds.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import type { Writer } from '../../support/etcd/load.ts';
 import type { Member } from '../../support/etcd/member.ts';
@@ -92,11 +93,18 @@ test('delayed peer messages are attributed to the network', async () => {
   expect(finding?.evidence).toContainEqual(expect.stringMatching(/^not a disk: none of \d+ WAL fsyncs /));
 });
 
-test('high latency to one member calls for different timings', async () => {
+async function hasSlowRoundTrip(from: Member, to: Member): Promise<boolean> {
+  const id = (await to.status()).memberId.toString(16);
+  const [, seconds] = new RegExp(`round_trip_time_seconds_sum\\{To="${id}"\\} (\\S+)`).exec(await fetchMetrics(from)) ?? [];
+  return Number(seconds) > HEALTH_THRESHOLDS.peerSeconds;
+}
+
+/** `isDisturbed`: a busy host has also delayed the only round trip between the followers, which the check rightly reports. */
+async function checkDistantLeader() {
   // The round-trip times of the shared cluster still include the pauses and delays of earlier tests.
   await using fresh = await startCluster({ minor: '3.7', members: 3, wires: true });
   const far = await fresh.leader();
-  const [near] = await fresh.followers();
+  const [near, other] = await fresh.followers();
   const farId = (await far.status()).memberId.toString(16);
   const roundTripToFar = new RegExp(`round_trip_time_seconds_count\\{To="${farId}"\\} [1-9]`);
   const addLatency = async (): Promise<void> => {
@@ -106,6 +114,14 @@ test('high latency to one member calls for different timings', async () => {
     await until(async () => roundTripToFar.test(await fetchMetrics(near!)), `no round trip to ${far.name} was measured`);
   };
   const report = await runCheckAround(addLatency, 'schedule', fresh);
+  const isDisturbed = (await hasSlowRoundTrip(near!, other!)) || (await hasSlowRoundTrip(other!, near!));
+  return { report, far, isDisturbed };
+}
+
+test('high latency to one member calls for different timings', async () => {
+  let measured = await checkDistantLeader();
+  for (let again = 0; again < 3 && measured.isDisturbed; again++) measured = await checkDistantLeader();
+  const { report, far } = measured;
   const [finding] = report.findings;
   expect(finding).toMatchObject({ code: 'slow-peers', subject: expect.stringContaining(far.name) });
   const steps = JSON.stringify(finding?.steps);
