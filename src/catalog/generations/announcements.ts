@@ -54,6 +54,10 @@ export function acceptedDataOf(catalog: Pick<Catalog, 'backups' | 'facts'>, clus
   return announcement?.kind === 'advance-acceptance' ? announcement.data : undefined;
 }
 
+export function hasReplacedAcceptedData({ backups }: Pick<Catalog, 'backups'>, generationId: string): boolean {
+  return backups.some((backup) => backup.generationId === generationId && backup.manifest.history?.replaced === true);
+}
+
 /**
  * Returns the first backup of the generation that was announced. It is only one, because another restore can produce the
  * same cluster ID.

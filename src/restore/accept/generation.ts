@@ -2,7 +2,7 @@
 import type { NewFact } from '../../catalog/generations/facts.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { nothingFound } from '../../catalog/find.ts';
-import { isAnnounced } from '../../catalog/generations/announcements.ts';
+import { hasReplacedAcceptedData, isAnnounced } from '../../catalog/generations/announcements.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
 import { highestBackupId, unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
@@ -75,8 +75,7 @@ export async function planAcceptance(request: AcceptanceRequest, context: JobCon
   const areAccepted = areBackupsAccepted(catalog);
   const probe = await probeRunningCluster(request, context);
 
-  if (probe.kind === 'running' && probe.next !== undefined) {
-    // An unaccepted generation is then not that of this cluster: it may be empty, or its backups were copied here.
+  if (probe.kind === 'running' && probe.next !== undefined && isMeant(probe.next, catalog)) {
     if (await checkPendingAcceptance(catalog, probe, context.signal)) return { kind: 'pending', next: probe.next };
     return planRunning(request, probe, probe.next, context);
   }
@@ -84,6 +83,15 @@ export async function planAcceptance(request: AcceptanceRequest, context: JobCon
   if (!areAccepted || hasUnseenBackups) return planStored(request, probe, context);
   if (probe.kind === 'unknown') return { kind: 'nothing', probeFailure: probe.failure };
   return planRollbackInChangeLog(request, probe, context);
+}
+
+/**
+ * Whether the operator means the running cluster instead of the stored backups. An unaccepted generation can belong to a
+ * different cluster whose backups were copied here, or to data that had replaced the accepted data for a while.
+ */
+function isMeant(next: NewHistory, catalog: Catalog): boolean {
+  const { id, clusterId } = newestGenerationOf(catalog);
+  return areBackupsAccepted(catalog) || next.clusterId !== clusterId || hasReplacedAcceptedData(catalog, id);
 }
 
 /**

@@ -212,7 +212,7 @@ function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {
   for (const [id, other] of successors) other.isEnded ||= rebuild.clusters.some(({ clusterId }) => clusterId === id);
 }
 
-/** Judges a start by what the model knows, without the product's rules. */
+/** Judges a start by what the model knows, without the product's rules for rivals. */
 function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean, stored: Recorded, { world, host }: Run): void {
   const superseded = rebuild.clusters.map(({ clusterId }) => clusterId);
   const asked = othersOf(rebuild.clusters).map(({ name }) => world.host(name));

@@ -8,7 +8,7 @@ import type { Candidate, ClusterView } from '../../../etcd/types.ts';
 import type { RandomBytes } from '../../../format/ids.ts';
 import type { Manifest } from '../../../format/types.ts';
 import type { Head } from '../../../mvcc/head.ts';
-import { acceptedDataOf } from '../../../catalog/generations/announcements.ts';
+import { acceptedDataOf, hasReplacedAcceptedData } from '../../../catalog/generations/announcements.ts';
 import {
   refineAssignment,
   withoutAcceptance,
@@ -62,7 +62,7 @@ export class HistoryCheck {
   get history(): NonNullable<Manifest['history']> {
     const { relation, generationId } = this.#assignment;
     // Retention may remove the first backup of the generation.
-    const isReplaced = this.#lacksAcceptedData || wasReplaced(this.#options.catalog, generationId);
+    const isReplaced = this.#lacksAcceptedData || hasReplacedAcceptedData(this.#options.catalog, generationId);
     return { relation, raftIndex: String(this.#raftIndex), records: this.#records, ...(isReplaced && { replaced: true }) };
   }
 
@@ -161,10 +161,6 @@ export class HistoryCheck {
       reason: `the cluster was rolled back to an earlier state after changes up to revision ${recorded.revision} were recorded`,
     };
   }
-}
-
-function wasReplaced({ backups }: Catalog, generationId: string): boolean {
-  return backups.some((backup) => backup.generationId === generationId && backup.manifest.history?.replaced === true);
 }
 
 /** A damaged snapshot from the last available member is kept, and marked as suspect. */
