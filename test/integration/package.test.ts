@@ -30,7 +30,7 @@ import { COMMANDS } from '../../src/cli/commands.ts';
 import { isEveryVariantTested, program, variants } from '../../tools/programs.ts';
 import { startCluster, type Cluster } from '../support/etcd/cluster.ts';
 import { debianRoot, type DebianRoot } from '../support/debian-root.ts';
-import { buildPackages, type Packages } from '../support/packages.ts';
+import { BUILD_TIMEOUT_MS, buildPackages, type Packages } from '../support/packages.ts';
 import { freePorts, run, until } from '../support/processes.ts';
 import { initialClusterOf, newSites, startRestored } from '../support/restore/restored-cluster.ts';
 import { startDaemon } from '../support/run-warden.ts';
@@ -61,7 +61,7 @@ beforeAll(async () => {
     startCluster({ minor: '3.6', members: 1 }),
   ]);
   await cluster.fill({ keys: 100, valueBytes: 500 });
-});
+}, BUILD_TIMEOUT_MS);
 
 afterAll(async () => {
   await cluster.stop();

@@ -23,6 +23,8 @@ const COPIED = [
   'README.md',
   'SECURITY.md',
 ];
+/** Beside four other test files, the packages of two architectures take over five minutes. */
+export const BUILD_TIMEOUT_MS = 840_000;
 
 export interface Packages {
   /** The copy of the checkout. */
@@ -38,7 +40,7 @@ export async function buildPackages(source: string, ...args: string[]): Promise<
   await run(process.execPath, [join(source, 'tools/package/main.ts'), '--untried', ...args], {
     cwd: source,
     env: process.env,
-    timeoutMs: 290_000,
+    timeoutMs: BUILD_TIMEOUT_MS,
   });
   const directory = join(source, 'packages');
   return {

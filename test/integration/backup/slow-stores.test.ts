@@ -159,7 +159,8 @@ describe.concurrent('while a store is slow', () => {
         (await metric('etcd_warden_backup_copies_missing', { store: 's3' })) === 0 &&
         (await metric('etcd_warden_backups', { state: 'partial' })) === 0,
       () => `the copies were not completed:\n${daemon.output()}`,
-      { everyMs: 200 },
+      // The copy waits for several other jobs, and on a busy host each takes ten seconds.
+      { everyMs: 200, timeoutMs: 180_000 },
     );
     await daemon.stop();
     const { backups } = await instance.catalog();
