@@ -219,14 +219,18 @@ describe('a release', () => {
 });
 
 // A second build takes as long as the first.
-test.runIf(isEveryVariantTested())('two builds in different directories produce identical packages', async () => {
-  const again = await buildPackages(join(work, 'elsewhere/source'), '--sign', key);
-  const sums = ({ directory }: Packages): string[] =>
-    readFileSync(join(directory, 'SHA256SUMS'), 'utf8')
-      .split('\n')
-      .filter((line) => /tgz|arm64|aarch64|json/.test(line));
-  expect(sums(again)).toEqual(sums(packages));
-});
+test.runIf(isEveryVariantTested())(
+  'two builds in different directories produce identical packages',
+  { timeout: BUILD_TIMEOUT_MS },
+  async () => {
+    const again = await buildPackages(join(work, 'elsewhere/source'), '--sign', key);
+    const sums = ({ directory }: Packages): string[] =>
+      readFileSync(join(directory, 'SHA256SUMS'), 'utf8')
+        .split('\n')
+        .filter((line) => /tgz|arm64|aarch64|json/.test(line));
+    expect(sums(again)).toEqual(sums(packages));
+  },
+);
 
 // chroot and dpkg need root.
 describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
