@@ -13,7 +13,7 @@ import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { isKnownTo, MAX_RECORDS_IN_ETCD, mergeSuccessions, type Succession, successionsAround, winnerOf } from '../../format/succession.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { compareNames } from '../../util/values.ts';
-import { probeKeptQuorum } from './contest.ts';
+import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest.ts';
 import { findDisputes } from './disputes.ts';
 import { type KeyOptions, readSuccession, writeSuccessions } from './in-etcd.ts';
 import { dialable, type MemberResponse, probeAddresses } from './member-responses.ts';
@@ -30,7 +30,7 @@ export interface AssessOptions {
   readonly votersReached?: Readonly<Record<string, number>> | undefined;
   /** The clusters that the stores have accepted, oldest first. */
   readonly acceptedIds?: readonly string[] | undefined;
-  /** How long to wait for a member. The default suits a command. */
+  /** How long to wait for a member. The default suits a command, and is extended for a member that must be running. */
   readonly contactMs?: number;
 }
 
@@ -57,15 +57,15 @@ export async function assessSuccession(
   });
   const known = successionsAround(mergeSuccessions([...stored, ...(served?.records ?? [])]), clusterId);
   const responding = view.strays.map((stray) => stray.endpoint);
-  const others = await probeAddresses(access, addressesToAsk(access, view, known), { keyPrefix, signal, contactMs, responding });
+  const urls = addressesToAsk(access, view, known);
+  const others = await probeAddresses(access, urls, { keyPrefix, signal, contactMs, responding });
+  const hasSlowVoters = known.filter(canBeContested).some((each) => lacksRunningVoters([...own, ...others], each));
+  if (hasSlowVoters && contactMs === undefined) others.push(...(await probeSlowMembers(access, urls, others, { keyPrefix, signal })));
   const foreign = others.filter((each) => each.clusterId !== clusterId);
   const memberResponses = [...own, ...foreign];
   const merged = successionsAround(mergeSuccessions([...stored, ...memberResponses.flatMap(({ records = [] }) => records)]), clusterId);
   const kept = await Promise.all(
-    merged.map(
-      async (each) =>
-        winnerOf(each) === each.successor && each.choice === undefined && probeKeptQuorum(access, each, memberResponses, context),
-    ),
+    merged.map(async (each) => canBeContested(each) && probeKeptQuorum(access, each, [...own, ...others], context)),
   );
   const records = merged.map((each, index): Succession => (kept[index] === true ? { ...each, contested: true } : each));
   const isRelated = (each: MemberResponse): boolean =>
@@ -118,6 +118,10 @@ export async function informSides(
   );
   options.signal.throwIfAborted();
   return failures;
+}
+
+function canBeContested(record: Succession): boolean {
+  return winnerOf(record) === record.successor && record.choice === undefined;
 }
 
 /** Without discovery, only configured endpoints are dialed. */

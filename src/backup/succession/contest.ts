@@ -83,17 +83,27 @@ export async function findJoinRefusal(
   );
 }
 
-/** If an old voter has a leader, a majority runs. Its members that did not respond are slow, not lost, and get more time. */
 async function probeBothClusters(access: ClusterAccess, succession: Succession, options: AddressProbeOptions): Promise<MemberResponse[]> {
   const urls = [...access.endpoints, ...succession.members.flatMap(({ clientUrls }) => clientUrls)];
   const prompt = await probeAddresses(access, urls, options);
-  const voters = oldVotersAmong(prompt, succession);
-  const lacksRunningVoters = voters.some(mayHaveLeader) && voters.length < majority(succession.voters);
-  if (!lacksRunningVoters) return prompt;
+  return lacksRunningVoters(prompt, succession) ? [...prompt, ...(await probeSlowMembers(access, urls, prompt, options))] : prompt;
+}
 
+/** If an old voter has a leader, a majority runs. Its members that did not respond are slow, not lost. */
+export function lacksRunningVoters(memberResponses: readonly MemberResponse[], succession: Succession): boolean {
+  const voters = oldVotersAmong(memberResponses, succession);
+  return voters.some(mayHaveLeader) && voters.length < majority(succession.voters);
+}
+
+/** Gives more time to the addresses that have not responded promptly. */
+export function probeSlowMembers(
+  access: ClusterAccess,
+  urls: readonly string[],
+  prompt: readonly MemberResponse[],
+  options: AddressProbeOptions,
+): Promise<MemberResponse[]> {
   const missing = urls.filter((url) => !prompt.some(({ endpoint }) => endpoint === dialable(access, url)));
-  const slow = await probeAddresses(access, missing, { ...options, contactMs: RESPONSE_TIMEOUT_MS });
-  return [...prompt, ...slow];
+  return probeAddresses(access, missing, { ...options, contactMs: RESPONSE_TIMEOUT_MS });
 }
 
 /** Counts a voter once, even if it responds at several addresses. */

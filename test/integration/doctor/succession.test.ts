@@ -12,6 +12,7 @@ import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { hex } from '../../../src/etcd/ids.ts';
 import { ownKey } from '../../../src/etcd/kv/own-keys.ts';
 import { withStores } from '../../../src/store/stores.ts';
+import { assessSuccession } from '../../../src/backup/succession/assess.ts';
 import { findJoinRefusal } from '../../../src/backup/succession/contest.ts';
 import { readSuccession, writeSuccessions } from '../../../src/backup/succession/in-etcd.ts';
 import { newSuccession } from '../../../src/backup/succession/record.ts';
@@ -279,16 +280,19 @@ test.concurrent("a successor's daemon brings the record to the store and takes a
   ]);
 });
 
-test('a slow member of an old cluster with a leader is not taken for lost, so the join is refused', async () => {
+test('a slow member of an old cluster with a leader is not taken for lost, so the recovery is contested and the join is refused', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const [m1, , m3] = cluster.members as [Member, Member, Member];
   const { record } = await recoverOnFirst(cluster, []);
   await using slow = await startTcpProxy(m3.endpoint);
   const members = record.members.map((member) => (member.name === 'm3' ? { ...member, clientUrls: [slow.endpoint] } : member));
   const reach = { access: cluster.access({ endpoints: [m1.endpoint] }), ...key, stores: [] };
+  const view = await probeCluster(reach.access);
   slow.pause();
+  const state = assessSuccession(reach.access, view, { ...key, stored: [{ ...record, members }] }, context);
   const refusal = findJoinRefusal(reach, { ...record, members }, context);
   await sleep(3_000);
   slow.resume();
+  expect((await state).records).toMatchObject([{ contested: true, members }]);
   expect((await refusal)?.message).toContain('kept its quorum');
 });
