@@ -30,8 +30,8 @@ interface JournalBase extends RunProgress {
   readonly member: LocalMember;
   /** The flags for the stores and the connection, with which `doctor` completes the command that continues it. */
   flags?: readonly string[] | undefined;
-  /** The successions that were known when it started. */
-  readonly earlier: readonly Succession[];
+  /** The successions that were known when it started, and those that the restored data has added. */
+  earlier: readonly Succession[];
   /** The data that had been moved aside before it started. */
   readonly movedBefore: readonly string[];
   /** Each file that was changed, with the copy of the original. A file that was created has none. */

@@ -5,12 +5,14 @@ import { asError } from '../errors.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import type { StepNote } from '../member/procedure.ts';
-import { writeSuccessions } from '../backup/succession/in-etcd.ts';
+import { readSuccession, writeSuccessions } from '../backup/succession/in-etcd.ts';
 import { publishSuccessions as publish } from '../backup/succession/in-stores.ts';
 import { newSuccession } from '../backup/succession/record.ts';
 import type { Store } from '../store/types.ts';
+import { withTimeout } from '../util/timeouts.ts';
 import { wait } from '../util/waiting.ts';
 import { hasConfiguredStore, type RecoverContext, withCluster } from './context.ts';
+import { withRestoredOrigins } from './decide/ancestors.ts';
 import { allMembersOf } from './decide/members.ts';
 import { recordedIn } from './decide/progress.ts';
 import { type RebuildJournal, saveJournal } from './journal.ts';
@@ -19,6 +21,7 @@ import { listedOf } from './old-cluster.ts';
 /** A member that has just started elects itself first. */
 const WRITE_ATTEMPTS = 10;
 const RETRY_MS = 1_000;
+const READ_TIMEOUT_MS = 10_000;
 
 /** The part of a journal that says which cluster was built in place of which. */
 export type BuiltCluster = Pick<
@@ -30,7 +33,18 @@ export type BuiltCluster = Pick<
 export async function recordSuccession(journal: RebuildJournal, access: ClusterAccess, context: RecoverContext): Promise<StepNote[]> {
   addSuccessions(journal, context.cluster.name, context.now());
   await saveJournal(journal);
-  return writeRecords(journal, access, context);
+  const notes = await writeRecords(journal, access, context);
+  journal.earlier = withRestoredOrigins(journal, journal.earlier, await readRestoredRecords(access, context));
+  return notes;
+}
+
+/** A failed read does not stop the recovery. */
+async function readRestoredRecords(access: ClusterAccess, { signal, cluster }: RecoverContext): Promise<readonly Succession[]> {
+  const served = await withTimeout(READ_TIMEOUT_MS, signal, (limited) =>
+    readSuccession(access, access.endpoints[0]!, { keyPrefix: cluster.keyPrefix, signal: limited }),
+  ).catch(() => undefined);
+  signal.throwIfAborted();
+  return served?.records ?? [];
 }
 
 export async function writeRecords(journal: BuiltCluster, access: ClusterAccess, { signal, cluster }: RecoverContext): Promise<StepNote[]> {

@@ -143,3 +143,13 @@ test('three members return to the original data after a killed join, a restore, 
   await recoverAll(offeredIn(await recover(host, ['--undo', ...STORE])));
   expect([await victim.listVoters(host), await victim.read(victim.hosts[2], 'key')]).toEqual([['f1', 'f2', 'f3'], 'original']);
 });
+
+test('a recovery from the first backup in a new store also publishes the recovery that only this backup names', async () => {
+  const { host, source } = await start('z1');
+  const countRecords = async (): Promise<number> => Number(await host.sh('find /var/new -name "*-succession-*" | wc -l'));
+  await recover(host, source);
+  await host.sh(`etcd-warden backup --to /var/new; systemctl stop etcd; rm -r ${DATA}* ${JOURNALS}`);
+  expect(await countRecords()).toBe(0);
+  await recover(host, ['--latest', '--from', '/var/new']);
+  expect(await countRecords()).toBe(2);
+});

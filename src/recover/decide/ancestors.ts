@@ -17,6 +17,16 @@ export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Successi
   return [...new Set([...ids, ...earlier.map(({ predecessor }) => predecessor)])];
 }
 
+/**
+ * Adds the recoveries that have led to the old clusters, if only the restored data knows them: a backup can reach a store
+ * that the record of its recovery has missed.
+ */
+export function withRestoredOrigins({ rebuild }: PastRebuild, known: readonly Succession[], restored: readonly Succession[]): Succession[] {
+  const origins = new Set(rebuild.clusters.flatMap(({ clusterId }) => recoveriesLeadingTo(clusterId, restored)));
+  const unknown = [...origins].filter(({ id }) => known.every((each) => each.id !== id));
+  return [...unknown, ...known];
+}
+
 /** A claim names the ancestors too, because a host and the stores may both have missed the recoveries in between. */
 export function claimedBy(run: PastRebuild, records: readonly Succession[]): string[] {
   return ancestorsOf(run, records).slice(0, MAX_PREDECESSORS);

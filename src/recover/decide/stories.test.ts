@@ -649,6 +649,20 @@ test('the undo of an unconnected recovery does not bring back a cluster that ano
   expect(script.writable()).toEqual(['n3']);
 });
 
+test('a recovery from a backup claims the earlier clusters that only this backup names', () => {
+  const script = new Script(2, 1);
+  const { world } = script;
+  script.suffer('n1', 'changes sides', 'stops etcd');
+  script.suffer('n3', 'loses its disk');
+  script.suffer('n2', 'toggles the store');
+  script.recover('n2');
+  backUp(world, world.host('n2').data!);
+  script.suffer('n2', 'is lost');
+  script.recover('n3', '--lost n2');
+  expect(script.writable()).toEqual(['n3']);
+  expect(script.recover('n1', '--from-data-dir /data')).toContain(`cluster ${script.clusterOn('n3')} has superseded this one`);
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);

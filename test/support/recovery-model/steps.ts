@@ -8,7 +8,7 @@ import { allMembersOf, othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Command, Target } from '../../../src/recover/decide/types.ts';
-import { claimedBy, recoveriesLeadingTo } from '../../../src/recover/decide/ancestors.ts';
+import { claimedBy, recoveriesLeadingTo, withRestoredOrigins } from '../../../src/recover/decide/ancestors.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { addLateMembers, addReportedMembers, unseenMembersOf } from './late-members.ts';
@@ -129,6 +129,7 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
   journal.successions = [...journal.successions, ...added];
   const records = mergeSuccessions([...(journal.source?.records ?? []), ...journal.earlier, ...journal.successions]);
   host.data!.records = successionsAround(records, journal.successor!);
+  journal.earlier = withRestoredOrigins(journal, journal.earlier, host.data!.records);
 }
 
 function gateOf(journal: ModelRebuild, awaited: readonly string[], stored: Recorded, { world, host }: Run) {

@@ -28,7 +28,7 @@ export interface Data {
 interface Kept {
   /** The data that the host had at the confirmation. */
   readonly old: Data | undefined;
-  readonly earlier: readonly Succession[];
+  earlier: readonly Succession[];
 }
 
 export interface ModelRebuild extends PastRebuild, Kept {
