@@ -59,7 +59,9 @@ export async function assessSuccession(
   const responding = view.strays.map((stray) => stray.endpoint);
   const urls = addressesToAsk(access, view, known);
   const others = await probeAddresses(access, urls, { keyPrefix, signal, contactMs, responding });
-  const hasSlowVoters = known.filter(canBeContested).some((each) => lacksRunningVoters([...own, ...others], each));
+  // A leftover member that demands a password must not delay every command.
+  const withStatus = [...own, ...others].filter(({ status }) => status !== undefined);
+  const hasSlowVoters = known.filter(canBeContested).some((each) => lacksRunningVoters(withStatus, each));
   if (hasSlowVoters && contactMs === undefined) others.push(...(await probeSlowMembers(access, urls, others, { keyPrefix, signal })));
   const foreign = others.filter((each) => each.clusterId !== clusterId);
   const memberResponses = [...own, ...foreign];
