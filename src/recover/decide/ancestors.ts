@@ -1,6 +1,6 @@
 /** Follows the succession records back from a cluster. */
 import { MAX_PREDECESSORS } from '../../format/claim.ts';
-import type { Succession } from '../../format/succession.ts';
+import { mergeSuccessions, type Succession } from '../../format/succession.ts';
 import type { PastRebuild } from './types.ts';
 
 /** Returns the records of the recoveries that have built this cluster and its predecessors. */
@@ -24,7 +24,9 @@ export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Successi
 export function withRestoredOrigins({ rebuild }: PastRebuild, known: readonly Succession[], restored: readonly Succession[]): Succession[] {
   const origins = new Set(rebuild.clusters.flatMap(({ clusterId }) => recoveriesLeadingTo(clusterId, restored)));
   const unknown = [...origins].filter(({ id }) => known.every((each) => each.id !== id));
-  return [...unknown, ...known];
+  // Without its withdrawal, an undone recovery of an added cluster would become a rival.
+  const undone = unknown.length === 0 ? [] : restored.filter(({ withdrawn }) => withdrawn === true);
+  return mergeSuccessions([...unknown, ...undone, ...known]);
 }
 
 /** A claim names the ancestors too, because a host and the stores may both have missed the recoveries in between. */
