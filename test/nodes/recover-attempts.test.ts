@@ -153,3 +153,15 @@ test('a recovery from the first backup in a new store also publishes the recover
   await recover(host, ['--latest', '--from', '/var/new']);
   expect(await countRecords()).toBe(2);
 });
+
+test("a restore names the backup of an undone recovery that has saved the survivor's last writes", async () => {
+  const { victim, host, source } = await start('y1');
+  await host.sh('systemctl stop etcd');
+  await recover(host, ['--from-data-dir', DATA]);
+  await backUp(host);
+  await recover(host, ['--undo', ...STORE]);
+  const { stdout } = await stopAndRestore(victim, host, [...source, '--json']);
+  const inStore = JSON.parse(stdout).loss.givenUp.filter(({ kind }: { kind: string }) => kind === 'backup');
+  expect(inStore).toMatchObject([{ certainty: 'lost' }]);
+  expect(await host.sh(['etcd-warden', 'get', inStore[0].name, 'key', ...STORE])).toContain('original');
+});

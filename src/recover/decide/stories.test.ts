@@ -649,6 +649,22 @@ test('the undo of an unconnected recovery does not bring back a cluster that ano
   expect(script.writable()).toEqual(['n3']);
 });
 
+test('a host that has undone its recovery and joined an unconnected one may recover that, although the store lacks its record', () => {
+  const script = new Script(2);
+  script.suffer('n2', 'toggles the store', 'loses its disk');
+  script.recover('n1');
+  script.recover('n2', '--join n1');
+  script.suffer('n2', 'changes sides');
+  script.recover('n2');
+  script.recover('n1');
+  script.suffer('n1', 'reconnects all');
+  script.recover('n1', '--undo');
+  script.recover('n1', '--join n2');
+  script.suffer('n2', 'stops etcd');
+  script.recover('n1');
+  expect(script.writable()).toEqual(['n1']);
+});
+
 test('a recovery from a backup claims the earlier clusters that only this backup names', () => {
   const script = new Script(2, 1);
   const { world } = script;

@@ -8,7 +8,7 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/
 import { readAccount } from './compare.ts';
 import { readDiskCopy } from './copies.ts';
 import { type FixedSource, isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from './source.ts';
-import { listStoredData, openBackupsOf, readStoredCopies } from './stored.ts';
+import { listStoredData, openBackupsOf, readStoredCopies, readUndoneCopies } from './stored.ts';
 
 export interface Replacing {
   readonly source: RestoreOptions['source'];
@@ -33,6 +33,7 @@ export async function readRestoreLoss(
   };
   const stored = inputs.catalog && (await listStoredData(inputs.catalog, inputs, signal));
   const inStores = stored === undefined ? [] : await readStoredCopies(stored, openBackupsOf(stored.catalog), signal);
+  if (stored !== undefined) inStores.push(...(await readUndoneCopies(stored, revisionReached(prepared), signal)));
   const otherDisks = replaced.filter(({ dataDir }) => !isWholeDisk(kept.source, dataDir));
   const onDisks = await Promise.all(otherDisks.map((paths) => readDiskCopy(paths, signal)));
   const omissions = [...raftLogLossOf(prepared), ...omissionsOf(kept), laterWritesOf(kept, now())];

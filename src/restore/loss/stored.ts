@@ -1,5 +1,6 @@
 /** Finds the histories in the stores: the newest backup of a generation, and the change log after it. */
 import { isAccepted } from '../../catalog/generations/states.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
 import { unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
@@ -7,6 +8,7 @@ import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
 import { holdsHistory } from '../../changes/newest-point.ts';
 import { readStoredChanges, type StoredChanges } from '../../changes/segments/stored-segments.ts';
 import { openGenerationsOf } from './account/generations.ts';
+import { undoneWithNewerData } from './account/undone.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { RestoreInputs } from '../prepare/prepare.ts';
 import { unreadableCopy } from './copies.ts';
@@ -47,6 +49,17 @@ export async function readStoredCopies(stored: StoredData, backups: readonly Bac
   const ends = await Promise.all(backups.map((backup) => readStoredCopy(stored, backup, lastRevisionOf(backup, stored), signal)));
   const unlisted = stored.unreachable.map(({ store }) => unreadableCopy('store', store, 'it cannot be listed'));
   return [...ends, ...unlisted];
+}
+
+/** Returns the writes after this revision that only the backups of an undone recovery have saved. */
+export function readUndoneCopies(stored: StoredData, keptRevision: bigint, signal: AbortSignal): Promise<DataCopy[]> {
+  const { catalog } = stored;
+  const open = openBackupsOf(catalog).map((backup) => ({ clusterId: backup.manifest.clusterId, revision: lastRevisionOf(backup, stored) }));
+  const copies = undoneWithNewerData(successionsOf(catalog), open, keptRevision).flatMap(({ successor, source }) => {
+    const first = catalog.backups.find((backup) => holdsHistory(backup) && backup.manifest.clusterId === successor);
+    return first === undefined ? [] : readStoredCopy(stored, first, BigInt(source.revision), signal);
+  });
+  return Promise.all(copies);
 }
 
 /** @param revision may be in the change log after the backup */

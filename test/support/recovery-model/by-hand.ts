@@ -2,7 +2,7 @@
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
 import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.ts';
 import { responds } from './facts.ts';
-import { atAddress, excuseDestroyed, inStore, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
+import { atAddress, excuseDestroyed, inStore, inUndoneBackups, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 
@@ -74,7 +74,7 @@ export class ManualOperator {
     const restored = { ...backup, clusterId: `e${world.next()}`, history: world.next(), index: 1, members, records: [] };
     for (const host of hosts) {
       host.isStopped = true;
-      showAccount(world, backup, [...onDisk(host), ...inStore(world, true)]);
+      showAccount(world, backup, [...onDisk(host), ...inStore(world, true), ...inUndoneBackups(world, backup)]);
       replaceData(host, { ...restored });
       start(host);
     }

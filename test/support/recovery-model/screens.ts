@@ -4,6 +4,7 @@ import { accountOf, unreadable } from '../../../src/restore/loss/account/account
 import { type Digests, evidenceOf } from '../../../src/restore/loss/account/evidence.ts';
 import { openGenerationsOf } from '../../../src/restore/loss/account/generations.ts';
 import type { History, OtherHistory } from '../../../src/restore/loss/account/types.ts';
+import { undoneWithNewerData } from '../../../src/restore/loss/account/undone.ts';
 import { responds, revisionOf } from './facts.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 
@@ -61,6 +62,18 @@ export function silentCluster(world: World, clusterId: string): Seen {
 export function inStore(world: World, isListed: boolean, backups = openBackupsOf(world)): Seen[] {
   if (!isListed) return [{ kind: 'store', name: 'store', data: [...world.store.backups], isReadable: false }];
   return backups.map((backup) => ({ kind: 'backup', name: world.idOf(backup), data: [backup], isReadable: true }));
+}
+
+/** The backups of undone recoveries, as far as they have the data of the old cluster. */
+export function inUndoneBackups(world: World, kept: Data): Seen[] {
+  const { records, backups } = world.store;
+  const open = openBackupsOf(world).map((backup) => ({ clusterId: backup.clusterId, revision: revisionOf(backup) }));
+  return undoneWithNewerData(mergeSuccessions(records), open, revisionOf(kept)).flatMap(({ successor, source }): Seen[] => {
+    const first = backups.find(({ clusterId }) => clusterId === successor);
+    if (first === undefined) return [];
+    const writes = first.writes.slice(0, Number(source.revision) - 1);
+    return [{ kind: 'backup', name: world.idOf(first), data: [{ ...first, writes }], isReadable: true }];
+  });
 }
 
 export function isOverruled({ store }: World, { clusterId }: Data): boolean {

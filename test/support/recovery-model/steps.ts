@@ -120,7 +120,7 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
     successor: journal.successor!,
     time: 'then',
     host: host.name,
-    source: { kind: 'disk', revision: '1' },
+    source: sourceOf(journal, world),
     revision: '1',
     members: members.map((member) => ({ ...member, voter: !member.learner })),
     lost,
@@ -130,6 +130,12 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
   const records = mergeSuccessions([...(journal.source?.records ?? []), ...journal.earlier, ...journal.successions]);
   host.data!.records = successionsAround(records, journal.successor!);
   journal.earlier = withRestoredOrigins(journal, journal.earlier, host.data!.records);
+}
+
+function sourceOf({ source }: ModelRebuild, world: World): Succession['source'] {
+  // Manual work may have emptied the directory since.
+  const revision = String((source?.writes.length ?? 0) + 1);
+  return world.store.backups.includes(source) ? { kind: 'backup', revision, backup: world.idOf(source) } : { kind: 'disk', revision };
 }
 
 function gateOf(journal: ModelRebuild, awaited: readonly string[], stored: Recorded, { world, host }: Run) {
@@ -214,7 +220,7 @@ function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {
 }
 
 /** Judges a start by what the model knows, without the product's rules for rivals. */
-function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean, stored: Recorded, { world, host }: Run): void {
+function checkRivals({ successor, rebuild, earlier }: ModelRebuild, reachedStore: boolean, stored: Recorded, { world, host }: Run): void {
   const superseded = rebuild.clusters.map(({ clusterId }) => clusterId);
   const asked = othersOf(rebuild.clusters).map(({ name }) => world.host(name));
   for (const [id, other] of world.successors) {
@@ -229,7 +235,7 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
     const hasDeclaredThis = world.store.claims.some((claim) => claim.successor === id && claim.predecessors.includes(successor!));
     const wasRead = stored.claims.some((claim) => claim.successor === id);
     if (hasDeclaredThis && !wasRead && !isSeen && world.limits.has('false declaration')) continue;
-    if (!isSeen && followsOtherSuccessor(id, other, superseded, stored)) continue;
+    if (!isSeen && followsOtherSuccessor(id, other, superseded, [...earlier, ...stored.successions])) continue;
     // After a manual restore, a successor may be that of a cluster with another ID.
     const isStored = reachedStore && other.reachedStore;
     if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
@@ -244,17 +250,17 @@ function checkRivals({ successor, rebuild }: ModelRebuild, reachedStore: boolean
 }
 
 /**
- * An undo takes back only its own recovery. If the store has another successor, of which that recovery did not know, a
+ * An undo takes back only its own recovery. If the records have another successor, of which that recovery did not know, a
  * host may recover that one. The story must still have at most one writable cluster.
  */
 function followsOtherSuccessor(
   id: string,
   { knownToUndo }: Successor,
   superseded: readonly (string | undefined)[],
-  stored: Recorded,
+  records: readonly Succession[],
 ): boolean {
   if (knownToUndo === undefined) return false;
-  const heir = supersededBy(mergeSuccessions(stored.successions), id);
+  const heir = supersededBy(mergeSuccessions(records), id);
   return heir !== undefined && superseded.includes(heir) && !knownToUndo.includes(heir);
 }
 

@@ -1,0 +1,20 @@
+/** Finds the writes of an old cluster that the stores have only in the backups of a recovery which was taken back. */
+import { type Succession, winnerOf } from '../../../format/succession.ts';
+
+/**
+ * Returns those recoveries. Their backups do not count, but up to `source.revision`, they have the data of a survivor.
+ * @param open where each stored history ends that no operator has given up
+ */
+export function undoneWithNewerData(
+  records: readonly Succession[],
+  open: readonly { readonly clusterId: string; readonly revision: bigint }[],
+  keptRevision: bigint,
+): Succession[] {
+  return records.filter((record) => {
+    const { predecessor, source } = record;
+    const reached = BigInt(source.revision);
+    const isUndone = winnerOf(record) === predecessor;
+    const isPastBackups = open.some(({ clusterId, revision }) => clusterId === predecessor && revision < reached);
+    return isUndone && source.backup === undefined && isPastBackups && keptRevision < reached;
+  });
+}
