@@ -22,6 +22,17 @@ describe('the command that clears NOSPACE', () => {
     return advice.kind === 'command' ? advice.args.join(' ') : advice.kind === 'decision' ? advice.decision : advice.kind;
   };
 
+  test('still frees space if a replaced member has left its alarm beside those of the others', () => {
+    const withOrphan = (state: ClusterState): ClusterState => ({
+      ...state,
+      alarms: [...state.alarms, { type: 'NOSPACE', memberId: 'dead' }],
+    });
+    expect(adviceFor(withOrphan(fullCluster(3)))).toBe('defrag --all --yes --no-coordinate');
+    const one = fullCluster(3, { each: (number) => (number === 3 ? STOPPED : {}) });
+    expect(adviceFor(withOrphan(one))).toBe('defrag --all --yes --degraded --no-coordinate');
+    expect(adviceFor(withOrphan(clusterOf(3)))).toBe('disarm --yes --no-coordinate');
+  });
+
   test('also works while a daemon is running, and has --degraded only if a member is down', () => {
     expect(adviceFor(clusterOf(3))).toBe('not-armed');
     expect(adviceFor(fullCluster(3))).toBe('defrag --all --yes --no-coordinate');

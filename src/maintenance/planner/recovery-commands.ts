@@ -54,8 +54,7 @@ const DISARM: ManualWork = { kind: 'disarm', yes: true };
 export function recoveryAdviceOf(state: ClusterState, policy: Policy): RecoveryAdvice {
   const noSpaceAlarms = state.alarms.filter(({ type }) => type === 'NOSPACE');
   if (noSpaceAlarms.length === 0) return { kind: 'not-armed' };
-  const isOrphan = (id: string): boolean => !isZeroId(id) && !state.members.some((member) => member.id === id);
-  const works: readonly ManualWork[] = noSpaceAlarms.every(({ memberId }) => isOrphan(memberId))
+  const works: readonly ManualWork[] = noSpaceAlarms.every(({ memberId }) => isOrphan(memberId, state))
     ? [DISARM]
     : [RECOVERY, { ...RECOVERY, degraded: true }];
   // A manual command overrides this rule, so it would fill the disk again.
@@ -154,7 +153,17 @@ function planManualWork(work: ManualWork, state: ClusterState, policy: Policy): 
   const nowMs = state.nowMs + 1;
   const binding = { emergencyKeep: false, allowSingleMember: false, settle: false, keep: false };
   const lock = { state: 'without', detail: undefined } as const;
-  return draftPlan({ ...state, nowMs, lock }, { ...policy, binding }, { ...work, since: nowMs });
+  return draftPlan({ ...afterOrphanDisarm(state), nowMs, lock }, { ...policy, binding }, { ...work, since: nowMs });
+}
+
+/** A command first disarms the alarms of removed members. That step does not show whether it can clear the others. */
+function afterOrphanDisarm(state: ClusterState): ClusterState {
+  const alarms = state.alarms.filter(({ type, memberId }) => type !== 'NOSPACE' || !isOrphan(memberId, state));
+  return alarms.some(({ type }) => type === 'NOSPACE') ? { ...state, alarms } : state;
+}
+
+function isOrphan(id: string, { members }: ClusterState): boolean {
+  return !isZeroId(id) && !members.some((member) => member.id === id);
 }
 
 const SPACE_RULES: readonly Rule[] = ['live-data', 'above-threshold', 'nothing-to-gain', 'not-armed'];
