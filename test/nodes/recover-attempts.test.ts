@@ -162,6 +162,6 @@ test("a restore names the backup of an undone recovery that has saved the surviv
   await recover(host, ['--undo', ...STORE]);
   const { stdout } = await stopAndRestore(victim, host, [...source, '--json']);
   const inStore = JSON.parse(stdout).loss.givenUp.filter(({ kind }: { kind: string }) => kind === 'backup');
-  expect(inStore).toMatchObject([{ certainty: 'lost' }]);
+  expect(inStore).toMatchObject([{ certainty: 'lost', message: expect.stringContaining('of an undone recovery') }]);
   expect(await host.sh(['etcd-warden', 'get', inStore[0].name, 'key', ...STORE])).toContain('original');
 });

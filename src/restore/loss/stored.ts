@@ -11,7 +11,7 @@ import { openGenerationsOf } from './account/generations.ts';
 import { undoneWithNewerData } from './account/undone.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { RestoreInputs } from '../prepare/prepare.ts';
-import { unreadableCopy } from './copies.ts';
+import { unreadableCopy, withHistory } from './copies.ts';
 import type { DataCopy } from './types.ts';
 
 const TAIL_TIMEOUT_MS = 10_000;
@@ -52,14 +52,14 @@ export async function readStoredCopies(stored: StoredData, backups: readonly Bac
 }
 
 /** Returns the writes after this revision that only the backups of an undone recovery have saved. */
-export function readUndoneCopies(stored: StoredData, keptRevision: bigint, signal: AbortSignal): Promise<DataCopy[]> {
+export async function readUndoneCopies(stored: StoredData, keptRevision: bigint, signal: AbortSignal): Promise<DataCopy[]> {
   const { catalog } = stored;
   const open = openBackupsOf(catalog).map((backup) => ({ clusterId: backup.manifest.clusterId, revision: lastRevisionOf(backup, stored) }));
   const copies = undoneWithNewerData(successionsOf(catalog), open, keptRevision).flatMap(({ successor, source }) => {
     const first = catalog.backups.find((backup) => holdsHistory(backup) && backup.manifest.clusterId === successor);
     return first === undefined ? [] : readStoredCopy(stored, first, BigInt(source.revision), signal);
   });
-  return Promise.all(copies);
+  return (await Promise.all(copies)).map((copy) => withHistory(copy, { remainsIn: 'that backup, which is of an undone recovery' }));
 }
 
 /** @param revision may be in the change log after the backup */

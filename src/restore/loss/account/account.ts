@@ -66,7 +66,7 @@ function surplusOf(kept: History, other: OtherHistory): Surplus | undefined {
   const isAhead = revision > keptRevision + BigInt(kept.unapplied ?? 0);
   if (evidence.kind === 'none') {
     if (!isAhead) return unknownIn(other, evidence.reason);
-    const message = `at least the writes after revision ${keptRevision} in ${labelOf(other)}, which has revision ${revision}`;
+    const message = `at least the writes after revision ${keptRevision} in ${labelOf(other)}, up to revision ${revision}`;
     return { certainty: 'lost', message };
   }
   if (isAhead) return surplusAfter(keptRevision, other, revision);
