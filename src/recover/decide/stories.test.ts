@@ -665,6 +665,18 @@ test('a host that has undone its recovery and joined an unconnected one may reco
   expect(script.writable()).toEqual(['n1']);
 });
 
+test('it is a limit if a host that reaches nothing undoes its recovery, while a joined host recovers that cluster', () => {
+  const script = new Script(2);
+  script.suffer('n2', 'stops etcd');
+  script.recover('n1');
+  script.recover('n1', '--latest');
+  script.recover('n2', '--join n1');
+  script.suffer('n1', 'toggles the store', 'changes sides');
+  script.recover('n1', '--undo');
+  script.recover('n2', '--from-data-dir /data');
+  expect([script.writable(), ...script.world.limits]).toEqual([['n1', 'n2'], 'unconnected hosts']);
+});
+
 test('a recovery from a backup claims the earlier clusters that only this backup names', () => {
   const script = new Script(2, 1);
   const { world } = script;

@@ -235,9 +235,9 @@ function checkRivals({ successor, rebuild, earlier }: ModelRebuild, reachedStore
     const hasDeclaredThis = world.store.claims.some((claim) => claim.successor === id && claim.predecessors.includes(successor!));
     const wasRead = stored.claims.some((claim) => claim.successor === id);
     if (hasDeclaredThis && !wasRead && !isSeen && world.limits.has('false declaration')) continue;
-    if (!isSeen && followsOtherSuccessor(id, other, superseded, [...earlier, ...stored.successions])) continue;
-    // After a manual restore, a successor may be that of a cluster with another ID.
     const isStored = reachedStore && other.reachedStore;
+    if (isStored && !isSeen && followsOtherSuccessor(id, other, superseded, [...earlier, ...stored.successions])) continue;
+    // After a manual restore, a successor may be that of a cluster with another ID.
     if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
     world.note(`nothing connects ${host.name} with ${id}`);
     world.endGuarantee('unconnected hosts');
@@ -351,7 +351,7 @@ function reviveCluster(world: World, { successor, owesStores, rebuild }: ModelRe
   world.successors.set(clusterId, {
     ...ended,
     isEnded: false,
-    knownToUndo: rebuild.clusters.map((each) => each.clusterId),
+    knownToUndo: [successor, ...rebuild.clusters.map((each) => each.clusterId)],
     reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old),
   });
 }

@@ -71,7 +71,7 @@ export interface Successor {
   isEnded: boolean;
   /** Its own recovery was undone, so the undo of a later one does not make it count again. */
   isUndone?: boolean;
-  /** If an undo has brought it back: the clusters that the undone recovery had superseded. */
+  /** If an undo has brought it back: the clusters that the undone recovery had built and superseded. */
   readonly knownToUndo?: readonly (string | undefined)[];
 }
 
