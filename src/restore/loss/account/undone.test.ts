@@ -10,7 +10,8 @@ test.each<[string, Succession, bigint, bigint, boolean]>([
   ['does not count while it is in force', inForce, 10n, 10n, false],
   ['does not count once the old cluster has backed up those writes', undone, 20n, 10n, false],
   ['does not count if the kept data reaches as far', undone, 10n, 20n, false],
-  ['does not count if its source was a file', { ...undone, source: { ...undone.source, kind: 'file' } }, 10n, 10n, false],
+  ['counts if its source was a database file', { ...undone, source: { ...undone.source, kind: 'file' } }, 10n, 10n, true],
+  ['does not count if its source was a backup', { ...undone, source: { ...undone.source, backup: 'b' } }, 10n, 10n, false],
 ])('the data of a recovery %s', (_, record, revision, kept, counts) => {
   expect(undoneWithNewerData([record], [{ clusterId: 'old', revision }], kept)).toEqual(counts ? [record] : []);
 });

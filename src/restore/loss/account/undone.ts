@@ -15,6 +15,6 @@ export function undoneWithNewerData(
     const reached = BigInt(source.revision);
     const isUndone = winnerOf(record) === predecessor;
     const isPastBackups = open.some(({ clusterId, revision }) => clusterId === predecessor && revision < reached);
-    return isUndone && source.kind === 'disk' && isPastBackups && keptRevision < reached;
+    return isUndone && source.backup === undefined && isPastBackups && keptRevision < reached;
   });
 }
