@@ -4,6 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists, readFileHead } from '../../data-dir/files.ts';
+import { isMemberDirectory } from '../../data-dir/member-directory.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { resolveLinks } from '../../data-dir/paths.ts';
 import { Renames } from '../../data-dir/renames.ts';
@@ -42,6 +43,17 @@ export async function listOldData({ member, movedBefore }: MovedData): Promise<s
 export async function locateOldData({ member, movedBefore }: MovedData): Promise<DataPaths | undefined> {
   if (!member.hasData) return undefined;
   return locateSetAside(member, (paths) => paths.find((path) => isNew(path, movedBefore) && !path.includes(ROLLED_BACK)));
+}
+
+/** Whether the data that was moved first is the new cluster's: someone has deleted the old data between two runs. */
+export async function detectDeletedOldData(moved: MovedData): Promise<boolean> {
+  const first = await locateOldData(moved);
+  if (first === undefined) return false;
+  const walDir = first.walDir ?? ((await isMemberDirectory(first.dataDir)) ? join(first.dataDir, 'wal') : walDirectoryOf(first));
+  // The old WAL may have been missing, or may be unreadable.
+  if (walDir === moved.member.walDir) return false;
+  const ofSuccessor = await listWalOf(walDir, moved.successor).catch(() => []);
+  return ofSuccessor.length > 0;
 }
 
 /** Returns where an undo has moved the new data. */

@@ -26,7 +26,7 @@ import { withCluster } from '../context.ts';
 import { historyMarkOf } from '../decide/pods/progress.ts';
 import type { PodFacts, Volume, VolumeBefore } from '../decide/pods/types.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
-import { listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
+import { detectDeletedOldData, listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
 import { AddressProbe } from '../old-cluster.ts';
 import { buildMember } from '../rebuild.ts';
@@ -258,6 +258,7 @@ async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild },
   await releaseVolume(context.member);
   await setRemovalLogAside(context.member);
   const built = await buildMember({ ...moved, rebuild, loss: move.loss }, context.request, context);
+  if (await detectDeletedOldData({ ...moved, successor: built.record.clusterId })) return { ...built, oldData: [], setAside: undefined };
   return { ...built, oldData: await listOldData(moved), setAside: await locateOldData(moved) };
 }
 

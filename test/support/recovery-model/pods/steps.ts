@@ -70,6 +70,11 @@ function movedByRun(pod: Pod, run: ModelRun): string[] {
   return [...pod.aside.keys()].filter((path) => !movedBefore.includes(path));
 }
 
+function oldDataOf(pod: Pod, run: ModelRun): string[] {
+  const moved = movedByRun(pod, run);
+  return pod.aside.get(moved[0] ?? '')?.clusterId === run.successor ? [] : moved;
+}
+
 /** An undo puts one volume back after the other. Returns the writes of the old data that it has yet to reach. */
 export function returningWrites({ journal, pods }: SetWorld): readonly number[] {
   if (journal?.state !== 'undoing') return [];
@@ -97,7 +102,7 @@ function* restore(world: SetWorld, run: ModelRun, shown: readonly PodFacts[]): W
   }
   yield;
   run.restoreRecord = { revision: revisionOf(run.built!) };
-  run.oldData[builder.name] = movedByRun(builder, run);
+  run.oldData[builder.name] = oldDataOf(builder, run);
   // One write of the journal records all of this.
   run.done.push('restore');
 }
@@ -112,7 +117,7 @@ function* copy(world: SetWorld, run: ModelRun): Work {
     world.replaceData(pod, run.built);
     yield;
   }
-  for (const pod of world.pods) run.oldData[pod.name] = movedByRun(pod, run);
+  for (const pod of world.pods.filter(({ name }) => name !== run.builder)) run.oldData[pod.name] = oldDataOf(pod, run);
 }
 
 function* start(world: SetWorld, run: ModelRun): Work {
