@@ -16,7 +16,7 @@ test('whatever fails and whatever operators do to a StatefulSet, no write is dro
   expect([...outcomes.keys()]).toEqual(expect.arrayContaining([...decisions, ...refusals].map((name) => `pods ${name}`)));
 }, 120_000);
 
-test('an undo names the source if the old data was deleted during the build, and new data was moved aside in its place', () => {
+test('an undo is refused if the old data was deleted during the build, and new data was moved aside in its place', () => {
   const world = new SetWorld(seeded(1), 1);
   const pod = world.pod('etcd-0');
   const command: SetCommand = { mode: 'recover', named: `--from-data-dir ${pod.claim}`, lost: [], wanted: pod.claim };
@@ -25,6 +25,5 @@ test('an undo names the source if the old data was deleted during the build, and
   pod.aside.clear();
   world.replaceData(pod, pod.data);
   Array.from(run());
-  const undo = planOn(world, { ...command, mode: 'undo', named: '', wanted: undefined }) as SetChange;
-  expect(undo.loss.givenUp).toMatchObject([{ name: `the source on ${pod.claim}` }]);
+  expect(() => planOn(world, { ...command, mode: 'undo', named: '', wanted: undefined })).toThrow('the old data is gone');
 });

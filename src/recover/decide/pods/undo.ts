@@ -48,8 +48,11 @@ function declineUndo(run: PastPodRun, reason: string): SetRelease | Refusal {
   return new Refusal('nothing-to-undo', `the last recovery cannot be undone: ${reason}`, 'to go back, name a backup or a time');
 }
 
-function hadOldData(pod: PodFacts, { oldData }: PastPodRun): boolean {
-  return !needsNewPvc(pod) && (oldData[pod.name] ?? []).length > 0;
+function hadOldData(pod: PodFacts, { oldData, before }: PastPodRun): boolean {
+  const paths = oldData[pod.name];
+  if (paths === undefined || needsNewPvc(pod)) return false;
+  // The build records no path for old data that was deleted between two runs.
+  return paths.length > 0 || before?.[pod.name]?.isEmpty === false;
 }
 
 /** An interrupted undo may have put it back already. */
