@@ -133,6 +133,11 @@ describe('volumes of the new cluster that --force-new-cluster has parted', () =>
     expect(recover(STARTED, parted.with(2, listing(2, ALL)))).toMatchObject({ action: 'resume' });
   });
 
+  test('end a build that was interrupted before its start', () => {
+    expect(recover(RESTORED, parted)).toMatchObject(AFRESH);
+    expect(recover(RESTORED, parted.with(0, listing(0, ALL)))).toMatchObject({ action: 'resume' });
+  });
+
   test('are each named by an undo', () => {
     for (const claim of ['data-etcd-0', 'data-etcd-1']) expect(lostIn(undo(FINISHED, parted))).toContain(claim);
   });

@@ -28,8 +28,15 @@ function decideByJournal(facts: SetFacts, run: PastPodRun, pods: readonly PodFac
   if (run.state === 'undoing') return new Refusal('unfinished', 'an undo has not finished', `run ${UNDO} again`);
   // It has not touched a volume.
   if (run.successor === undefined) return undefined;
+  if (isBuildSplit(run, pods)) return undefined;
   if (facts.command.named !== run.rebuild.named) return unfinishedRefusal(run, 'a different recovery has not finished');
   return findChangeSinceStop(run, pods) ?? decideResume(facts, run, pods, stepsToRepeat(run, pods));
+}
+
+/** A resume keeps the volumes that it has built. If an operator has parted them, they would form no cluster. */
+function isBuildSplit(run: PastPodRun, pods: readonly PodFacts[]): boolean {
+  const built = podsWith('new', pods, run);
+  return built.some((pod) => built.some((other) => haveParted(pod, other)));
 }
 
 /** The steps after the start need no source, so a plain `recover` finishes them too. */
