@@ -8,6 +8,8 @@ import { majorityEmptied } from '../../support/advice/disasters/majority-emptied
 import { majorityGone } from '../../support/advice/disasters/majority-gone.ts';
 import { memberDown } from '../../support/advice/disasters/member-down.ts';
 import { foreignData } from '../../support/advice/disasters/foreign-data.ts';
+import { quorumLost } from '../../support/advice/disasters/quorum-lost.ts';
+import { wrongEndpoint } from '../../support/advice/disasters/wrong-endpoint.ts';
 import { runScenario } from '../../support/advice/scenario.ts';
 import { seeded } from '../../support/random.ts';
 import { allEmptied } from '../../support/advice/disasters/all-emptied.ts';
@@ -21,4 +23,12 @@ for (const disasters of variants(
   test.concurrent(`the printed commands help if ${disasters.map(({ name }) => name).join(', and ')}`, async () => {
     const { violations, entries } = await runScenario(disasters, seeded(SEED));
     expect(violations, entries.join('\n')).toEqual([]);
+  });
+
+// With this seed, the first member survives.
+for (const seed of variants([], [4]))
+  test.concurrent('the printed commands help if the only running member is not among the endpoints', async () => {
+    const { violations, entries } = await runScenario([wrongEndpoint, quorumLost], seeded(seed));
+    expect(violations, entries.join('\n')).toEqual([]);
+    expect(entries).toContain("each member's host$ systemctl start --no-block etcd -> 0");
   });

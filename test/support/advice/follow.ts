@@ -5,6 +5,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ErrorDetails, ERRORS } from '../../../src/errors.ts';
+import { EACH_MEMBER_HOST } from '../../../src/restore/plan/step.ts';
+import type { Member } from '../etcd/member.ts';
 import type { Duty } from './disaster.ts';
 import { harmfulAdvice } from './invariants.ts';
 import { decide, type Decision, replacementOperator, needsOperator, powerOn, type PrintedStep } from './operator.ts';
@@ -50,16 +52,28 @@ export interface Stage {
   settle(): Promise<void>;
 }
 
+function isHostOf({ name, endpoint }: Member, where: string | null): boolean {
+  if (where === null) return false;
+  return where.startsWith(`${name} `) || [name, `the host of ${endpoint}`, EACH_MEMBER_HOST].includes(where);
+}
+
+/** @param member undefined for a host without etcd */
+async function runOnHost(world: World, line: string, member?: Member): Promise<ShellResult> {
+  if (member !== undefined) await powerOn(world, member);
+  const operator = replacementOperator(world);
+  const result = await world.shell(line, member, operator.see);
+  await operator.done();
+  return result;
+}
+
 export function stageOf(world: World): Stage {
   return {
     adviceLine: (command) => `etcd-warden ${command} --json --config ${world.configFile}`,
     async run(line, where) {
-      const member = world.cluster.members.find(({ name }) => where?.startsWith(`${name} `) === true || where === name);
-      if (member !== undefined) await powerOn(world, member);
-      const operator = replacementOperator(world);
-      const result = await world.shell(line, member, operator.see);
-      await operator.done();
-      return result;
+      const members = world.cluster.members.filter((member) => isHostOf(member, where));
+      if (members.length === 0) return runOnHost(world, line);
+      const results = await Promise.all(members.map((member) => runOnHost(world, line, member)));
+      return results.find(({ code }) => code !== 0) ?? results[0]!;
     },
     decide: (step) => decide(world, step),
     findHarm: (steps) => harmfulAdvice(world, steps),

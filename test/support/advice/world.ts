@@ -70,8 +70,8 @@ export async function createWorld({ tls = false, quotaMib = 24 } = {}): Promise<
   const cluster = stack.use(await startCluster(certificates === undefined ? settings : { ...settings, tls: certificates.tls }));
   await cluster.fill({ keys: KEPT_KEYS, valueBytes: 1_000, prefix: KEPT });
   await putNeedle(cluster);
-  const common = join(directory, 'bin');
-  mkdirSync(common);
+  // A host without etcd has no units either. Printed commands must never reach the real `systemctl`.
+  const { bin: common } = stack.use(await fakeSystemd(directory));
   symlinkSync(program('etcdctl', '3.6'), join(common, 'etcdctl'));
   writeFileSync(join(common, 'etcd-warden'), `#!/bin/sh\nexec '${process.execPath}' '${WARDEN}' "$@"\n`);
   chmodSync(join(common, 'etcd-warden'), 0o755);
