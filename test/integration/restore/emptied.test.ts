@@ -1,6 +1,8 @@
 // @programs etcd-3.6
+import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { startCluster } from '../../support/etcd/cluster.ts';
 import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { runWarden } from '../../support/run-warden.ts';
@@ -48,5 +50,36 @@ test.each(variants([1], [40]))(
     const after = await start('restored');
     expect((await runInProcess(['backup', ...target(after)])).code).toBe(0);
     expect((await runInProcess(['get', 'latest', 'k1', '--from', store])).stdout).toContain('v1');
+  },
+);
+
+test.each(variants([{ isEmptyAccepted: false }], [{ isEmptyAccepted: true }]))(
+  'if the data returns under the same cluster ID, `backup --accept-cluster` makes it the latest (%j)',
+  async ({ isEmptyAccepted }) => {
+    await using cluster = await startCluster({ minor: '3.6' });
+    const member = cluster.members[0]!;
+    const directory = temporaryDirectory('emptied');
+    const store = join(directory, 'store');
+    const source = ['--endpoints', member.endpoint, '--state-dir', join(directory, 'state')];
+    const saved = `${member.dataDir}.saved`;
+    await cluster.fill({ keys: 40, valueBytes: 10 });
+    await cluster.etcdctl(['put', 'order', 'precious']);
+    expect((await runInProcess(['backup', ...source, '--to', store])).code).toBe(0);
+
+    await member.kill('SIGTERM');
+    renameSync(member.dataDir, saved);
+    await member.restart();
+    expect((await runWarden(['run', '--once', ...source, '--to', store])).code).toBe(14);
+
+    await member.kill('SIGTERM');
+    rmSync(member.dataDir, { recursive: true });
+    renameSync(saved, member.dataDir);
+    await member.restart();
+    const earlier = isEmptyAccepted ? [['accept-cluster', '--from', store]] : [];
+    for (const args of [...earlier, ['backup', '--accept-cluster', '--to', store]]) {
+      const { code, stderr } = await runInProcess([...args, ...source]);
+      expect(code, stderr).toBe(0);
+    }
+    expect((await runInProcess(['get', 'latest', 'order', '--from', store])).stdout).toContain('precious');
   },
 );
