@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { variants } from '../../../tools/programs.ts';
 import { fullOfHistory } from '../../support/advice/disasters/full-of-history.ts';
 import { hostOff } from '../../support/advice/disasters/host-off.ts';
+import { learnerEndpoint } from '../../support/advice/disasters/learner-endpoint.ts';
 import { majorityEmptied } from '../../support/advice/disasters/majority-emptied.ts';
 import { majorityGone } from '../../support/advice/disasters/majority-gone.ts';
 import { memberDown } from '../../support/advice/disasters/member-down.ts';
@@ -18,7 +19,7 @@ const SEED = 3;
 
 for (const disasters of variants(
   [[fullOfHistory, hostOff], [majorityGone]],
-  [[fullOfHistory, memberDown], [foreignData], [foreignData, hostOff], [majorityEmptied], [allEmptied]],
+  [[fullOfHistory, memberDown], [foreignData], [foreignData, hostOff], [majorityEmptied], [allEmptied], [learnerEndpoint, quorumLost]],
 ))
   test.concurrent(`the printed commands help if ${disasters.map(({ name }) => name).join(', and ')}`, async () => {
     const { violations, entries } = await runScenario(disasters, seeded(SEED));

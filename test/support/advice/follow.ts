@@ -45,6 +45,8 @@ export interface Stage {
   adviceLine(command: 'status' | 'doctor'): string;
   /** @param where as in a step */
   run(line: string, where: string | null): Promise<ShellResult>;
+  /** Whether two steps mean the same host, although they name it differently. */
+  isSameHost?(where: string | null, other: string | null): boolean;
   decide(step: PrintedStep): Promise<Decision>;
   /** Returns one sentence for each step that would harm something healthy. */
   findHarm(steps: readonly PrintedStep[]): readonly string[];
@@ -61,7 +63,10 @@ function isHostOf({ name, endpoint }: Member, where: string | null): boolean {
 async function runOnHost(world: World, line: string, member?: Member): Promise<ShellResult> {
   if (member !== undefined) await powerOn(world, member);
   const operator = replacementOperator(world);
-  const result = await world.shell(line, member, operator.see);
+  // On a real host, `doctor` finds the member itself. Here, it would examine every etcd of the machine.
+  const needsTarget = member !== undefined && line === 'etcd-warden doctor --json';
+  const target = needsTarget ? ` --platform systemd --endpoints ${member.endpoint}` : '';
+  const result = await world.shell(line + target, member, operator.see);
   await operator.done();
   return result;
 }
@@ -75,6 +80,7 @@ export function stageOf(world: World): Stage {
       const results = await Promise.all(members.map((member) => runOnHost(world, line, member)));
       return results.find(({ code }) => code !== 0) ?? results[0]!;
     },
+    isSameHost: (where, other) => world.cluster.members.some((member) => isHostOf(member, where) && isHostOf(member, other)),
     decide: (step) => decide(world, step),
     findHarm: (steps) => harmfulAdvice(world, steps),
     settle: () => delay(SETTLE_MS),
@@ -157,7 +163,8 @@ export async function followAdvice(stage: Stage, { duties, command, log }: Follo
   async function followElsewhere({ commands, where }: PrintedStep): Promise<void> {
     const { steps } = JSON.parse(await run(`${commands[0]} --json`, { where })) as { steps: readonly PrintedStep[] };
     for (const sentence of stage.findHarm(steps)) reportViolation(sentence);
-    for (const step of steps.filter((each) => each.where === null)) await follow({ ...step, where });
+    const localSteps = steps.filter((step) => step.where === null || stage.isSameHost?.(step.where, where) === true);
+    for (const step of localSteps) await follow({ ...step, where });
   }
 
   /** Commands that analyze a log print steps of their own. */
