@@ -691,6 +691,20 @@ test('a recovery from a backup claims the earlier clusters that only this backup
   expect(script.recover('n1', '--from-data-dir /data')).toContain(`cluster ${script.clusterOn('n3')} has superseded this one`);
 });
 
+test('an undo that starts a cluster in --lost, on a host that is cut off, makes that declaration false', () => {
+  const script = new Script(2);
+  script.suffer('n1', 'changes sides');
+  script.recover('n2', '--from-data-dir /data');
+  const declared = script.clusterOn('n2');
+  script.suffer('n2', 'toggles the store');
+  script.recover('n2', '--from-data-dir /data');
+  script.recover('n1', `--from-data-dir /data --lost ${declared}`, ({ isHeld }) => isHeld);
+  script.recover('n2', '--undo');
+  expect([script.clusterOn('n2'), ...script.world.limits]).toEqual([declared]);
+  script.proceed('n1');
+  expect([script.writable(), ...script.world.limits]).toEqual([['n1', 'n2'], 'false declaration']);
+});
+
 describe('a write that only a destroyed disk had', () => {
   function recoverWithoutIt(): Script {
     const script = new Script(1, 1);

@@ -288,7 +288,9 @@ function declare(
   if (refusal !== undefined) throw refusal;
   // The own journal can name a cluster whose data was replaced since. Nobody turns off the host that runs the command for that.
   const hasBuilt = (each: Host, clusterId: string): boolean => each !== host && each.journal?.successor === clusterId;
-  const hosts = declaredOffBy(host, { mode, lost }).flatMap((word) =>
+  const words = declaredOffBy(host, { mode, lost });
+  for (const word of words) world.declared.add(word);
+  const hosts = words.flatMap((word) =>
     world.hosts.filter((each) => each.name === word || each.data?.clusterId === word || hasBuilt(each, word)),
   );
   for (const each of hosts.filter(({ isDead }) => !isDead)) {

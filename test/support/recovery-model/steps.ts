@@ -199,6 +199,7 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
       gate = gateOf(journal, [], stored, run);
     }
     if (gate.action === 'go') {
+      if (hasLostClusterReturned(journal, run)) world.endGuarantee('false declaration');
       endSuperseded(journal, world);
       checkRivals(journal, reachedStore, stored, run);
       world.unseenBy.set(journal.successor!, unseen);
@@ -213,6 +214,13 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     const names = gate.members.map(({ name }) => name);
     yield* waitForOthers(journal, names, run);
   }
+}
+
+/** An undo on a host that is cut off can start a cluster again after it was declared lost. */
+function hasLostClusterReturned({ rebuild }: ModelRebuild, { world, host }: Run): boolean {
+  const lostIds = rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []).filter((id) => world.declared.has(id));
+  const cutOff = world.hosts.filter((each) => !each.isDead && !each.isHeld && !each.onlyJoins && !reaches(host, each));
+  return cutOff.some(({ data, journal }) => data !== undefined && data === journal?.old && lostIds.includes(data.clusterId));
 }
 
 function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {
