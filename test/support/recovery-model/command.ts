@@ -189,6 +189,7 @@ function* execute(
         : { ...fresh(), mode: 'rebuild', rebuild, old, earlier, source: source!, successions: [] };
     Object.assign(journal.rebuild, { clusters, running });
     journal.rebuild.lost = lostAfterResume(journal, lost);
+    world.declaredBy.set(journal, [...(world.declaredBy.get(journal) ?? []), ...run.lost]);
     showRebuild(run, journal);
     Object.assign(journal, { state: 'running', done: journal.done.filter((name) => !plan.again.includes(name)) });
     yield* perform(run, journal, rebuildOrder(shape(journal), journal.rebuild));
@@ -288,9 +289,7 @@ function declare(
   if (refusal !== undefined) throw refusal;
   // The own journal can name a cluster whose data was replaced since. Nobody turns off the host that runs the command for that.
   const hasBuilt = (each: Host, clusterId: string): boolean => each !== host && each.journal?.successor === clusterId;
-  const words = declaredOffBy(host, { mode, lost });
-  for (const word of words) world.declared.add(word);
-  const hosts = words.flatMap((word) =>
+  const hosts = declaredOffBy(host, { mode, lost }).flatMap((word) =>
     world.hosts.filter((each) => each.name === word || each.data?.clusterId === word || hasBuilt(each, word)),
   );
   for (const each of hosts.filter(({ isDead }) => !isDead)) {

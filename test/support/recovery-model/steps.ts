@@ -216,11 +216,12 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
   }
 }
 
-/** An undo on a host that is cut off can start a cluster again after it was declared lost. */
-function hasLostClusterReturned({ rebuild }: ModelRebuild, { world, host }: Run): boolean {
-  const lostIds = rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []).filter((id) => world.declared.has(id));
-  const cutOff = world.hosts.filter((each) => !each.isDead && !each.isHeld && !each.onlyJoins && !reaches(host, each));
-  return cutOff.some(({ data, journal }) => data !== undefined && data === journal?.old && lostIds.includes(data.clusterId));
+/** An undo on a host that is cut off can start a cluster again after it was declared lost. No store shows whether it runs. */
+function hasLostClusterReturned(rebuild: ModelRebuild, { world, host }: Run): boolean {
+  const declared = world.declaredBy.get(rebuild) ?? [];
+  const cutOff = world.hosts.filter((each) => !each.isDead && !each.onlyJoins && !reaches(host, each));
+  const returned = cutOff.filter(({ isHeld, journal }) => !isHeld && journal?.done.includes('undo-restore') === true);
+  return returned.some(({ data }) => data !== undefined && declared.includes(data.clusterId));
 }
 
 function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {

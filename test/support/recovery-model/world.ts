@@ -106,8 +106,8 @@ export class World {
   readonly unawareOfUndo = new Set<string>();
   /** By successor: the data of the old members that nothing could show to its recovery. */
   readonly unseenBy = new Map<string, readonly Data[]>();
-  /** The hosts and clusters that an operator has declared lost. */
-  readonly declared = new Set<string>();
+  /** By recovery: the hosts and clusters in the `--lost` of all its runs. */
+  readonly declaredBy = new Map<ModelJournal, readonly string[]>();
   /** The conditions of the guarantee hold: declarations are true, and rivals could reach each other or the store. */
   isCovered = true;
   readonly trace: string[] = [];
