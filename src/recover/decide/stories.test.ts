@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { acceptCluster, backUp } from '../../../test/support/recovery-model/by-hand.ts';
+import { acceptCluster, backUp, startOn } from '../../../test/support/recovery-model/by-hand.ts';
+import { checkLosses } from '../../../test/support/recovery-model/screens.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
 import { type Fault, parseCommand } from '../../../test/support/recovery-model/simulate.ts';
 
@@ -727,3 +728,23 @@ describe('a write that only a destroyed disk had', () => {
     expect(() => script.finish()).toThrow('is lost, and no screen said so');
   });
 });
+
+test.each(['is lost', 'loses its disk'] as const)(
+  'no screen owes a write that was overwritten by hand, once its other host %s',
+  (fault) => {
+    const script = new Script(2);
+    const { world } = script;
+    const backup = { ...world.host('n1').data! };
+    script.story.write();
+    recoverOnN1(script, ['n2']);
+    // Only the data directories have the write, and no screen has covered it.
+    world.store.backups.length = world.shown.length = 0;
+    world.isTampered = world.isManual = true;
+    startOn(world, world.host('n1'), backup);
+    expect(() => checkLosses(world, backup)).toThrow('is lost, and no screen said so');
+    // The model takes no disk from a host with a journal.
+    world.host('n2').journal = undefined;
+    script.story.suffer(world.host('n2'), fault);
+    expect(() => checkLosses(world, backup)).not.toThrow();
+  },
+);

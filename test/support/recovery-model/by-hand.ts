@@ -83,12 +83,13 @@ export class ManualOperator {
   }
 }
 
-function startOn(world: World, host: Host, data: Data | undefined): void {
+export function startOn(world: World, host: Host, data: Data | undefined): void {
   // A journal knows the data that it has not moved yet only by its directory.
   const { journal, data: replaced } = host;
   if (journal?.mode === 'rebuild' && journal.source === replaced) Object.assign(journal, { source: data });
   if (journal?.old !== undefined && journal.old === replaced) Object.assign(journal, { old: data });
   Object.assign(host, { data, hasServed: false, onlyJoins: false });
+  for (const write of replaced?.writes ?? []) world.overwritten.add(write);
   if (replaced !== undefined) excuseDestroyed(world, replaced);
   start(host);
 }

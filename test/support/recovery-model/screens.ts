@@ -132,6 +132,12 @@ export function excuseDestroyed(world: World, destroyed: Data): void {
   world.shown.push({ data: { ...destroyed, writes }, after: 0, until: Infinity });
 }
 
+/** It makes no difference whether the other copies of a write were overwritten before or after a fault took this one. */
+export function excuseLastCopy(world: World, lost: Data): void {
+  const writes = lost.writes.filter((write) => world.overwritten.has(write));
+  if (writes.length > 0) excuseDestroyed(world, { ...lost, writes });
+}
+
 /** An acknowledged write is in the final cluster, or a screen has covered its loss. */
 export function checkLosses(world: World, final: Data): void {
   const covered = world.shown.flatMap(({ data, after, until }) =>

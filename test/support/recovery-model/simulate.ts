@@ -7,7 +7,7 @@ import { seeded } from '../random.ts';
 import { acceptCluster, backUp, ManualOperator, removeOthers, settle } from './by-hand.ts';
 import { backupsOfferedIn } from './catalog.ts';
 import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
-import { checkLosses, onDisk, showAccount } from './screens.ts';
+import { checkLosses, excuseLastCopy, onDisk, showAccount } from './screens.ts';
 import { addAndPromote } from './steps.ts';
 import { type Data, hasMajority, type Host, isPublic, World } from './world.ts';
 
@@ -159,7 +159,10 @@ export class Story {
       'sees the others emptied': () => this.#emptyMajority(host),
     };
     world.note(`${host.name} ${fault}`);
+    const { data } = host;
     faults[fault]();
+    const isDataGone = host.isDead || host.data === undefined;
+    if (data !== undefined && isDataGone) excuseLastCopy(world, data);
   }
 
   #wipe(host: Host): void {
