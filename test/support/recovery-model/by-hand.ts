@@ -89,7 +89,8 @@ export function startOn(world: World, host: Host, data: Data | undefined): void 
   if (journal?.mode === 'rebuild' && journal.source === replaced) Object.assign(journal, { source: data });
   if (journal?.old !== undefined && journal.old === replaced) Object.assign(journal, { old: data });
   Object.assign(host, { data, hasServed: false, onlyJoins: false });
-  for (const write of replaced?.writes ?? []) world.overwritten.add(write);
+  const dropped = replaced?.writes.filter((write) => data?.writes.includes(write) !== true) ?? [];
+  for (const write of dropped) world.overwritten.add(write);
   if (replaced !== undefined) excuseDestroyed(world, replaced);
   start(host);
 }

@@ -99,6 +99,7 @@ function openBackupsOf(world: World): Data[] {
 
 /** Makes the real account, and notes what an operator who reads it knows to be at stake. */
 export function showAccount(world: World, kept: Data | undefined, seen: readonly Seen[]): void {
+  world.overwritten.clear();
   const revision = kept === undefined ? 0n : revisionOf(kept);
   const others = seen.map(({ data: [data], isReadable, ...named }): OtherHistory => {
     if (!isReadable || data === undefined) return unreadable(named.kind, named.name, 'it does not respond');

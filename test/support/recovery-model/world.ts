@@ -92,7 +92,7 @@ export class World {
   readonly shown: { readonly data: Data; readonly after: number; readonly until: number }[] = [];
   /** The lost disks of the hosts of which a screen has said that their writes are unknown. */
   readonly doubted = new Set<Data>();
-  /** The writes of the data that an operator or a rollback has overwritten. */
+  /** The writes that an operator or a rollback has overwritten since a command last showed its account. */
   readonly overwritten = new Set<number>();
   /** The limits of docs/recovery.md that this story has met. */
   readonly limits = new Set<Limit>();
