@@ -748,3 +748,13 @@ test.each(['is lost', 'loses its disk'] as const)(
     expect(() => checkLosses(world, backup)).not.toThrow();
   },
 );
+
+test('a recovered cluster ends only when manual work has overwritten its last member', () => {
+  const script = new Script(2);
+  const { world } = script;
+  const recovered = world.successors.get(recoverOnN1(script, ['n2']))!;
+  startOn(world, world.host('n1'), undefined);
+  expect(recovered.isEnded).toBe(false);
+  startOn(world, world.host('n2'), undefined);
+  expect(recovered.isEnded).toBe(true);
+});
