@@ -2,7 +2,7 @@
 import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
 import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.ts';
 import { responds } from './facts.ts';
-import { atAddress, disksOf, excuseDestroyed, inStore, inUndoneBackups, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
+import { atAddress, excuseDestroyed, inStore, inUndoneBackups, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 
@@ -75,7 +75,9 @@ export class ManualOperator {
     for (const host of hosts) {
       host.isStopped = true;
       showAccount(world, backup, [...onDisk(host), ...inStore(world, true), ...inUndoneBackups(world, backup)]);
+      const replaced = host.data;
       replaceData(host, { ...restored });
+      endIfReplaced(world, replaced);
       start(host);
     }
     world.store.accepted.add(generationOf(restored));
@@ -91,18 +93,18 @@ export function startOn(world: World, host: Host, data: Data | undefined): void 
   Object.assign(host, { data, hasServed: false, onlyJoins: false });
   const dropped = replaced?.writes.filter((write) => data?.writes.includes(write) !== true) ?? [];
   for (const write of dropped) world.overwritten.add(write);
-  if (replaced !== undefined) {
-    excuseDestroyed(world, replaced);
-    endIfGone(world, replaced.clusterId);
-  }
+  if (replaced !== undefined) excuseDestroyed(world, replaced);
+  endIfReplaced(world, replaced);
   start(host);
 }
 
-/** A recovered cluster that is on no disk cannot accept writes again, so it is no rival. */
-function endIfGone({ hosts, successors }: World, clusterId: string): void {
+/** A recovered cluster is no rival once no host can start it, not even with an undo. */
+function endIfReplaced({ hosts, successors }: World, replaced: Data | undefined): void {
+  if (replaced === undefined) return;
+  const { clusterId } = replaced;
   const successor = successors.get(clusterId);
-  const isOnDisk = hosts.flatMap(disksOf).some((data) => data.clusterId === clusterId);
-  if (successor !== undefined && !isOnDisk) successor.isEnded = true;
+  const canStart = hosts.some(({ data, journal }) => data?.clusterId === clusterId || journal?.old?.clusterId === clusterId);
+  if (successor !== undefined && !canStart) successor.isEnded = true;
 }
 
 /** Keeps the cluster of this host: with `--cluster-id` if it is superseded, else as a new generation. */

@@ -157,7 +157,7 @@ export function checkLosses(world: World, final: Data): void {
   }
 }
 
-export function disksOf({ data, aside }: Host): Data[] {
+function disksOf({ data, aside }: Host): Data[] {
   return data === undefined ? [...aside] : [data, ...aside];
 }
 
