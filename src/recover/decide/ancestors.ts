@@ -1,4 +1,4 @@
-/** Follows the succession records back from a cluster. */
+/** Follows the succession records from a cluster, back and forward. */
 import { MAX_PREDECESSORS } from '../../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../../format/succession.ts';
 import type { PastRebuild } from './types.ts';
@@ -8,6 +8,13 @@ export function recoveriesLeadingTo(clusterId: string | undefined, records: read
   const ids = new Set([clusterId]);
   for (const id of ids) for (const { predecessor, successor } of records) if (successor === id) ids.add(predecessor);
   return records.filter(({ successor }) => ids.has(successor));
+}
+
+/** Returns the records of the recoveries that have replaced these clusters and their successors, even if they were undone. */
+export function recoveriesFollowing(clusterIds: Iterable<string>, records: readonly Succession[]): Succession[] {
+  const ids = new Set(clusterIds);
+  for (const id of ids) for (const { predecessor, successor } of records) if (predecessor === id) ids.add(successor);
+  return records.filter(({ predecessor }) => ids.has(predecessor));
 }
 
 /** Returns the clusters that this recovery replaces, and then those that the earlier ones have replaced. */

@@ -43,6 +43,24 @@ test.each<[string, Partial<Rival>[], Partial<Observation>]>([
     [{ clusterId: 'e5' }, { clusterId: 'b2' }],
     { successions: [succession(), succession({ predecessor: 'b2', successor: 'e5' }), undone('b2', 'f6'), undone('e5', 'f6')] },
   ],
+  [
+    'a cluster behind two undone recoveries is one',
+    [{ clusterId: 'f6', kind: 'recovered' }],
+    { successions: [undone('c1', 'b2'), undone('b2', 'e5'), succession({ predecessor: 'e5', successor: 'f6' })] },
+  ],
+  ['undone recoveries alone leave none', [], { successions: [undone('c1', 'b2'), undone('b2', 'e5')] }],
+  [
+    'each undo in a chain can leave one behind',
+    [{ clusterId: 'e5' }, { clusterId: 'd1' }],
+    {
+      successions: [
+        undone('c1', 'b2'),
+        succession({ predecessor: 'b2', successor: 'e5' }),
+        undone('e5', 'f6'),
+        succession({ predecessor: 'f6', successor: 'd1' }),
+      ],
+    },
+  ],
 ])('rivals: %s', (_, expected, more) => {
   expect(rivalsOf(observed(LOST_TWO, more), 'a1')).toMatchObject(expected);
 });

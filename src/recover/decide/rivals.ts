@@ -3,6 +3,7 @@ import { majority } from '../../etcd/cluster/voters.ts';
 import { type Succession, successionsAround, supersededBy } from '../../format/succession.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
+import { recoveriesFollowing } from './ancestors.ts';
 import { isNamedIn, lostClusterIdsOf, othersOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { Observation } from './types.ts';
@@ -42,7 +43,7 @@ interface Family {
  * 4. It runs at the address of an old member, and its records cannot be read.
  * 5. It runs at the address of an old member, and belongs to the family or was built by any recovery.
  * 6. It belongs to the family, and most of its voters respond.
- * 7. It was recovered from a cluster that an undo has taken out of the family.
+ * 7. It was recovered from a cluster that one or more undos have taken out of the family.
  *
  * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
  * again during the steps, because a rival may appear after the confirmation.
@@ -125,7 +126,7 @@ function returnedRivals(observed: Observation, family: Family): Rival[] {
 /** Example: B supersedes A. That recovery is undone while a member of B is stopped, whose host then recovers B as C. */
 function successorsOfUndone(observed: Observation, family: Family): Rival[] {
   const { ids, records } = family;
-  const undone = records.filter(({ predecessor, withdrawn }) => withdrawn === true && ids.has(predecessor));
+  const undone = recoveriesFollowing(ids, records).filter(({ withdrawn }) => withdrawn === true);
   return records
     .filter(({ predecessor, withdrawn }) => withdrawn !== true && undone.some(({ successor }) => successor === predecessor))
     .map(({ successor }) => supersededBy(records, successor) ?? successor)

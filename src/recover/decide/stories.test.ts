@@ -125,6 +125,28 @@ describe('after an undo that reached no store', () => {
     script.recover('n1', `${OWN_DATA} ${lost}`);
     expect(script.writable()).toEqual(['n1']);
   });
+
+  test('the same holds if two undone recoveries lie in between', () => {
+    const script = new Script(1, 2);
+    script.suffer('n2', 'toggles the store');
+    script.suffer('n3', 'stops etcd');
+    leaveN2Behind(script);
+    script.suffer('n1', 'stops etcd', 'toggles the store', 'changes sides');
+
+    script.recover('n2', OWN_DATA);
+    script.recover('n3', '--join n2');
+    script.suffer('n3', 'stops etcd');
+    script.recover('n2', '--undo');
+    script.suffer('n2', 'stops etcd', 'toggles the store');
+    script.recover('n3', OWN_DATA);
+    script.recover('n2', '--undo');
+
+    const lost = `--lost ${script.clusterOn('n3')}`;
+    expect(script.recover('n1', OWN_DATA)).toContain(`add ${lost}`);
+    expect(script.writable()).toEqual(['n3']);
+    script.recover('n1', `${OWN_DATA} ${lost}`);
+    expect(script.writable()).toEqual(['n1']);
+  });
 });
 
 test('no member of a recovery that works joins a parallel one', () => {
@@ -674,7 +696,7 @@ test('it is a limit if a host that reaches nothing undoes its recovery, while a 
   script.recover('n2', '--join n1');
   script.suffer('n1', 'toggles the store', 'changes sides');
   script.recover('n1', '--undo');
-  script.recover('n2', '--from-data-dir /data');
+  script.recover('n2', OWN_DATA);
   expect([script.writable(), ...script.world.limits]).toEqual([['n1', 'n2'], 'unconnected hosts']);
 });
 
@@ -748,13 +770,3 @@ test.each(['is lost', 'loses its disk'] as const)(
     expect(() => checkLosses(world, backup)).not.toThrow();
   },
 );
-
-test('a recovered cluster ends only when manual work has overwritten its last member', () => {
-  const script = new Script(2);
-  const { world } = script;
-  const recovered = world.successors.get(recoverOnN1(script, ['n2']))!;
-  startOn(world, world.host('n1'), undefined);
-  expect(recovered.isEnded).toBe(false);
-  startOn(world, world.host('n2'), undefined);
-  expect(recovered.isEnded).toBe(true);
-});

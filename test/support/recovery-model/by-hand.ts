@@ -75,9 +75,7 @@ export class ManualOperator {
     for (const host of hosts) {
       host.isStopped = true;
       showAccount(world, backup, [...onDisk(host), ...inStore(world, true), ...inUndoneBackups(world, backup)]);
-      const replaced = host.data;
       replaceData(host, { ...restored });
-      endIfReplaced(world, replaced);
       start(host);
     }
     world.store.accepted.add(generationOf(restored));
@@ -94,17 +92,7 @@ export function startOn(world: World, host: Host, data: Data | undefined): void 
   const dropped = replaced?.writes.filter((write) => data?.writes.includes(write) !== true) ?? [];
   for (const write of dropped) world.overwritten.add(write);
   if (replaced !== undefined) excuseDestroyed(world, replaced);
-  endIfReplaced(world, replaced);
   start(host);
-}
-
-/** A recovered cluster is no rival once no host can start it, not even with an undo. */
-function endIfReplaced({ hosts, successors }: World, replaced: Data | undefined): void {
-  if (replaced === undefined) return;
-  const { clusterId } = replaced;
-  const successor = successors.get(clusterId);
-  const canStart = hosts.some(({ data, journal }) => data?.clusterId === clusterId || journal?.old?.clusterId === clusterId);
-  if (successor !== undefined && !canStart) successor.isEnded = true;
 }
 
 /** Keeps the cluster of this host: with `--cluster-id` if it is superseded, else as a new generation. */
