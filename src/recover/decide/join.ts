@@ -164,9 +164,11 @@ function findLaterRecovery(records: readonly Succession[], clusterId: string): T
   const newest = supersededBy(records, clusterId);
   const later = records.findLast(({ successor }) => successor === newest);
   if (later === undefined) return undefined;
+  const join = command('etcd-warden', 'recover', '--join', later.host);
+  const ifLost = `If cluster ${later.successor} is off and stays off, run \`etcd-warden doctor\` on a host of cluster ${clusterId}`;
   return barred(
     `cluster ${later.successor} has superseded cluster ${clusterId}: it was recovered on ${later.host} at ${later.time}`,
-    `run \`${command('etcd-warden', 'recover', '--join', later.host)}\``,
+    `run \`${join}\`. ${ifLost}`,
   );
 }
 

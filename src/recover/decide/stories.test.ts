@@ -770,3 +770,18 @@ test.each(['is lost', 'loses its disk'] as const)(
     expect(() => checkLosses(world, backup)).not.toThrow();
   },
 );
+
+test('the advice lets a host join a cluster that runs again, although its lost successor still counts', () => {
+  const script = new Script(3);
+  script.suffer('n3', 'stops etcd');
+  const running = recoverOnN1(script, ['n2']);
+  script.recover('n2', '--undo');
+  script.suffer('n1', 'stops etcd');
+  script.recover('n2', `--latest --lost n1,n3,${running}`);
+  script.suffer('n2', 'is lost');
+  Object.assign(script.world.host('n1'), { isUp: true, isDead: false, isStopped: false });
+  expect(script.recover('n3', '--join n1')).toContain(`doctor\` on a host of cluster ${running}`);
+  script.story.followHint();
+  script.recover('n3', '--join n1');
+  expect(script.writable()).toEqual(['n1,n3']);
+});

@@ -124,6 +124,14 @@ export function acceptCluster(world: World, host: Host): boolean {
   return true;
 }
 
+/** One of the two ways that `doctor` prints for a superseded cluster whose successor is gone. */
+export function keepInsteadOfLost(world: World, keptId: string, lostId: string): void {
+  const mayReturn = world.hosts.some(({ isDead, data }) => !isDead && data?.clusterId === lostId);
+  const host = world.hosts.find((each) => isPublic(each) && each.data!.clusterId === keptId);
+  if (mayReturn || host === undefined) return;
+  if (acceptCluster(world, host)) world.note(`${host.name}# doctor; accept-cluster --cluster-id ${keptId}`);
+}
+
 function hasBackup({ store }: World, { clusterId, history }: Data): boolean {
   return store.backups.some((each) => each.clusterId === clusterId && each.history === history);
 }

@@ -4,7 +4,7 @@ import { mergeSuccessions, supersededBy } from '../../../src/format/succession.t
 import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
 import type { Command, CommandMode } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
-import { acceptCluster, backUp, ManualOperator, removeOthers, settle } from './by-hand.ts';
+import { acceptCluster, backUp, keepInsteadOfLost, ManualOperator, removeOthers, settle } from './by-hand.ts';
 import { backupsOfferedIn } from './catalog.ts';
 import { declaredOffBy, LATEST, type Operator, OWN_DATA, runCommand } from './command.ts';
 import { checkLosses, excuseLastCopy, onDisk, showAccount } from './screens.ts';
@@ -336,6 +336,8 @@ export class Story {
       ({ journal }) => journal?.mode === 'rebuild' && journal.state === 'running' && journal.rebuild.running.includes(host.name),
     );
     if (isAwaited && text.includes('stop etcd on this host')) this.suffer(host, 'stops etcd');
+    const [, lost, kept] = /cluster (\w+) is off and stays off, run `etcd-warden doctor` on a host of cluster (\w+)/.exec(text) ?? [];
+    if (lost !== undefined && kept !== undefined) keepInsteadOfLost(world, kept, lost);
     const name = /stop etcd on (n\d)/.exec(text)?.[1];
     if (name === undefined) return;
     if (world.chance(50)) this.suffer(world.host(name), 'stops etcd');
