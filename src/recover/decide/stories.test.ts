@@ -785,3 +785,31 @@ test('the advice lets a host join a cluster that runs again, although its lost s
   script.recover('n3', '--join n1');
   expect(script.writable()).toEqual(['n1,n3']);
 });
+
+describe('if a joined host recovers a cluster in the middle of its undo,', () => {
+  /** @returns the output of the rest of the undo */
+  function recoverDuringUndo(script: Script): string {
+    recoverOnN1(script, ['n2']);
+    script.suffer('n1', 'changes sides');
+    script.recover('n1', '--undo', ({ journal }) => journal?.done.includes('undo-restore') === true);
+    script.suffer('n1', 'kills recover', 'reconnects all');
+    script.recover('n2');
+    return script.recover('n1', '--undo');
+  }
+
+  test('the undo starts no old member that would have a quorum', () => {
+    const script = new Script(2);
+    script.suffer('n2', 'stops etcd');
+    recoverOnN1(script, []);
+    expect(recoverDuringUndo(script)).toContain('stays stopped');
+    expect(script.writable()).toEqual(['n2']);
+  });
+
+  test('an old member without a quorum does not prevent the next recovery of that host', () => {
+    const script = new Script(2);
+    recoverOnN1(script, ['n2']);
+    expect(recoverDuringUndo(script)).toContain('undo-start-etcd');
+    expect(script.recover('n2', OWN_DATA)).toContain('start-etcd');
+    expect(script.writable()).toEqual(['n2']);
+  });
+});

@@ -245,7 +245,11 @@ function checkRivals({ successor, rebuild, earlier }: ModelRebuild, reachedStore
     const wasRead = stored.claims.some((claim) => claim.successor === id);
     if (hasDeclaredThis && !wasRead && !isSeen && world.limits.has('false declaration')) continue;
     const isStored = reachedStore && other.reachedStore;
-    if (isStored && !isSeen && followsOtherSuccessor(id, other, superseded, [...earlier, ...stored.successions])) continue;
+    const records = [...earlier, ...stored.successions];
+    // An undo may start a member without a quorum, even if another host has recovered the undone cluster meanwhile.
+    const isWritable = world.quorums().some(([first]) => first!.data!.clusterId === id);
+    const origins = isWritable || other.undoneSuccessor === undefined ? [id] : [id, other.undoneSuccessor];
+    if (isStored && !isSeen && origins.some((origin) => followsOtherSuccessor(origin, other, superseded, records))) continue;
     // After a manual restore, a successor may be that of a cluster with another ID.
     if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
     world.note(`nothing connects ${host.name} with ${id}`);
@@ -360,6 +364,7 @@ function reviveCluster(world: World, { successor, owesStores, rebuild }: ModelRe
   world.successors.set(clusterId, {
     ...ended,
     isEnded: false,
+    undoneSuccessor: successor,
     knownToUndo: [successor, ...rebuild.clusters.map((each) => each.clusterId)],
     reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old),
   });
