@@ -7,6 +7,7 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept/generation.ts';
+import { describeDataLoss } from '../catalog/generations/emptied.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/generations/types.ts';
@@ -47,7 +48,7 @@ export function acceptGeneration(
     const ofRunning = plan.kind === 'running' ? { accepted: isAccepted(generation), next: plan.next } : {};
     return acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
       const outcomes = await writeGenerationFact(stores, cluster, plan.fact, signedFactContext(invocation.context, cluster));
-      return factResult(fields, summaryOf(plan, generation), outcomes);
+      return factResult(fields, [summaryOf(plan, generation), emptiedText(plan)], outcomes);
     });
   });
 }
@@ -64,6 +65,14 @@ function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' | 'pending' }
   if (isAccepted(generation) && plan.uncertainIds.length > 0)
     return `${plan.uncertainIds.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`;
   return `${nameOf(generation)} is accepted; the newest verified backup of each earlier generation is kept until you release it`;
+}
+
+function emptiedText(plan: AcceptancePlan): Text {
+  if (plan.kind !== 'stored' || plan.dataLoss === undefined) return [];
+  return [
+    `warning: \`latest\` now lacks many keys: ${describeDataLoss(plan.dataLoss)}`,
+    'if you have restored the data since, check the endpoints, and run `etcd-warden backup --accept-cluster` now',
+  ];
 }
 
 function alreadyAcceptedText(generation: Generation, probeFailure: Error | undefined): Text {

@@ -3,6 +3,7 @@ import type { NewFact } from '../../catalog/generations/facts.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { nothingFound } from '../../catalog/find.ts';
 import { hasReplacedAcceptedData, isAnnounced } from '../../catalog/generations/announcements.ts';
+import { type DataLoss, dataLossOf } from '../../catalog/generations/emptied.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
 import { highestBackupId, unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
@@ -41,10 +42,18 @@ interface Recording {
 /** The running cluster, which has no backup yet. */
 type RunningPlan = { readonly kind: 'running'; readonly next: NewHistory } & Recording;
 
+/** The newest generation. */
+interface StoredPlan extends Recording {
+  readonly kind: 'stored';
+  /** The backups that may not continue the ones before them. */
+  readonly uncertainIds: readonly string[];
+  /** Its newest backup is of an emptied cluster. Another tool may have restored that since, under the same ID. */
+  readonly dataLoss: DataLoss | undefined;
+}
+
 export type AcceptancePlan =
   | RunningPlan
-  /** The newest generation, with the backups that may not continue the ones before them. */
-  | ({ readonly kind: 'stored'; readonly uncertainIds: readonly string[] } & Recording)
+  | StoredPlan
   /** The running cluster is accepted already, and still has no backup. */
   | { readonly kind: 'pending'; readonly next: NewHistory }
   | { readonly kind: 'nothing'; readonly probeFailure: Error | undefined };
@@ -159,7 +168,7 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
       ? await readLoss(request, probe, context)
       : await withStoredData(request, context, (stored) => readGenerationLoss(stored, newest, context.signal));
   const fact = { kind: 'acceptance', generationId, clusterId, backup: newest.id, reason } as const;
-  return { kind: 'stored', uncertainIds, fact, loss };
+  return { kind: 'stored', uncertainIds, dataLoss: dataLossOf(catalog, newest), fact, loss };
 }
 
 /** A cluster that was rolled back to a state after its newest backup still continues that backup. */

@@ -53,8 +53,15 @@ test.each(variants([1], [40]))(
   },
 );
 
-test.each(variants([{ isEmptyAccepted: false }], [{ isEmptyAccepted: true }]))(
-  'if the data returns under the same cluster ID, `backup --accept-cluster` makes it the latest (%j)',
+/** @returns the arguments of the command that the warning prints */
+async function acceptEmptyBackup(flags: readonly string[]): Promise<string[]> {
+  const { stdout } = await runInProcess(['accept-cluster', ...flags]);
+  expect(stdout).toMatch(/`latest` now lacks many keys.*none from a client/s);
+  return /`etcd-warden (backup [^`]+)` now/.exec(stdout)![1]!.split(' ');
+}
+
+test.each([{ isEmptyAccepted: false }, { isEmptyAccepted: true }])(
+  'if the data returns under the same cluster ID, the advised backup makes it the latest (%j)',
   async ({ isEmptyAccepted }) => {
     await using cluster = await startCluster({ minor: '3.6' });
     const member = cluster.members[0]!;
@@ -75,11 +82,11 @@ test.each(variants([{ isEmptyAccepted: false }], [{ isEmptyAccepted: true }]))(
     rmSync(member.dataDir, { recursive: true });
     renameSync(saved, member.dataDir);
     await member.restart();
-    const earlier = isEmptyAccepted ? [['accept-cluster', '--from', store]] : [];
-    for (const args of [...earlier, ['backup', '--accept-cluster', '--to', store]]) {
-      const { code, stderr } = await runInProcess([...args, ...source]);
-      expect(code, stderr).toBe(0);
-    }
+    const args = isEmptyAccepted
+      ? await acceptEmptyBackup([...source, '--from', store])
+      : ['backup', '--accept-cluster', ...source, '--to', store];
+    const { code, stderr } = await runInProcess(args);
+    expect(code, stderr).toBe(0);
     expect((await runInProcess(['get', 'latest', 'order', '--from', store])).stdout).toContain('precious');
   },
 );
