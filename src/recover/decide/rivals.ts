@@ -42,7 +42,7 @@ interface Family {
  * 3. Another recovery is about to start it, and has claimed a cluster of the family, or runs on the host of an old member.
  * 4. It runs at the address of an old member, and its records cannot be read.
  * 5. It runs at the address of an old member, and belongs to the family or was built by any recovery.
- * 6. It belongs to the family, and most of its voters respond.
+ * 6. It belongs to the family, and most of its voters respond. If no record lists them, one member is enough.
  * 7. It was recovered from a cluster that one or more undos have taken out of the family.
  *
  * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
@@ -167,7 +167,7 @@ function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean
 function rivalsAtOldAddresses({ clusters, running }: Observation, family: Family): Rival[] {
   return running
     .filter(({ clusterId }) => !family.ownIds.includes(clusterId))
-    .filter(({ clusterId, endpoint }) => isOldAddress(endpoint, clusters) || hasMajorityAgain(clusterId, running, family))
+    .filter(({ clusterId, endpoint }) => isOldAddress(endpoint, clusters) || mayHaveMajorityAgain(clusterId, running, family))
     .flatMap(({ clusterId, endpoint, isIdentified }): Rival[] => {
       const kind = isIdentified ? relationOf(clusterId, family) : 'unidentified';
       return kind === undefined ? [] : [{ clusterId, kind, host: hostOf(endpoint), time: undefined, isLive: true }];
@@ -175,9 +175,12 @@ function rivalsAtOldAddresses({ clusters, running }: Observation, family: Family
 }
 
 /** The hosts of an earlier cluster are no old members if they have never joined the later one. */
-function hasMajorityAgain(clusterId: string, running: Observation['running'], { ids, records }: Family): boolean {
-  const record = records.findLast(({ predecessor, members }) => predecessor === clusterId && members.length > 0);
-  if (record === undefined || !ids.has(clusterId)) return false;
+function mayHaveMajorityAgain(clusterId: string, running: Observation['running'], { ids, records }: Family): boolean {
+  const replacements = records.filter(({ predecessor }) => predecessor === clusterId);
+  if (replacements.length === 0 || !ids.has(clusterId)) return false;
+  const record = replacements.findLast(listsMembers);
+  // An earlier recovery has declared it lost, so its voters are unknown, and one may be enough.
+  if (record === undefined) return true;
   const endpoints = running.filter((each) => each.clusterId === clusterId).map(({ endpoint }) => endpoint);
   const serving = record.members.filter(({ voter, clientUrls }) => voter && clientUrls.some((url) => endpoints.includes(url)));
   return serving.length >= majority(record.voters);

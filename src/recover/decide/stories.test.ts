@@ -813,3 +813,16 @@ describe('if a joined host recovers a cluster in the middle of its undo,', () =>
     expect(script.writable()).toEqual(['n2']);
   });
 });
+
+test('a cluster that an earlier recovery has declared lost is a rival when it responds again', () => {
+  const script = new Script(2);
+  script.suffer('n2', 'stops etcd');
+  const returned = recoverOnN1(script, []);
+  script.suffer('n1', 'loses power');
+  script.recover('n2', `${OWN_DATA} --lost ${returned},n1`);
+  script.suffer('n2', 'stops etcd');
+  Object.assign(script.world.host('n1'), { isUp: true, isDead: false });
+  script.story.check();
+  expect(script.recover('n2', OWN_DATA)).toContain(`cluster ${returned} runs on n1 and may accept writes`);
+  expect(script.writable()).toEqual(['n1']);
+});
