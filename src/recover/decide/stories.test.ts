@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { acceptCluster, backUp, startOn } from '../../../test/support/recovery-model/by-hand.ts';
+import { acceptCluster, backUp, ManualOperator, startOn } from '../../../test/support/recovery-model/by-hand.ts';
 import { checkLosses } from '../../../test/support/recovery-model/screens.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
 import { type Fault, parseCommand } from '../../../test/support/recovery-model/simulate.ts';
@@ -826,3 +826,25 @@ test('a cluster that an earlier recovery has declared lost is a rival when it re
   expect(script.recover('n2', OWN_DATA)).toContain(`cluster ${returned} runs on n1 and may accept writes`);
   expect(script.writable()).toEqual(['n1']);
 });
+
+test.each([
+  { isRestoreBackedUp: false, limits: ['omitted members'] },
+  { isRestoreBackedUp: true, limits: [] },
+])(
+  '`doctor` names the backup of a member that a plan has left out only after that of the restore (%j)',
+  ({ isRestoreBackedUp, limits }) => {
+    const script = new Script(2);
+    const { world } = script;
+    const [restored, omitted] = [world.host('n1'), world.host('n2')];
+    world.isManual = world.isTampered = true;
+    backUp(world, restored.data!);
+    new ManualOperator(world).followPlan([restored]);
+    if (isRestoreBackedUp) backUp(world, restored.data!);
+    startOn(world, omitted, { ...omitted.data!, history: world.next(), members: [{ name: 'n2', learner: false }] });
+    script.story.write();
+    for (const { data } of [omitted, restored]) backUp(world, data!);
+    script.suffer('n2', 'is lost');
+    script.finish();
+    expect([...world.limits]).toEqual(limits);
+  },
+);

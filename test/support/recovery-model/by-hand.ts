@@ -28,7 +28,7 @@ export class ManualOperator {
       'VM rollback': () => this.#rollBack(),
       'etcdutl snapshot restore': () => this.#restoreSeparately(world.chance(70) ? hosts : [host]),
       '--force-new-cluster': () => this.#forceNewCluster(host),
-      'restore --plan': () => this.#followPlan(hosts),
+      'restore --plan': () => this.followPlan(hosts),
       'accept-cluster': () => acceptCluster(world, host),
     };
     const name = world.pick(Object.keys(actions))!;
@@ -66,7 +66,7 @@ export class ManualOperator {
   }
 
   /** The plan stops all members, and runs `restore --replace` on each host. */
-  #followPlan(hosts: readonly Host[]): boolean {
+  followPlan(hosts: readonly Host[]): boolean {
     const world = this.#world;
     const backup = world.pick(world.store.backups);
     if (backup === undefined || hosts.some(({ reachesStore }) => !reachesStore)) return false;
@@ -79,6 +79,7 @@ export class ManualOperator {
       start(host);
     }
     world.store.accepted.add(generationOf(restored));
+    world.plan = { generation: generationOf(restored), omitted: world.hosts.filter((host) => !hosts.includes(host)) };
     return true;
   }
 }
@@ -146,7 +147,19 @@ export function backUp(world: World, data: Data): void {
       world.store.accepted.add(generationOf(data));
     }
   }
+  noteBackupAfterPlan(world, data);
   world.store.backups.push({ ...data });
+}
+
+/** The first backup of a restored cluster ends the comparison with all earlier backups, even with those that the plan never saw. */
+function noteBackupAfterPlan(world: World, data: Data): void {
+  const { plan, store } = world;
+  if (plan === undefined) return;
+  if (plan.generation === generationOf(data)) world.plan = undefined;
+  else if (plan.omitted.some((host) => host.data === data)) {
+    const unstored = data.writes.filter((write) => store.backups.every(({ writes }) => !writes.includes(write)));
+    for (const write of unstored) world.besidePlan.add(write);
+  }
 }
 
 /** The members that have nothing to undo leave the cluster of this host, so that its undo can go on. */

@@ -153,6 +153,7 @@ export function checkLosses(world: World, final: Data): void {
     const hasIt = ({ writes }: Data): boolean => writes.includes(missing);
     const isUnknowable = !traces.some(hasIt) && [...world.doubted].some(hasIt);
     if (isUnknowable) world.limits.add('destroyed writes');
+    else if (world.besidePlan.has(missing)) world.limits.add('omitted members');
     else world.fail(`write ${missing} is lost, and no screen said so`);
   }
 }

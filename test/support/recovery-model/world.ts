@@ -77,7 +77,7 @@ export interface Successor {
   readonly knownToUndo?: readonly (string | undefined)[];
 }
 
-export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes';
+export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes' | 'omitted members';
 
 export class World {
   readonly random: Random;
@@ -96,6 +96,10 @@ export class World {
   readonly doubted = new Set<Data>();
   /** The writes that an operator or a rollback has overwritten since a command last showed its account. */
   readonly overwritten = new Set<number>();
+  /** The last restore plan, until its cluster has a backup: its generation, and the hosts that were off and had to stay off. */
+  plan: { readonly generation: string; readonly omitted: readonly Host[] } | undefined;
+  /** The writes that those hosts have brought into the store meanwhile. */
+  readonly besidePlan = new Set<number>();
   /** The limits of docs/recovery.md that this story has met. */
   readonly limits = new Set<Limit>();
   /** Something other than `recover` has begun a new history. */
