@@ -848,3 +848,13 @@ test.each([
     expect([...world.limits]).toEqual(limits);
   },
 );
+
+test('it is a limit if a learner that is cut off starts empty, and forms a quorum with another emptied member', () => {
+  const script = new Script(3);
+  script.suffer('n2', 'loses its disk');
+  script.recover('n2', '', ({ data }) => data !== undefined);
+  script.suffer('n2', 'kills recover');
+  script.suffer('n1', 'changes sides', 'sees the others emptied');
+  script.recover('n1');
+  expect([script.writable(), ...script.world.limits]).toEqual([['n1', 'n2,n3'], 'unseen members']);
+});
