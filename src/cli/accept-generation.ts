@@ -8,6 +8,7 @@ import {
   withGenerationToAccept,
 } from '../restore/accept/generation.ts';
 import { describeDataLoss } from '../catalog/generations/emptied.ts';
+import { howToRecover } from '../catalog/generations/mismatch.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/generations/types.ts';
@@ -46,10 +47,11 @@ export function acceptGeneration(
     }
 
     const ofRunning = plan.kind === 'running' ? { accepted: isAccepted(generation), next: plan.next } : {};
-    return acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
+    const result = await acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
       const outcomes = await writeGenerationFact(stores, cluster, plan.fact, signedFactContext(invocation.context, cluster));
-      return factResult(fields, [summaryOf(plan, generation), emptiedText(plan)], outcomes);
+      return factResult(fields, summaryOf(plan, generation), outcomes);
     });
+    return { ...result, text: [result.text, emptiedText(plan)] };
   });
 }
 
@@ -70,8 +72,9 @@ function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' | 'pending' }
 function emptiedText(plan: AcceptancePlan): Text {
   if (plan.kind !== 'stored' || plan.dataLoss === undefined) return [];
   return [
-    `warning: \`latest\` now lacks many keys: ${describeDataLoss(plan.dataLoss)}`,
+    `warning: with this acceptance, \`latest\` lacks many keys: ${describeDataLoss(plan.dataLoss)}`,
     'if you have restored the data since, check the endpoints, and run `etcd-warden backup --accept-cluster` now',
+    `to go back to the earlier backup, which gives up all later writes, ${howToRecover(plan.dataLoss.lastWithData.id)}`,
   ];
 }
 

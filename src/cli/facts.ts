@@ -1,12 +1,11 @@
 /** Helpers for commands that record a fact in every store, such as `hold`, `release` and `accept-cluster`. */
 import type { FactOutcome } from '../catalog/facts.ts';
 import type { CommandResult } from './command.ts';
-import type { Text } from './output/text.ts';
 
 export const FACT_EXIT_CODES = { 3: 'recorded, but not on all stores' };
 
 /** A fact takes effect once one store has it. The other stores need it in case that store is lost. */
-export function factResult(json: object, text: Text, outcomes: readonly FactOutcome[]): CommandResult {
+export function factResult(json: object, text: string, outcomes: readonly FactOutcome[]): CommandResult {
   const failed = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`not recorded on ${store}: ${error.message}`]));
   return {
     exitCode: failed.length === 0 ? 0 : 3,

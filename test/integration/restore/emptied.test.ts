@@ -55,8 +55,10 @@ test.each(variants([1], [40]))(
 
 /** @returns the arguments of the command that the warning prints */
 async function acceptEmptyBackup(flags: readonly string[]): Promise<string[]> {
+  const warning = /`latest` lacks many keys.*none from a client.*earlier backup (\S+) of .*recover \1/s;
+  expect((await runInProcess(['accept-cluster', '--dry-run', ...flags])).stdout).toMatch(warning);
   const { stdout } = await runInProcess(['accept-cluster', ...flags]);
-  expect(stdout).toMatch(/`latest` now lacks many keys.*none from a client/s);
+  expect(stdout).toMatch(warning);
   return /`etcd-warden (backup [^`]+)` now/.exec(stdout)![1]!.split(' ');
 }
 
