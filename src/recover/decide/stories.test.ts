@@ -851,10 +851,24 @@ test.each([
 
 test('it is a limit if a learner that is cut off starts empty, and forms a quorum with another emptied member', () => {
   const script = new Script(3);
+  backUp(script.world, script.world.host('n1').data!);
   script.suffer('n2', 'loses its disk');
   script.recover('n2', '', ({ data }) => data !== undefined);
   script.suffer('n2', 'kills recover');
   script.suffer('n1', 'changes sides', 'sees the others emptied');
   script.recover('n1');
   expect([script.writable(), ...script.world.limits]).toEqual([['n1', 'n2,n3'], 'unseen members']);
+});
+
+test('it is a limit if the host of a recovery is lost, one joiner goes back without a quorum, and another recovers', () => {
+  const script = new Script(3, 1);
+  script.suffer('n2', 'loses power');
+  recoverOnN1(script, ['n3', 'n4']);
+  script.recover('n3', '--undo');
+  script.suffer('n1', 'is lost');
+  script.suffer('n4', 'stops etcd');
+  script.recover('n3', '--undo --lost n1');
+  script.recover('n4', OWN_DATA);
+  script.suffer('n2', 'boots');
+  expect([script.writable(), ...script.world.limits]).toEqual([['n2,n3', 'n4'], 'unconnected hosts']);
 });

@@ -52,7 +52,9 @@ export function unseenMembersOf(journal: ModelRebuild, { world, host, hasStore }
   const isShown = ({ name, data }: Host): boolean => {
     // A learner that starts on an empty directory votes again, as its initial flags say.
     const hasStartedEmpty = journal.old !== undefined && data !== undefined && data.history > journal.old.history;
-    return seats.some((seat) => seat.name === name && !(seat.learner && hasStartedEmpty));
+    const isLearner = rebuild.clusters[0]!.members.some((seat) => seat.name === name && seat.learner);
+    if (isLearner && hasStartedEmpty) return false;
+    return seats.some((seat) => seat.name === name);
   };
   const unseen = world.hosts.filter((each) => !reaches(host, each) && !isShown(each));
   return unseen.flatMap(({ data }) => data ?? []).filter((data) => rebuild.clusters.some(({ clusterId }) => clusterId === data.clusterId));

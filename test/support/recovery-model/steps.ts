@@ -259,6 +259,9 @@ function checkRivals({ successor, rebuild, earlier }: ModelRebuild, reachedStore
   const isUndoStored = reachedStore && world.store.records.some((each) => each.withdrawn === true && undone.includes(each.successor));
   const seesFirstCluster = superseded.includes('c0') || asked.some((each) => responds(host, each) && each.data!.clusterId === 'c0');
   if (undone.length > 0 && !isUndoStored && !seesFirstCluster) world.unawareOfUndo.add(successor!);
+  const isFirstClusterSilent = world.hosts.every((each) => !responds(host, each) || each.data!.clusterId !== 'c0');
+  const hasJoinerGoneBack = superseded.some((id) => world.undoneByJoiner.has(id));
+  if (hasJoinerGoneBack && isFirstClusterSilent && !seesFirstCluster) world.unawareOfUndo.add(successor!);
   world.successors.set(successor!, { host, reachedStore, isEnded: false });
 }
 
@@ -348,6 +351,8 @@ function startOld(journal: ModelJournal, run: Run): void {
     world.endGuarantee('unconnected hosts');
   }
   if (journal.mode === 'rebuild' && journal.mayHaveServed === true) reviveCluster(world, journal, journal.old);
+  const hasLostJoinedHost = there !== undefined && lost.includes(there.name);
+  if (hasLostJoinedHost && journal.old.clusterId === 'c0') world.undoneByJoiner.add(journal.successor);
   start(host);
 }
 

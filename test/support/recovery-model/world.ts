@@ -110,6 +110,8 @@ export class World {
   readonly successors = new Map<string, Successor>();
   /** The recoveries whose undo has started a member of the first cluster again. */
   readonly undone = new Set<string | undefined>();
+  /** The same for the undo of a join with `--lost`, which no store records. */
+  readonly undoneByJoiner = new Set<string | undefined>();
   /** The successors of such a recovery, if neither the store nor a member showed its undo. */
   readonly unawareOfUndo = new Set<string>();
   /** By successor: the data of the old members that nothing could show to its recovery. */
