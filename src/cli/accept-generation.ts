@@ -7,7 +7,7 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept/generation.ts';
-import { describeDataLoss } from '../catalog/generations/emptied.ts';
+import { describeDataLoss, mayBeExpiredLeases } from '../catalog/generations/emptied.ts';
 import { howToRecover } from '../catalog/generations/mismatch.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
@@ -74,7 +74,8 @@ function emptiedText(plan: AcceptancePlan): Text {
   return [
     `warning: with this acceptance, \`latest\` lacks many keys: ${describeDataLoss(plan.dataLoss)}`,
     'if you have restored the data since, check the endpoints, and run `etcd-warden backup --accept-cluster` now',
-    `to go back to the earlier backup, which gives up all later writes, ${howToRecover(plan.dataLoss.lastWithData.id)}`,
+    !mayBeExpiredLeases(plan.dataLoss) &&
+      `to go back to the earlier backup, which gives up all later writes, ${howToRecover(plan.dataLoss.lastWithData.id)}`,
   ];
 }
 

@@ -69,7 +69,7 @@ test.each<[string, object, Partial<Rival>, boolean?]>([
   ['a successor that may be lost', { ...saying(/recovered on n2$/), ...advising(/n2`. If cluster b2 is off/) }, {}],
   ['a live claim', { ...saying('has claimed'), ...advising(/--join n2`$/) }, { kind: 'claim', isLive: true }],
   ['a stored claim', advising('continue or undo it on n2'), { kind: 'claim' }],
-  ['an unreadable cluster', advising(/superseded it, stop its etcd.*If it is unrelated/), { kind: 'unidentified' }],
+  ['an unreadable cluster', advising(/superseded it, back it up.*--join n2.*If it is unrelated/), { kind: 'unidentified' }],
   ['a rival of a cluster that has served', advising('written to both'), {}, true],
 ])('the refusal says what to do about %s', (_, expected, rival, mayHaveServed) => {
   expect(
