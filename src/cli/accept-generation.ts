@@ -7,13 +7,14 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept/generation.ts';
-import { describeDataLoss, mayBeExpiredLeases } from '../catalog/generations/emptied.ts';
+import { describeDataLoss } from '../catalog/generations/emptied.ts';
 import { howToRecover } from '../catalog/generations/mismatch.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/generations/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
+import { command } from '../util/quote.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';
@@ -71,11 +72,12 @@ function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' | 'pending' }
 
 function emptiedText(plan: AcceptancePlan): Text {
   if (plan.kind !== 'stored' || plan.dataLoss === undefined) return [];
+  const { emptied, lastWithData } = plan.dataLoss;
   return [
     `warning: with this acceptance, \`latest\` lacks many keys: ${describeDataLoss(plan.dataLoss)}`,
     'if you have restored the data since, check the endpoints, and run `etcd-warden backup --accept-cluster` now',
-    !mayBeExpiredLeases(plan.dataLoss) &&
-      `to go back to the earlier backup, which gives up all later writes, ${howToRecover(plan.dataLoss.lastWithData.id)}`,
+    `otherwise see which keys are missing: \`${command('etcd-warden', 'diff', lastWithData.id, emptied.id)}\``,
+    `only if you need those keys, go back, which gives up all later writes: ${howToRecover(lastWithData.id)}`,
   ];
 }
 

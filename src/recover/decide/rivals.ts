@@ -257,7 +257,7 @@ export function rivalRefusal({ clusterId, kind, host, time, isLive }: Rival, may
     return new Refusal(
       'rival',
       `cluster ${clusterId} runs on ${host}, and may have superseded this one: its records cannot be read from here`,
-      `if a later recovery has superseded it, back it up, and keep its etcd stopped. If it comes from the last recovery, run ${join}. If it is unrelated, stop its etcd until this command has finished`,
+      `if a later recovery has superseded it, back it up, stop its etcd, and keep it stopped. If it comes from the last recovery, run ${join}. If it is unrelated, stop its etcd until this command has finished`,
     );
   const giveUp = `To give it up, stop etcd on ${host}, then run the same command again`;
   if (kind === 'recovered')

@@ -55,7 +55,7 @@ test.each(variants([1], [40]))(
 
 /** @returns the arguments of the command that the warning prints */
 async function acceptEmptyBackup(flags: readonly string[]): Promise<string[]> {
-  const warning = /`latest` lacks many keys.*none from a client.*earlier backup (\S+) of .*recover \1/s;
+  const warning = /`latest` lacks many keys.*none from a client.*earlier backup (\S+) of .*diff \1.*recover \1/s;
   expect((await runInProcess(['accept-cluster', '--dry-run', ...flags])).stdout).toMatch(warning);
   const { stdout } = await runInProcess(['accept-cluster', ...flags]);
   expect(stdout).toMatch(warning);
