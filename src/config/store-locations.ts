@@ -9,7 +9,11 @@ export function storeLocationsOf({ backup }: ClusterConfig, stores: Config['stor
 
 /** Identifies the locations of these stores, whatever their names. The IDs are digests, because an endpoint may contain a secret. */
 export function storeIdsOf(names: readonly string[], stores: Config['stores']): string[] {
-  return names.map((name) => shortDigestOf(locationFieldsOf(stores[name]))).toSorted();
+  return names.map((name) => storeIdOf(stores[name])).toSorted();
+}
+
+export function storeIdOf(store: StoreConfig | undefined): string {
+  return shortDigestOf(locationFieldsOf(store));
 }
 
 export function shortDigestOf(values: readonly unknown[]): string {

@@ -31,5 +31,5 @@ export function belowPrefix(config: Config, prefix: string): Config {
       ? { ...store, path: join(store.path, prefix) }
       : { ...store, prefix: [store.prefix, prefix].filter((part) => part !== '').join('/') };
   const stores = Object.fromEntries(Object.entries(config.stores).map(([name, store]) => [name, below(store)]));
-  return { ...config, clusters: {}, stores, storePrefix: prefix };
+  return { ...config, clusters: {}, stores, storePrefix: prefix, rootStores: config.stores };
 }

@@ -38,6 +38,8 @@ export interface Config extends ReturnType<typeof buildDaemon> {
   readonly file: string | undefined;
   /** The prefix of the selected watched cluster. The addresses in `stores` include it. */
   readonly storePrefix?: string;
+  /** Set with `storePrefix`: the stores as they are configured. */
+  readonly rootStores?: Config['stores'];
   readonly clusters: Readonly<Record<string, ClusterConfig>>;
   /** With `watch`, the settings for all clusters that are known only from the stores. They have no endpoints. */
   readonly watched?: ClusterConfig | undefined;

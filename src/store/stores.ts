@@ -1,10 +1,10 @@
-import { join } from 'node:path';
 import type { ClusterConfig, Config, StoreConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { appendOnly } from './append-only.ts';
 import { withLocalResults } from './local-results.ts';
 import type { Store } from './types.ts';
+import { findResultsDirectory } from './results-directory.ts';
 
 interface StoreTools {
   readonly logger: Logger;
@@ -41,11 +41,11 @@ async function openByType(config: StoreConfig, tools: StoreTools): Promise<Store
 /** @throws WardenError `usage` for a name that is not in the configuration */
 export async function openStores(config: Config, names: readonly string[], logger: Logger): Promise<Store[]> {
   const stores: Store[] = [];
-  const { stateDir, watched, storePrefix = '' } = config;
+  const { stateDir, watched } = config;
   for (const name of names) {
     const opened = await openStore(configured('store', config.stores, name), { logger, stateDir });
     const store = config.includeDeleted === true ? (await import('./hidden-objects.ts')).withHiddenObjects(opened) : opened;
-    stores.push(watched === undefined ? store : withLocalResults(store, join(stateDir, 'results', name, storePrefix)));
+    stores.push(watched === undefined ? store : withLocalResults(store, await findResultsDirectory(name, config)));
   }
   return stores;
 }

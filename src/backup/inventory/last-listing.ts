@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
-import { storeLocationsOf } from '../../config/store-locations.ts';
+import { storeIdOf, storeLocationsOf } from '../../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -25,9 +25,16 @@ interface StoredListing {
   readonly schema: number;
   /** A digest of the stores' locations. */
   readonly stores: string;
+  /** The location of each store, which recognizes it after a rename. 1.7.0 does not write it. */
+  readonly locations?: readonly StoreLocation[] | undefined;
   readonly contents: readonly WithStoredNames<StoreContents>[];
   readonly newestChange?: WithStoredNames<StoredChange> | undefined;
   readonly losses: readonly StoreLoss[];
+}
+
+interface StoreLocation {
+  readonly store: string;
+  readonly id: string;
 }
 
 const NO_LISTING: LastListing = { contents: [], losses: [] };
@@ -57,6 +64,7 @@ const readLoss = record<StoreLoss>({
 const readFields = record<StoredListing>({
   schema: integer,
   stores: text,
+  locations: optional(list(record<StoreLocation>({ store: text, id: text }), MAX_ENTRIES)),
   contents: list(readContents, MAX_ENTRIES),
   newestChange: optional(record<WithStoredNames<StoredChange>>({ lineage, revision: decimal, storedMs: integer })),
   losses: list(readLoss, MAX_ENTRIES),
@@ -65,13 +73,23 @@ const readFields = record<StoredListing>({
 /** A file that is missing, damaged or about other stores counts as empty. */
 export async function readLastListing(cluster: ClusterConfig, { config, now }: Pick<JobContext, 'config' | 'now'>): Promise<LastListing> {
   try {
-    const { schema, stores, contents, newestChange, losses } = readFields(JSON.parse(await readSmallFile(pathOf(cluster, config))), '');
-    if (schema !== SCHEMA || stores !== digestOfStores(cluster, config)) return NO_LISTING;
+    const {
+      schema,
+      stores,
+      locations = [],
+      contents,
+      newestChange,
+      losses,
+    } = readFields(JSON.parse(await readSmallFile(pathOf(cluster, config))), '');
+    const isUnchanged = stores === digestOfStores(cluster, config);
+    const newNames = isUnchanged ? new Map<string, string>() : newNamesOf(locations, locationsOf(cluster, config));
+    if (schema !== SCHEMA || newNames === undefined) return NO_LISTING;
+    const renamed = <T extends { readonly store: string }>(entry: T): T => ({ ...entry, store: newNames.get(entry.store) ?? entry.store });
     const isRecent = ({ foundMs }: StoreLoss): boolean => Math.abs(now().getTime() - foundMs) < LOSS_REPORTED_MS;
     return {
-      contents: contents.map(fromStoredNames),
+      contents: contents.map(fromStoredNames).map(renamed),
       newestChange: newestChange && fromStoredNames(newestChange),
-      losses: losses.filter(isRecent),
+      losses: losses.filter(isRecent).map(renamed),
     };
   } catch {
     return NO_LISTING;
@@ -87,6 +105,7 @@ export async function saveListing(
   const stored: StoredListing = {
     schema: SCHEMA,
     stores: digestOfStores(cluster, config),
+    locations: locationsOf(cluster, config),
     contents: contents.map(toStoredNames),
     newestChange: newestChange && toStoredNames(newestChange),
     losses,
@@ -112,4 +131,20 @@ function pathOf({ name }: ClusterConfig, { stateDir }: Config): string {
 
 function digestOfStores(cluster: ClusterConfig, { stores }: Config): string {
   return createHash('sha256').update(storeLocationsOf(cluster, stores)).digest('hex');
+}
+
+function locationsOf({ backup }: ClusterConfig, { stores }: Config): StoreLocation[] {
+  return backup.enabled ? backup.stores.map((store) => ({ store, id: storeIdOf(stores[store]) })) : [];
+}
+
+/** Maps each earlier name to the present one. Returns undefined if a store was added, removed or moved. */
+function newNamesOf(before: readonly StoreLocation[], now: readonly StoreLocation[]): ReadonlyMap<string, string> | undefined {
+  if (before.length === 0 || before.length !== now.length) return undefined;
+  const names = new Map<string, string>();
+  for (const earlier of before) {
+    const present = now.find((location) => location.id === earlier.id);
+    if (present === undefined) return undefined;
+    names.set(earlier.store, present.store);
+  }
+  return names;
 }

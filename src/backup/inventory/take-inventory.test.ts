@@ -66,6 +66,22 @@ test('the saved listing keeps the field names of earlier releases', async () => 
 });
 
 describe('lost backups', () => {
+  test('are still found after the store is renamed', async () => {
+    const { local, cluster, context, backUp } = open();
+    function listAs(name: string) {
+      const config = { ...context.config, stores: { [name]: { type: 'local' as const, name, path: '/srv/backups' } } };
+      return takeInventory([{ ...local, name }], clusterConfig({ retention: cluster.retention, backup: { stores: [name] } }), {
+        ...context,
+        config,
+      });
+    }
+    backUp(1);
+    const lost = backUp(2);
+    await listAs('local');
+    remove([local], keyOfManifest(lost));
+    expect((await listAs('nas')).losses).toMatchObject([{ message: `store nas has lost backup ${lost.id}` }]);
+  });
+
   test('are reported for six hours, although a new backup came before the listing', async () => {
     const { stores, list, listLosses, backUp, clock } = open();
     backUp(1);
