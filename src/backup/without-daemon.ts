@@ -12,6 +12,7 @@ import { sweepListed } from './cleanup/sweep.ts';
 import type { BackupRequest } from './take/backup-run.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
 import { recordAttempt } from './failed-attempts.ts';
+import { checkForOtherNames } from './second-name.ts';
 
 export interface BackupAndPruning {
   readonly result: BackupResult;
@@ -53,13 +54,20 @@ export async function backUpTo(
 ): Promise<BackupAndPruning> {
   const { config, signal } = context;
   const { name, retention, backup } = clusterOf(config, request.cluster);
+  let isFirstBackup = false;
   // Sweep before the snapshot, because the backup may need the space that the leftovers occupy.
   const sweep = async (listed: Catalog, limited: AbortSignal): Promise<void> => {
+    isFirstBackup = listed.backups.length === 0;
     await sweepListed(stores, listed, { ...context, signal: limited });
   };
   const { result: taken, catalog, backups } = await backUpEachCluster({ ...request, freeUpSpace: prune }, stores, context, sweep);
   const maxAgeMs = maxAgeFor(backup, backups);
-  const result = backup.isAgeKnown ? taken : { ...taken, warnings: [...taken.warnings, ...intervalWarnings(backups, maxAgeMs)] };
+  const warnings = [
+    ...taken.warnings,
+    ...(backup.isAgeKnown ? [] : intervalWarnings(backups, maxAgeMs)),
+    ...(isFirstBackup ? await checkForOtherNames(stores, name, context) : []),
+  ];
+  const result = { ...taken, warnings };
   // After a partial backup, an older complete one is still needed.
   if (!prune || result.outcome !== 'complete') return { result, maxAgeMs };
   try {

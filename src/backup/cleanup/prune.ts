@@ -53,7 +53,7 @@ export interface PruneOptions {
   readonly dryRun: boolean;
   readonly cache?: CatalogCache;
   /**
-   * A listing from before a backup, plus that backup, to use instead of a fresh listing. Backups that other processes
+   * A listing that the caller already has, such as one from before a backup, plus that backup. Backups that other processes
    * have added since are not touched.
    */
   readonly catalog?: Catalog | undefined;

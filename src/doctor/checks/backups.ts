@@ -27,6 +27,8 @@ import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.t
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { identifyOwnerForReport } from '../../changes/probe-owner.ts';
+import { hex } from '../../etcd/ids.ts';
+import { findUnmanagedData } from '../backups/unmanaged.ts';
 
 export const backups: DoctorCheck = {
   name: 'backups',
@@ -93,7 +95,8 @@ async function checkBackups(
   );
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
   const missingRole = await checkRootRole(checkContext);
-  return reportOf('backups', {
+  const unmanaged = await findUnmanagedData(stores, catalog, context, view && hex(view.clusterId));
+  const report = reportOf('backups', {
     measured: [
       ageText(assessment.counted, nowMs),
       ...keysText(facts),
@@ -110,6 +113,7 @@ async function checkBackups(
     ],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
+  return { ...report, notes: unmanaged.map(({ message }) => message) };
 }
 
 /** Backups may well exist, but the next one cannot be stored anywhere. */

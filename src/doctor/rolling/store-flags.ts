@@ -3,6 +3,7 @@ import { flagName } from '../../config/options/option.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import { storeAddressOf } from '../../config/store-locations.ts';
 import type { StoreConfig } from '../../config/types.ts';
+import { command } from '../../util/quote.ts';
 
 /**
  * The options to repeat as flags. A proxy URL may contain a password, and usually comes from the environment. The
@@ -16,6 +17,11 @@ export function storeFlags(stores: readonly StoreConfig[]): string[] {
   // Stores of the same type share their flags.
   const kinds = new Map(stores.map((store) => [store.type, store]));
   return [...stores.flatMap((store) => ['--to', storeAddressOf(store)]), ...[...kinds.values()].flatMap(settingsOf)];
+}
+
+/** Print it without backticks, which would add `--config`: a file refuses the names of other clusters. */
+export function listCommandOf(store: StoreConfig, cluster: string): string {
+  return command('etcd-warden', 'list', '--from', storeAddressOf(store), ...settingsOf(store), '--cluster', cluster);
 }
 
 function settingsOf(store: StoreConfig): string[] {

@@ -2,7 +2,8 @@ import { listClusters } from '../../../catalog/clusters.ts';
 import { isImported } from '../../../catalog/types.ts';
 import { promisedWindow } from '../../../changes/store-bases.ts';
 import { clusterText } from '../../../util/names.ts';
-import { command } from '../../../util/quote.ts';
+import type { JobContext } from '../../../context.ts';
+import { listCommandOf } from '../../../doctor/rolling/store-flags.ts';
 import type { Store } from '../../../store/types.ts';
 import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, describeLacks, sameOrEach } from '../../output/backups.ts';
 import { pick } from '../../output/json.ts';
@@ -18,16 +19,17 @@ import { firstGiven, type ParsedFlags } from '../../options.ts';
  * Reports that a cluster has no backups, and names the other clusters in the stores. A backup taken without a
  * configuration file belongs to the cluster `default`, so it seems to disappear once a file names the cluster.
  */
-export async function describeMissingBackups(cluster: string, stores: readonly Store[], signal: AbortSignal): Promise<string[]> {
+export async function describeMissingBackups(cluster: string, stores: readonly Store[], { config, signal }: JobContext): Promise<string[]> {
   const { clusters: all, unreachable } = await listClusters(stores, { signal });
-  const locations = stores.filter(({ name }) => !unreachable.some(({ store }) => store === name)).map(({ location }) => location);
+  const listed = stores.filter(({ name }) => !unreachable.some(({ store }) => store === name));
+  const locations = listed.map(({ location }) => location);
   const clusters = all.filter((name) => name !== cluster);
   const [other] = clusters;
   const hints =
     other === undefined
       ? []
       : [
-          `hint: there are backups of ${clusters.join(', ')}: \`${command('etcd-warden', 'list', '--from', locations[0]!, '--cluster', other)}\`. If it is the same cluster, give it this name in the configuration`,
+          `hint: there are backups of ${clusters.join(', ')}. If it is the same cluster, give it this name in the configuration. To see them, run: ${listCommandOf(config.stores[listed[0]!.name]!, other)}`,
         ];
   return [`no backups of ${clusterText(cluster)} in ${locations.join(', ')}`, ...hints];
 }
@@ -95,7 +97,7 @@ export const definition = defineCommand({
             ...(window && { window: windowJson(window) }),
           },
           text: [
-            rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context.signal) : table(BACKUP_COLUMNS, rows),
+            rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context) : table(BACKUP_COLUMNS, rows),
             rules.map(({ store, rules: text }) => `retention on ${store}: ${text}`),
             windowText(window),
             labelled('note', [...catalogNotes(catalog), ...changeLogNotes(catalog, changes, now.getTime())]),

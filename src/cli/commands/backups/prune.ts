@@ -38,17 +38,21 @@ export const definition = defineCommand({
           'add it to the configuration file, or use rules such as --keep-within without a file',
         );
       const { pruneCluster } = await import('../../../backup/cleanup/prune.ts');
+      const { readTrustedCatalog } = await import('../../../catalog/load.ts');
+      const { findUnmanagedData } = await import('../../../doctor/backups/unmanaged.ts');
       const dryRun = invocation.options.dryRun === true;
       if (!dryRun) await confirmPeriods(invocation, settings.name);
-      const result = await pruneCluster(stores, cluster, settings.retention, { dryRun }, invocation.context);
+      const catalog = await readTrustedCatalog(stores, cluster, invocation.context);
+      const result = await pruneCluster(stores, cluster, settings.retention, { dryRun, catalog }, invocation.context);
+      const notes = await findUnmanagedData(stores, catalog, invocation.context);
       return {
         exitCode: [...result.lines, ...(result.changes ?? [])].some(({ outcome }) => outcome === 'failed')
           ? 1
           : result.skipped.length > 0
             ? 3
             : 0,
-        json: withWarnings(result, invocation.loaded.warnings),
-        text: pruneText(result),
+        json: withWarnings({ ...result, ...(notes.length > 0 && { notes }) }, invocation.loaded.warnings),
+        text: [pruneText(result), notes.map(({ message }) => `note: ${message}`)],
       };
     }),
 });

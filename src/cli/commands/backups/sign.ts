@@ -41,7 +41,7 @@ export const definition = defineCommand({
       const result = { cluster, publicKey: signer.publicKey, left: differing };
       if (unsigned.isEmpty) {
         const { describeMissingBackups } = await import('./list.ts');
-        return { json: { ...result, signed: [] }, text: await describeMissingBackups(cluster, stores, context.signal) };
+        return { json: { ...result, signed: [] }, text: await describeMissingBackups(cluster, stores, context) };
       }
       if (usable.length === 0) {
         if (id !== undefined && differing.length > 0) throw refused(notes[0]!, `compare them: \`${command('etcd-warden', 'show', id)}\``);
