@@ -1,5 +1,5 @@
 /** Combines the scans of several stores into one catalog. */
-import { dataKey, filesKey } from '../format/object-keys.ts';
+import { dataKey } from '../format/object-keys.ts';
 import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
@@ -11,19 +11,18 @@ import { evaluateDifference, namedMembers } from './majority.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
-
-const LEVELS = ['stored', 'content', 'proved'] as const satisfies readonly NonNullable<StoredCheck['level']>[];
-
-function depthOf(check: StoredCheck): number {
-  return LEVELS.indexOf(check.level!);
-}
+import { lastingDrillKeysOf, recordedDrillsOf } from './checks/drills.ts';
+import { type LocatedCheck, locatedChecksOf } from './checks/located.ts';
+import { verdictOf } from './checks/verdict.ts';
+import { type FilesHolders, filesHoldersOf, filesStateOf } from './host-files.ts';
 
 export function assembleCatalog(cluster: string, scans: readonly StoreScan[], unreachable: Catalog['unreachable']): Catalog {
   const anomalies = scans.flatMap((scan) => [...scan.anomalies, ...dataWithoutManifest(scan)]);
-  const facts = Map.groupBy(
-    scans.flatMap(({ checks }) => checks),
-    ({ id }) => id,
-  );
+  const checks = locatedChecksOf(scans);
+  const facts = Map.groupBy(checks, ({ id }) => id);
+  const drills = recordedDrillsOf(checks, scans);
+  const lastingKeys = lastingDrillKeysOf({ drills });
+  const filesHolders = filesHoldersOf(scans);
   const ids = [...new Set(scans.flatMap(({ manifests }) => [...manifests.keys()]))].sort();
   const named = namedMembers(scans.flatMap((scan) => [...scan.manifests.values()].flatMap(({ manifest }) => manifest ?? [])));
   const found = ids.flatMap((id) => {
@@ -33,7 +32,7 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     if (manifest === undefined) return [];
     const differing = scans.flatMap((scan) => differenceOf(scan, manifest));
     anomalies.push(...differing);
-    const backupFacts = { facts: (facts.get(id) ?? []).sort(newestFirst), members: named.get(manifest.lineage)?.size ?? 0 };
+    const backupFacts = { facts: facts.get(id) ?? [], filesHolders, members: named.get(manifest.lineage)?.size ?? 0 };
     return [assembleBackup(manifest, scans, { ...backupFacts, differs: differing.length > 0 }, unreachable)];
   });
   const generationFacts = distinct(scans.flatMap(({ acceptances }) => acceptances)).map(decodeFact);
@@ -42,7 +41,9 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     ...sortIntoGenerations(found, generationFacts),
     owner: ASSUMED_OWNER,
     anomalies,
-    leftovers: scans.flatMap(leftoversOf),
+    drills,
+    addresses: new Map(scans.map(({ store, identity }) => [store, identity.address])),
+    leftovers: scans.flatMap(leftoversOf).filter(({ key }) => !lastingKeys.has(key)),
     unreachable,
     ...archivedIn(scans),
   };
@@ -87,7 +88,8 @@ export function withSuccessions(catalog: Catalog, records: readonly Succession[]
 
 interface BackupFacts {
   /** The checks of the backup, newest first. */
-  readonly facts: readonly FoundCheck[];
+  readonly facts: readonly LocatedCheck[];
+  readonly filesHolders: FilesHolders;
   /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly differs: boolean;
   /** The number of members named by the backups of this generation. */
@@ -97,7 +99,7 @@ interface BackupFacts {
 function assembleBackup(
   manifest: Manifest,
   scans: readonly StoreScan[],
-  { facts, differs, members }: BackupFacts,
+  { facts, filesHolders, differs, members }: BackupFacts,
   unreachable: Catalog['unreachable'],
 ): Omit<Backup, 'asOfMs'> {
   const { id, cluster, stores } = manifest;
@@ -110,17 +112,13 @@ function assembleBackup(
     const found = scan.manifests.get(id);
     const data = dataOf(scan, found?.manifest ?? manifest);
     if (found === undefined && data === 'missing' && !stores.includes(store)) return [];
-    const verifies = facts.filter(
-      ({ kind, check }) => kind === 'verify' && (check === undefined || (check.store === store && check.objects === undefined)),
-    );
-    const { failed, check } = verdictOf(verifies);
-    const isIntact = found?.status === 'present' && data === 'present' && !failed;
+    const { isDamaged, check, intactMs, wasContentRead, filesFailedAt } = verdictOf(facts, store);
+    const isIntact = found?.status === 'present' && data === 'present' && !isDamaged;
     if (isIntact) intactStores.add(store);
-    const intactMs = lastSuccessTimes(verifies);
     // `keyCount` shows that the entire backup was read. A proof is not required, because members may reject the request for one.
-    const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || intactMs.content !== undefined;
+    const wasRead = manifest.proof !== undefined || manifest.keyCount !== undefined || wasContentRead;
     const verified = isIntact && suspect === undefined && !differs && wasRead;
-    const files = filesOf(scan, manifest, verifies[0]);
+    const files = filesStateOf(scan, manifest, filesHolders, filesFailedAt);
     return [
       {
         store,
@@ -134,7 +132,10 @@ function assembleBackup(
     ];
   });
   const queried = new Set([...scans, ...unreachable].map(({ store }) => store));
-  const incompleteOn = stores.filter((store) => !intactStores.has(store) && queried.has(store));
+  const unasked = stores.filter((store) => !queried.has(store));
+  // Any store with the manifest may be one of the unasked stores, under another name.
+  const mayBeRenamed = unasked.length === 0 ? [] : copies.filter((copy) => copy.manifest !== 'missing').map(({ store }) => store);
+  const incompleteOn = [...new Set([...stores, ...mayBeRenamed])].filter((store) => !intactStores.has(store) && queried.has(store));
   const isComplete = !differs && incompleteOn.length === 0;
   return {
     id,
@@ -146,38 +147,13 @@ function assembleBackup(
     state: intactStores.size === 0 ? 'damaged' : isComplete ? 'complete' : 'partial',
     ...(intactStores.size === 0 || isComplete ? {} : { incompleteOn }),
     ...(differs ? { manifestsDiffer: true } : {}),
-    unasked: stores.filter((store) => !queried.has(store)),
+    unasked,
     ...(facts.some(({ check }) => check?.objects !== undefined && check.signature !== undefined) && { signedLater: true }),
     held: holdIn(facts),
     ...assessment,
     proof,
     drills: drillsIn(facts),
   };
-}
-
-/** Returns, for each level, the time of the last successful check at that level or higher. */
-function lastSuccessTimes(verifies: readonly FoundCheck[]): Copy['intactMs'] {
-  const times: Partial<Record<NonNullable<StoredCheck['level']>, number>> = {};
-  for (const [depth, level] of LEVELS.entries()) {
-    const last = verifies.find(({ check }) => check?.outcome === 'ok' && depthOf(check) >= depth);
-    if (last !== undefined) times[level] = last.timeMs;
-  }
-  return times;
-}
-
-/**
- * Picks the newest check with a result. However, a success does not clear a failure at a higher level, and an
- * unreadable check counts as failed unless a newer check succeeded.
- */
-function verdictOf(verifies: readonly FoundCheck[]): { readonly failed: boolean; readonly check: StoredCheck | undefined } {
-  let cleared = -1;
-  for (const { check } of verifies) {
-    if (check === undefined) {
-      if (cleared === -1) return { failed: true, check };
-    } else if (check.outcome === 'ok') cleared = Math.max(cleared, depthOf(check));
-    else if (check.outcome === 'failed' && depthOf(check) > cleared) return { failed: true, check };
-  }
-  return { failed: false, check: (verifies.find(({ check }) => check?.outcome === 'ok') ?? verifies[0])?.check };
 }
 
 function proofIn(facts: readonly FoundCheck[]): Proof | undefined {
@@ -201,27 +177,10 @@ function suspicionIn(facts: readonly FoundCheck[]): string | undefined {
   return newest && (newest.check?.reason ?? `${newest.key} gives no reason`);
 }
 
-/** Within the same millisecond, failures, holds and unreadable checks sort first. */
-function newestFirst(a: FoundCheck, b: FoundCheck): number {
-  const caution = ({ kind, check }: FoundCheck): number => Number(kind === 'hold' || check === undefined || check.outcome === 'failed');
-  return b.timeMs - a.timeMs || caution(b) - caution(a);
-}
-
 function dataOf(scan: StoreScan, { cluster, id, stored }: Manifest): Copy['data'] {
   const object = scan.data.get(dataKey(cluster, id, stored.encryption));
   if (object === undefined) return 'missing';
   return object.size === stored.bytes ? 'present' : 'wrong-size';
-}
-
-/** Unless the manifest lists separate stores for the files, every copy must include them. */
-function filesOf(scan: StoreScan, { cluster, id, files }: Manifest, newestVerify: FoundCheck | undefined): Copy['files'] {
-  if (files === undefined) return undefined;
-  const object = scan.files.get(filesKey(cluster, id));
-  if (object === undefined && files.stores?.includes(scan.store) === false) return undefined;
-  if (object?.size !== files.bytes) return 'missing';
-  // An object that is newer than the check has replaced the damaged one.
-  const isDamaged = newestVerify?.check?.files === 'failed' && newestVerify.modified >= object.modified;
-  return isDamaged ? 'missing' : 'present';
 }
 
 function differenceOf(scan: StoreScan, manifest: Manifest): Anomaly[] {

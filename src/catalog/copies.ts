@@ -1,4 +1,4 @@
-import type { Backup } from './types.ts';
+import type { Backup, Copy } from './types.ts';
 
 /** Whether the store has both the manifest and the data of the backup. */
 export function hasCompleteCopy({ copies }: Backup, store: string): boolean {
@@ -11,10 +11,11 @@ export function sourcesOf(backup: Backup): string[] {
   return complete.toSorted((a, b) => Number(b.verified) - Number(a.verified)).map(({ store }) => store);
 }
 
-/** Whether the store has host files for a copy in another store, which `backup.filesStores` does not send them to. */
-export function hasFilesForOthers({ manifest: { files, stores } }: Backup, store: string, others: readonly string[]): boolean {
-  const holders = files?.stores;
-  if (holders?.includes(store) !== true) return false;
-  const getsOnlyFiles = !stores.includes(store);
-  return getsOnlyFiles || others.some((other) => !holders.includes(other));
+/** Whether the manifest names this store, by its present or an earlier name. */
+export function isIntendedFor({ manifest, renamedStores = [] }: Backup, store: string): boolean {
+  return manifest.stores.includes(store) || renamedStores.includes(store);
+}
+
+export function missingCopy(store: string): Copy {
+  return { store, manifest: 'missing', data: 'missing', check: undefined, intactMs: {}, verified: false };
 }

@@ -42,7 +42,7 @@ export async function writeCheck(
   stores: readonly Store[],
   cluster: string,
   fields: Pick<StoredCheck, 'kind' | 'id'> &
-    Partial<Pick<StoredCheck, 'store' | 'level' | 'outcome' | 'proof' | 'drill' | 'reason' | 'objects' | 'manifest'>>,
+    Partial<Pick<StoredCheck, 'store' | 'source' | 'level' | 'outcome' | 'proof' | 'drill' | 'reason' | 'objects' | 'manifest'>>,
   context: FactContext,
 ): Promise<readonly FactOutcome[]> {
   const { now, tool, random, signer } = context;

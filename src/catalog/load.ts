@@ -13,6 +13,8 @@ import type { JobContext } from '../context.ts';
 import { usageError, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import type { Store } from '../store/types.ts';
+import { targetStoresOf } from '../store/stores.ts';
+import { withRenamedStores } from './renamed-stores.ts';
 
 /**
  * Returns the cluster that the user specified, or else the only cluster in the configuration or in the stores.
@@ -87,7 +89,10 @@ export async function readTrustedCatalog(
   // A caller with its own listing polls many clusters, and must not pay a request for each.
   const queriesRules = options.listed === undefined;
   const expiries = await readExpiries(stored, stores, { configs: config.stores, queriesRules, nowMs: now().getTime(), signal });
-  const catalog = expiries.length === 0 ? stored : { ...stored, expiries };
+  // Flags may leave out stores, so only a file shows that a name no longer exists.
+  const configured = { all: Object.keys(config.stores), targets: targetStoresOf(settings) };
+  const named = config.file === undefined ? stored : withRenamedStores(stored, configured);
+  const catalog = expiries.length === 0 ? named : { ...named, expiries };
   // The rules of a store also explain the copies of a watched cluster.
   return withPrunedCopies(catalog, withStoreRetention(settings.retention, Object.keys(config.stores), config.stores));
 }

@@ -3,11 +3,12 @@ import { WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { clusterPrefix, manifestKey, parseKey, type ParsedKey } from '../format/object-keys.ts';
 import { decodeManifest, MANIFEST_READ_BYTES, type DecodedManifest } from '../format/manifest.ts';
-import type { Acceptance, StoredCheck, Manifest } from '../format/types.ts';
+import type { Acceptance, StoredCheck, StoreIdentity, Manifest } from '../format/types.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import type { CachedObjects, CatalogCache } from './cache.ts';
 import { openReader, type ReaderOptions } from './small-objects.ts';
 import type { Anomaly } from './types.ts';
+import { readStoreIdentity } from './checks/store-identity.ts';
 
 type NewerSchema = Extract<DecodedManifest, { readonly kind: 'newer-schema' }>;
 
@@ -32,6 +33,7 @@ export interface FoundCheck {
 
 export interface StoreScan {
   readonly store: string;
+  readonly identity: StoreIdentity;
   /** Manifests by backup ID. */
   readonly manifests: ReadonlyMap<string, FoundManifest>;
   /** Data objects by key. */
@@ -134,7 +136,8 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     else acceptances.push(result);
   }
-  return { store: store.name, manifests, data, indexes, files, checks, acceptances, anomalies, cacheable };
+  const identity = await readStoreIdentity(store, cluster, signal);
+  return { store: store.name, identity, manifests, data, indexes, files, checks, acceptances, anomalies, cacheable };
 }
 
 function isArchived(result: object): boolean {

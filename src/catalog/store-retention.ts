@@ -1,7 +1,7 @@
 /** Tells the copies that a store lacks from those that its retention rules do not keep. It needs no saved state. */
 import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
-import { sourcesOf } from './copies.ts';
+import { isIntendedFor, sourcesOf } from './copies.ts';
 import { isRetiredOn } from './lifecycle/retired.ts';
 import { retentionBackup, retentionView } from './retention-view.ts';
 import { lastOfTheirKind } from './safeguards.ts';
@@ -14,7 +14,7 @@ import type { Backup, Catalog } from './types.ts';
 export function wantedOn(catalog: Catalog, store: string, policy: ClusterPolicy, { unintended = false } = {}): ReadonlySet<string> {
   const own = policyOn(policy, store);
   const obtainable = catalog.backups.filter(
-    (backup) => hasManifest(backup, store) || ((unintended || backup.manifest.stores.includes(store)) && sourcesOf(backup).length > 0),
+    (backup) => hasManifest(backup, store) || ((unintended || isIntendedFor(backup, store)) && sourcesOf(backup).length > 0),
   );
   // A hold on an old backup in the bucket must not bring it back to the small disk.
   const isKeptLonger = (backup: Backup): boolean =>

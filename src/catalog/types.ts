@@ -53,6 +53,8 @@ export interface Backup {
   readonly manifestsDiffer?: true;
   /** Intended stores that were not queried, because of `--from` or a configuration change. The name is part of the JSON output. */
   readonly unasked: readonly string[];
+  /** The present names of intended stores that the manifest knows by other names. */
+  readonly renamedStores?: readonly string[];
   /** Set for a `partial` backup: the intended stores without an intact copy. */
   readonly incompleteOn?: readonly string[];
   /** Intended stores whose retention rules do not keep the backup, and which therefore have no copy. Absent if there are none. */
@@ -88,6 +90,14 @@ export interface Backup {
  */
 export function hadVerifiedContent({ copies }: Pick<Backup, 'copies'>): boolean {
   return copies.some(({ intactMs }) => intactMs.content !== undefined);
+}
+
+/** The record of a drill. Its backup may have been removed. */
+export interface RecordedDrill {
+  readonly key: string;
+  readonly check: StoredCheck;
+  /** The present name of the store that was read. Undefined if another store now has the recorded name. */
+  readonly store: string | undefined;
 }
 
 /** An object that does not belong to a readable backup. */
@@ -150,6 +160,10 @@ export interface Catalog {
   readonly discontinuities: readonly Discontinuity[];
   /** What the stores record about generations, oldest first. */
   readonly facts: readonly GenerationFact[];
+  /** Newest first. */
+  readonly drills: readonly RecordedDrill[];
+  /** The digest of the address of each listed store, by its name. */
+  readonly addresses: ReadonlyMap<string, string>;
   readonly anomalies: readonly Anomaly[];
   readonly leftovers: readonly Leftover[];
   /** Do not prune while any store is unreachable, because it may have holds and facts. */

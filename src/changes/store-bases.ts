@@ -2,9 +2,9 @@
  * Each store with the change log must be able to restore the recovery window alone. Its retention rules do not know
  * that, so this finds the base backups that it lacks. Pure.
  */
-import { sourcesOf } from '../catalog/copies.ts';
+import { isIntendedFor, missingCopy, sourcesOf } from '../catalog/copies.ts';
 import { isRetiredOn } from '../catalog/lifecycle/retired.ts';
-import { type Backup, type Catalog, type Copy, isImported } from '../catalog/types.ts';
+import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';
 import { firstRevision, isBase, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
 import { type KeptChanges, windowStart } from './retention.ts';
@@ -111,12 +111,8 @@ function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, n
 function lackingBases(catalog: Catalog, { segments, bases: all, from }: History, store: string): string[] {
   const held = all.filter(({ backup }) => sourcesOf(backup).includes(store));
   const bases = all.filter((base) => !isRetiredOn(catalog, store, base.id) || held.includes(base));
-  const intended = bases.filter(({ backup }) => backup.manifest.stores.includes(store));
+  const intended = bases.filter(({ backup }) => isIntendedFor(backup, store));
   const forAll = basesToAdd(held, intended, coverage(segments), from);
   const own = coverage(segments.filter(({ stores }) => stores?.includes(store)));
   return [...forAll, ...basesToAdd([...held, ...forAll], bases, own, from)].map(({ id }) => id);
-}
-
-function missingCopy(store: string): Copy {
-  return { store, manifest: 'missing', data: 'missing', check: undefined, intactMs: {}, verified: false };
 }

@@ -21,7 +21,7 @@ import { formatDuration } from '../util/units.ts';
 import type { JobContext } from '../context.ts';
 import { asError, type ErrorCode, errorDetails, refused, usageError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/object-keys.ts';
-import type { DrillStats } from '../format/types.ts';
+import type { DrillStats, StoreIdentity } from '../format/types.ts';
 import { describeNeeds } from '../kubernetes/encryption/needed-keys.ts';
 import { withHeadroom } from '../platform/headroom/rule.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
@@ -40,6 +40,7 @@ import { sourceOfBackup } from '../restore/build/snapshot-source.ts';
 import { chooseServer } from './choose-server.ts';
 import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
+import { readStoreIdentity } from '../catalog/checks/store-identity.ts';
 
 export interface DrillRequest {
   readonly cluster: string;
@@ -245,14 +246,36 @@ async function recordResult(result: DrillResult, { id, cluster }: Backup, stores
   const { store, outcome, reason, id: _, code, level, needs: _needs, ...stats } = result;
   const drill = level === undefined ? {} : { drill: { level, ...stats } };
   try {
+    const source = await identifySource(store, stores, cluster, context.signal);
     await writeCheck(
       stores,
       cluster,
-      { kind: 'drill', id, store, outcome, ...drill, ...(reason === undefined ? {} : { reason }), ...(code === undefined ? {} : { code }) },
+      {
+        kind: 'drill',
+        id,
+        store,
+        ...(source && { source }),
+        outcome,
+        ...drill,
+        ...(reason === undefined ? {} : { reason }),
+        ...(code === undefined ? {} : { code }),
+      },
       factContext(context, cluster),
     );
   } catch (error) {
     context.signal.throwIfAborted();
     context.logger.warn({ id, store, err: asError(error) }, 'cannot record the drill result');
   }
+}
+
+/** Returns undefined if buckets on two servers have the same address. Only their names tell them apart. */
+async function identifySource(
+  name: string,
+  stores: readonly Store[],
+  cluster: string,
+  signal: AbortSignal,
+): Promise<StoreIdentity | undefined> {
+  const source = stores.find((store) => store.name === name)!;
+  const isAmbiguous = stores.some((store) => store !== source && store.location === source.location);
+  return isAmbiguous ? undefined : readStoreIdentity(source, cluster, signal);
 }

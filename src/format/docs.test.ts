@@ -64,6 +64,7 @@ const fullManifest: Required<Manifest> = {
 const fullCheck = {
   ...sampleCheck({ id: fullManifest.id, kind: 'verify' }),
   proof: fullManifest.proof,
+  source: { address: 'x' },
   drill: { level: 'offline' },
   manifest: 'eJw=',
   reason: 'x',

@@ -28,7 +28,15 @@ import {
   type Fields,
   type Reader,
 } from './json-readers.ts';
-import { ACCEPTANCE_KINDS, CHECK_KINDS, type Acceptance, type AcceptedData, type StoredCheck, type DrillStats } from './types.ts';
+import {
+  ACCEPTANCE_KINDS,
+  CHECK_KINDS,
+  type Acceptance,
+  type AcceptedData,
+  type StoredCheck,
+  type StoreIdentity,
+  type DrillStats,
+} from './types.ts';
 
 export const FACT_SCHEMA = 1;
 
@@ -56,6 +64,7 @@ export const CHECK_FIELDS: Fields<StoredCheck> = {
   time,
   tool: text,
   store: optional(name),
+  source: optional(record<StoreIdentity>({ address: text, inode: optional(text), born: optional(text) })),
   level: optional(oneOf('stored', 'content', 'proved')),
   outcome: optional(oneOf('ok', 'failed', 'inconclusive')),
   proof: optional(readProof),

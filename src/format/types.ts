@@ -199,6 +199,15 @@ export const CHECK_KINDS = ['verify', 'drill', 'suspect', 'hold', 'release'] as 
 
 export type CheckKind = (typeof CHECK_KINDS)[number];
 
+/** Identifies a store, whatever its name. */
+export interface StoreIdentity {
+  /** A digest of the path, or of the bucket and prefix. */
+  readonly address: string;
+  /** For a directory: the inode number of the cluster's directory, and its birth time in ns if that is known. */
+  readonly inode?: string;
+  readonly born?: string;
+}
+
 /** A fact recorded after a backup, stored as `checks/<id>/<UTC>-<kind>-<random>.json`. The newest of a kind wins. */
 export interface StoredCheck {
   readonly schema: number;
@@ -208,6 +217,8 @@ export interface StoredCheck {
   readonly tool: string;
   /** For `verify` and `drill`: the store that was read. */
   readonly store?: string;
+  /** For `drill`: identifies that store under other names. */
+  readonly source?: StoreIdentity;
   /** For `verify`: how thoroughly the backup was read. */
   readonly level?: 'stored' | 'content' | 'proved';
   readonly outcome?: 'ok' | 'failed' | 'inconclusive';

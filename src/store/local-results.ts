@@ -25,6 +25,7 @@ export function withLocalResults(store: RemoteStore, directory: string): RemoteS
     spoolDirectory: store.spoolDirectory,
     check: store.check.bind(store),
     readSpace: store.readSpace?.bind(store),
+    identifyDirectory: store.identifyDirectory,
     upload: store.upload.bind(store),
     stream: store.stream.bind(store),
     delete: store.delete.bind(store),

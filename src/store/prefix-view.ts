@@ -17,6 +17,7 @@ export function prefixView(store: Store, prefix: string): Store {
     upload: refuse,
     delete: refuse,
     sweep: refuse,
+    identifyDirectory: async (path, options) => store.identifyDirectory?.(root + path, options),
     get: (key, options) => store.get(root + key, options),
     stream: (key, options) => store.stream(root + key, options),
     async head(key, options) {

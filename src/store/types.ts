@@ -156,6 +156,8 @@ export interface Store {
   check(neededBytes: number, options: CallOptions): Promise<void>;
   /** Only directories have it. Returns undefined if the file system has no size. */
   readSpace?: ((options: CallOptions) => Promise<DiskSpace | undefined>) | undefined;
+  /** Only directories have it. @param path relative to the store */
+  identifyDirectory?: ((path: string, options: CallOptions) => Promise<DirectoryIdentity | undefined>) | undefined;
   /** Writes a small object durably. @throws WardenError `object-exists` */
   put(key: string, body: Buffer, options: CallOptions): Promise<StoredObject>;
   /** Writes a large object from a spool that may still grow. @throws WardenError `object-exists` */
@@ -178,6 +180,13 @@ export interface Store {
   /** Removes a result that exists only on this host. */
   forget?(key: string): Promise<void>;
   close(): Promise<void>;
+}
+
+/** It is the same under every mount point, and a copy of the directory has another. */
+export interface DirectoryIdentity {
+  readonly inode: string;
+  /** The birth time in ns, if the file system reports it. */
+  readonly born?: string;
 }
 
 export interface DiskSpace {

@@ -4,6 +4,8 @@ import type { StoredCheck, DrillStats } from '../format/types.ts';
 
 export interface DrillSummary {
   readonly store: string;
+  /** A digest of the store's address, if the store was listed. It tells a renamed store from a new one with an old name. */
+  readonly address?: string | undefined;
   /** Time of the oldest backup of the cluster on this store. */
   readonly firstMs: number | undefined;
   readonly last: DrillRecord | undefined;
@@ -20,16 +22,14 @@ export type DrillRecord = { readonly [Name in keyof DrillStats]?: DrillStats[Nam
   readonly code?: string | undefined;
 };
 
-/** Removing a backup also removes the records of its drills, so the daemon keeps them in its own state. */
-export function drillsOn({ backups }: Catalog, store: string): DrillSummary {
+export function drillsOn({ backups, addresses, drills: recorded }: Catalog, store: string): DrillSummary {
   const held = backups.filter(
     (backup) => !isImported(backup) && (backup.pruned?.includes(store) === true || backup.copies.some((copy) => copy.store === store)),
   );
-  const drills = backups
-    .flatMap((backup) => backup.drills.filter((check) => check.store === store).map(drillRecordOf))
-    .sort((a, b) => b.atMs - a.atMs);
+  const drills = recorded.filter((drill) => drill.store === store).map(({ check }) => drillRecordOf(check));
   return {
     store,
+    address: addresses.get(store),
     firstMs: held[0]?.timeMs,
     last: drills[0],
     sound: drills.find(({ outcome }) => outcome === 'ok'),

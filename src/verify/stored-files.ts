@@ -7,6 +7,7 @@ import { filesKey } from '../format/object-keys.ts';
 import type { Manifest, StoredFiles } from '../format/types.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
+import { filesOnlyStoresOf } from '../catalog/host-files.ts';
 
 export interface FilesCheck {
   /** `failed`: damaged. `inconclusive`: the store did not respond. */
@@ -43,11 +44,11 @@ export async function readStoredFiles(
  * @returns undefined if there is nothing to check. Throws only when the signal aborts
  */
 export async function checkStoredFiles({ copies, manifest }: Backup, store: Store, context: JobContext): Promise<FilesCheck | undefined> {
-  const { files, stores } = manifest;
+  const { files } = manifest;
   if (files === undefined) return undefined;
   if (copies.find((copy) => copy.store === store.name)?.files !== undefined) return check(manifest, files, store, context);
   const { config, logger, signal } = context;
-  const filesOnlyStores = files.stores?.filter((name) => !stores.includes(name) && Object.hasOwn(config.stores, name)) ?? [];
+  const filesOnlyStores = filesOnlyStoresOf(manifest, config);
   if (filesOnlyStores.length === 0 || copies.find((copy) => copy.manifest === 'present')?.store !== store.name) return undefined;
   try {
     const checks = await withStores(config, filesOnlyStores, logger, (opened) =>

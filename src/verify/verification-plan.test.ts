@@ -50,6 +50,8 @@ function catalogOf(backups: readonly Backup[]): Catalog {
     facts: [],
     anomalies: [],
     leftovers: [],
+    drills: [],
+    addresses: new Map(),
     unreachable: [],
   };
 }
@@ -127,7 +129,7 @@ describe('the last checks of stored backups', () => {
       time: string,
       level: 'stored' | 'content' | 'proved',
       outcome: 'ok' | 'failed' = 'ok',
-    ): string => seedCheck([local], { id, kind: 'verify', store, time, level, outcome });
+    ): string => seedCheck([store === 's3' ? s3 : local], { id, kind: 'verify', store, time, level, outcome });
     check('local', first.id, '2026-11-21T03:00:00.000Z', 'proved');
     check('local', second.id, '2026-11-21T04:00:00.000Z', 'stored');
     check('s3', second.id, '2026-11-21T05:00:00.000Z', 'content', 'failed');

@@ -113,8 +113,15 @@ function dueOn(
     .slice(0, quota);
   // An unreadable check counts as a failure until a newer one succeeds.
   const inDoubt = copies.filter(({ backup, copy }) => unreadable.has(backup.id) && copy.check === undefined);
-  const due = new Set([newest, ...inDoubt, ...others.map(({ held }) => held)]);
+  const unconfirmed = copies.filter(({ copy }) => hasUnconfirmedFailure(copy));
+  const due = new Set([newest, ...inDoubt, ...unconfirmed, ...others.map(({ held }) => held)]);
   return [...due].filter((held) => held !== undefined).map(({ backup }) => ({ id: backup.id, store }));
+}
+
+/** A failure under another name may have been synced from another store, so the copy is read once more. */
+function hasUnconfirmedFailure({ store, check, intactMs }: Copy): boolean {
+  if (check?.outcome !== 'failed' || check.store === store) return false;
+  return intactMs.stored === undefined || intactMs.stored < Date.parse(check.time);
 }
 
 /** Returns the IDs of the backups that have an unreadable verification result. */

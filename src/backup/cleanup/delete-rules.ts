@@ -1,5 +1,5 @@
 /** Decides whether `delete` may remove a backup. Pure. */
-import { sourcesOf } from '../../catalog/copies.ts';
+import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
@@ -83,7 +83,7 @@ export function copyBackWarningsOf(
   policy: ClusterPolicy | undefined,
 ): string[] {
   const isWanted = (store: string): boolean => policy === undefined || wantedOn(catalog, store, policy).has(backup.id);
-  const targets = [...gone].filter((store) => backup.manifest.stores.includes(store) && isWanted(store));
+  const targets = [...gone].filter((store) => isIntendedFor(backup, store) && isWanted(store));
   const remaining = sourcesOf(backup).filter((store) => !gone.has(store));
   const sources = remaining.length > 0 ? remaining : backup.unasked;
   if (targets.length === 0 || sources.length === 0) return [];

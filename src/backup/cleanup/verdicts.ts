@@ -1,5 +1,5 @@
 /** Applies the retention rules of one store to the catalog. */
-import { hasFilesForOthers, sourcesOf } from '../../catalog/copies.ts';
+import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
 import { lastOfTheirKind } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -12,6 +12,7 @@ import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/typ
 import { command } from '../../util/quote.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
 import { foreignBackups } from '../../catalog/generations/foreign.ts';
+import { hasFilesForOthers } from '../../catalog/host-files.ts';
 
 /** @param changes the change log, if there is one, because it needs base backups too */
 export function retentionInputOn(
@@ -59,9 +60,6 @@ function waitsOn(catalog: Catalog, store: string, policy: RetentionConfig, nowMs
 
 /** Whether the host files must outlive the copy on this store, because a store with other rules may keep the backup without them. */
 export function keepsFiles(backup: Backup, store: string, { stores = {} }: RetentionConfig): boolean {
-  return hasFilesForOthers(
-    backup,
-    store,
-    [...backup.manifest.stores, ...sourcesOf(backup)].filter((name) => Object.hasOwn(stores, name)),
-  );
+  const others = Object.keys(stores).filter((name) => isIntendedFor(backup, name) || sourcesOf(backup).includes(name));
+  return hasFilesForOthers(backup, store, others);
 }

@@ -23,10 +23,11 @@ export async function copyFiles(
   { signal }: JobContext,
 ): Promise<number> {
   const { files, cluster, id } = manifest;
-  if (files === undefined || files.stores?.includes(to.name) === false) return 0;
+  const isKnownUnusable = copies.some((copy) => copy.store === to.name && copy.files === 'missing');
+  const isMeantForOthers = files?.stores?.includes(to.name) === false && !isKnownUnusable;
+  if (files === undefined || isMeantForOthers) return 0;
   const key = filesKey(cluster, id);
   const sources = stores.filter(({ name }) => name !== to.name && copies.some((copy) => copy.store === name && copy.files === 'present'));
-  const isKnownUnusable = copies.some((copy) => copy.store === to.name && copy.files === 'missing');
   let lastError: Error | undefined;
   for (const from of sources) {
     try {

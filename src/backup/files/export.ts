@@ -12,6 +12,7 @@ import type { Store } from '../../store/types.ts';
 import { readStoredFiles } from '../../verify/stored-files.ts';
 import { READ_LIMITS } from './read.ts';
 import { unpackFiles, type FileEntry, type UnpackResult, type UnpackOptions } from './unpack.ts';
+import { filesOnlyStoresOf } from '../../catalog/host-files.ts';
 
 export interface FilesArchive {
   readonly store: string;
@@ -55,7 +56,8 @@ export async function openFiles(
     return undefined;
   };
   const intended = files.stores ?? manifest.stores;
-  const closed = intended.filter((name) => Object.hasOwn(config.stores, name) && !stores.some((store) => store.name === name));
+  const possible = new Set([...intended, ...filesOnlyStoresOf(manifest, config)]);
+  const closed = [...possible].filter((name) => Object.hasOwn(config.stores, name) && !stores.some((store) => store.name === name));
   const found = (await readFrom(stores)) ?? (closed.length === 0 ? undefined : await withStores(config, closed, logger, readFrom));
   if (found !== undefined) return found;
   if (lastError !== undefined && !isMissing(lastError)) throw lastError;

@@ -215,7 +215,7 @@ export function inventoryOf(
       ({ suspect, copies, undated }) => suspect === undefined && undated !== true && copies.some(({ verified }) => verified),
     )?.asOfMs,
     unbrokenMs: maxAgeMs === undefined ? undefined : unbrokenMs(own, maxAgeMs),
-    days: timelineOf(backups, now.getTime()),
+    days: timelineOf(catalog, now.getTime()),
     stores: stores.map((store) => {
       const error = unreachable.find((entry) => entry.store === store)?.error;
       const held = backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.data === 'present'));

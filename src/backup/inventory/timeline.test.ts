@@ -17,8 +17,8 @@ test('the timeline counts the backups and proofs of each day, and shows the wors
   seedCheck([a, b], { ...drill, time: '2026-11-21T03:00:00.000Z', outcome: 'ok' });
   seedCheck([a, b], { ...drill, time: '2026-11-22T03:00:00.000Z', outcome: 'failed' });
   seedCheck([a, b], { ...drill, time: '2026-11-22T04:00:00.000Z', outcome: 'ok' });
-  const { backups } = await readCatalog([a, b], 'prod', { signal });
-  expect(timelineOf(backups, Date.parse('2026-11-22T12:00:00.000Z'))).toEqual([
+  const catalog = await readCatalog([a, b], 'prod', { signal });
+  expect(timelineOf(catalog, Date.parse('2026-11-22T12:00:00.000Z'))).toEqual([
     { startMs: Date.parse('2026-11-20'), backups: 2, faulty: 1, proved: 1, drill: undefined },
     { startMs: Date.parse('2026-11-21'), backups: 0, faulty: 0, proved: 0, drill: 'ok' },
     { startMs: Date.parse('2026-11-22'), backups: 1, faulty: 0, proved: 0, drill: 'failed' },
@@ -26,6 +26,6 @@ test('the timeline counts the backups and proofs of each day, and shows the wors
   // Every copy has since been damaged, so the proof no longer counts.
   const damaged = { id: first.id, kind: 'verify', level: 'stored', outcome: 'failed', time: '2026-11-22T05:00:00.000Z' } as const;
   for (const store of [a, b]) seedCheck([store], { ...damaged, store: store.name });
-  const [day] = timelineOf((await readCatalog([a, b], 'prod', { signal })).backups, Date.parse('2026-11-22T12:00:00.000Z'));
+  const [day] = timelineOf(await readCatalog([a, b], 'prod', { signal }), Date.parse('2026-11-22T12:00:00.000Z'));
   expect(day).toMatchObject({ backups: 2, faulty: 2, proved: 0 });
 });

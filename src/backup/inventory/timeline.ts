@@ -1,5 +1,5 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
-import { isImported, isProved, type Backup } from '../../catalog/types.ts';
+import { isImported, isProved, type Catalog } from '../../catalog/types.ts';
 import { DAY_MS } from '../../util/units.ts';
 
 /** One day in UTC. The inventory omits days without a backup or drill. */
@@ -21,7 +21,7 @@ export function startOfDay(ms: number): number {
 }
 
 /** Returns the days oldest first. Retention removes old backups, so the first weeks have fewer. */
-export function timelineOf(backups: readonly Backup[], nowMs: number): TimelineDay[] {
+export function timelineOf({ backups, drills: recorded }: Pick<Catalog, 'backups' | 'drills'>, nowMs: number): TimelineDay[] {
   const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
   const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
   // Imported backups were taken by other tools.
@@ -31,7 +31,7 @@ export function timelineOf(backups: readonly Backup[], nowMs: number): TimelineD
     ({ timeMs }) => startOfDay(timeMs),
   );
   const drills = new Map<number, 'ok' | 'failed'>();
-  for (const { time, outcome } of own.flatMap((backup) => backup.drills)) {
+  for (const { time, outcome } of recorded.map(({ check }) => check)) {
     const atMs = Date.parse(time);
     if (!isShown(atMs) || (outcome !== 'ok' && outcome !== 'failed')) continue;
     if (outcome === 'failed' || !drills.has(startOfDay(atMs))) drills.set(startOfDay(atMs), outcome);

@@ -1,5 +1,5 @@
 /** Finds the backups that a store lacks. */
-import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
+import { hasCompleteCopy, isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -30,7 +30,7 @@ export function hasDamagedBytes({ copies }: Backup, store: string): boolean {
  */
 export function pendingCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig): Backup[] {
   const missing = missingOn(catalog, store).filter(
-    (backup) => isBaseFor(backup, store) || (backup.manifest.stores.includes(store) && backup.pruned?.includes(store) !== true),
+    (backup) => isBaseFor(backup, store) || (isIntendedFor(backup, store) && backup.pruned?.includes(store) !== true),
   );
   if (missing.length === 0) return [];
   const wanted = wantedOn(catalog, store, policy);
@@ -43,7 +43,7 @@ function isBaseFor({ baseFor = [], nextBaseFor = [] }: Backup, store: string): b
 
 /** Returns the missing backups that the store would keep, but that were taken without it, such as before it was added. */
 export function unintendedCopiesFor(catalog: Catalog, store: string, policy: RetentionConfig): Backup[] {
-  const missing = missingOn(catalog, store).filter(({ manifest }) => !manifest.stores.includes(store));
+  const missing = missingOn(catalog, store).filter((backup) => !isIntendedFor(backup, store));
   if (missing.length === 0) return [];
   const wanted = wantedOn(catalog, store, policy, { unintended: true });
   return missing.filter(({ id }) => wanted.has(id));

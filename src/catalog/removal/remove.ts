@@ -8,6 +8,7 @@ import type { Refusal, Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clearance } from './clearance.ts';
 import { checkRemoval, checkReplacement, type RemovalRequest } from './removal-guard.ts';
+import { lastingDrillKeysOf } from '../checks/drills.ts';
 
 export interface KeptObject extends Refusal {
   readonly key: string;
@@ -43,7 +44,7 @@ const PUT_BACK_TIMEOUT_MS = 30_000;
 
 /**
  * Deletes the manifest first, so that a crash leaves only data, which the sweep removes. Otherwise a crash could leave
- * a listed backup without data. Deletes checks last, so that a hold lasts as long as its backup.
+ * a listed backup without data. Deletes checks last, so that a hold lasts as long as its backup. The latest drills stay.
  * With `keepFiles`, the host files stay until a sweep finds that no other store needs them.
  */
 export async function removeBackup(store: Store, request: BackupRemovalRequest): Promise<Removal> {
@@ -81,7 +82,10 @@ export async function removeBackup(store: Store, request: BackupRemovalRequest):
   // Another removal may have put the manifest back while the data still existed.
   const left = await listObjects(store, request);
   if (left.data.length === 0) rest.unshift(...left.manifests);
-  for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) if (parseKey(key)?.type === 'check') rest.push(key);
+  const lastingKeys = lastingDrillKeysOf(clearance.catalog);
+  for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) {
+    if (parseKey(key)?.type === 'check' && !lastingKeys.has(key)) rest.push(key);
+  }
   const then = await deleteAll(store, rest, signal);
   return {
     outcome: bodies.size === 0 ? 'absent' : 'removed',

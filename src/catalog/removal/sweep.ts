@@ -5,12 +5,13 @@
 import { parseKey } from '../../format/object-keys.ts';
 import { timeOfId } from '../../format/ids.ts';
 import type { Store, SweepReport } from '../../store/types.ts';
-import { hasFilesForOthers, sourcesOf } from '../copies.ts';
+import { sourcesOf } from '../copies.ts';
 import type { Clearance } from './clearance.ts';
 import { isPublished, checkRemoval, type RemovalRequest } from './removal-guard.ts';
 import { recoverHeldManifest } from './manifest-recovery.ts';
 import { deleteAll, type KeptObject } from './remove.ts';
 import type { Backup, Catalog } from '../types.ts';
+import { hasFilesForOthers } from '../host-files.ts';
 
 export interface SweepClusterOptions {
   /** Its catalog must cover all the cluster's stores, because a check is orphaned only if no store has its backup. */
@@ -76,7 +77,7 @@ class ClusterSweep {
     this.#options = { ...options, catalog };
     this.#leftovers = parseLeftovers(catalog, store.name);
     this.#newestVerified = newestVerified(catalog, store.name, now.getTime());
-    this.#previouslyPublished = previouslyPublished(this.#leftovers);
+    this.#previouslyPublished = previouslyPublished(this.#leftovers, catalog);
     this.#survivingIds = idsElsewhere(catalog, store.name);
   }
 
@@ -167,9 +168,9 @@ function newestVerified({ backups }: Catalog, store: string, nowMs: number): Bac
  * Returns the backups whose data once had a manifest, as shown by an index or a check, which are written after the
  * manifest. A backup that was killed has neither.
  */
-function previouslyPublished(leftovers: readonly ParsedLeftover[]): ReadonlySet<string> {
+function previouslyPublished(leftovers: readonly ParsedLeftover[], { drills }: Catalog): ReadonlySet<string> {
   const idsOf = (wanted: ParsedLeftover['type']): string[] => leftovers.filter(({ type }) => type === wanted).map(({ id }) => id);
-  const withLaterObject = new Set([...idsOf('index'), ...idsOf('check')]);
+  const withLaterObject = new Set([...idsOf('index'), ...idsOf('check'), ...drills.map(({ check }) => check.id)]);
   return new Set(idsOf('data').filter((id) => withLaterObject.has(id)));
 }
 

@@ -84,6 +84,8 @@ describe('catalog notes', () => {
     facts: [],
     anomalies: [],
     leftovers: [],
+    drills: [],
+    addresses: new Map(),
     unreachable: [],
   };
 

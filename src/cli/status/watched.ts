@@ -6,7 +6,7 @@ import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { watchedName } from '../../config/store-prefix.ts';
 import type { Config } from '../../config/types.ts';
-import { mergeDrillHistories } from '../../daemon/cluster/drill-schedule.ts';
+import { withKnownDrills } from '../../daemon/cluster/drill-schedule.ts';
 import { knownClustersFile } from '../../daemon/cluster/known-clusters.ts';
 import { drillStateFile } from '../../daemon/cluster/state-files.ts';
 import type { DrillFacts } from '../../doctor/backups/facts.ts';
@@ -119,7 +119,7 @@ async function loadRows({ name, inventory }: ScannedCluster, nowMs: number, conf
   return [{ name, inventory, findings, ageMs: newestComplete && nowMs - newestComplete.timeMs }];
 }
 
-/** Only the daemon on this host records since when drills were possible, and the drills whose backup has been deleted. */
+/** Only the daemon on this host records since when drills were possible, and the drills whose record has been deleted. */
 async function readDrillFacts(
   cluster: string,
   { drills }: BackupInventory,
@@ -127,10 +127,7 @@ async function readDrillFacts(
   nowMs: number,
 ): Promise<DrillFacts> {
   const { state } = await drillStateFile(stateDir, cluster).read();
-  const stores = drills.map((entry) => {
-    const stored = { ...entry, firstMs: undefined };
-    return mergeDrillHistories(state.get(entry.store) ?? stored, stored, nowMs);
-  });
+  const stores = drills.map((entry) => withKnownDrills({ ...entry, firstMs: undefined }, state, nowMs));
   return { enabled: watched?.drill.schedule.cron !== undefined, maxAgeMs: watched?.drill.maxAgeMs ?? Infinity, stores };
 }
 

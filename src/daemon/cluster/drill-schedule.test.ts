@@ -3,7 +3,7 @@ import { clusterConfig, fakeContext, settle, inventoryResult } from '../../../te
 import { WardenError } from '../../errors.ts';
 import { failedDrill, type DrillSummary, type DrillRecord } from '../../verify/drill-summary.ts';
 import { overdueMs } from '../../verify/drill-summary.ts';
-import { DrillSchedule, mergeDrillHistories } from './drill-schedule.ts';
+import { DrillSchedule, mergeDrillHistories, withKnownDrills } from './drill-schedule.ts';
 import type { DrillState, StateFile } from './state-files.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 
@@ -271,4 +271,13 @@ test('merging two results for a store keeps the newer drills and the older first
   expect(mergeDrillHistories(a, b, 10)).toEqual(both);
   expect(mergeDrillHistories(b, a, 10)).toEqual(both);
   expect(mergeDrillHistories({ ...a, firstMs: undefined }, b, 10).firstMs).toBe(3);
+});
+
+test('a store that takes over the name of another does not inherit its drills', () => {
+  const listed = { store: 'disk', address: 'one', firstMs: 1, last: undefined, sound: undefined, failed: undefined };
+  const sound = { atMs: 5, outcome: 'ok' } as const;
+  const known = new Map([['disk', { ...listed, sound }]]);
+  expect(withKnownDrills({ ...listed, address: 'other' }, known, 10).sound).toBeUndefined();
+  expect(withKnownDrills(listed, known, 10).sound).toEqual(sound);
+  expect(withKnownDrills({ ...listed, address: undefined }, known, 10)).toMatchObject({ address: 'one', sound });
 });

@@ -10,7 +10,7 @@ import type { DrillState, StateFile } from './state-files.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 
 export interface DrillContext extends ClusterContext {
-  /** Retention may remove a backup along with its drill records, so the daemon persists them. */
+  /** A store may reject or expire the record of a drill, so the daemon persists the results too. */
   readonly stateFile: StateFile<DrillState>;
 }
 
@@ -127,7 +127,7 @@ export class DrillSchedule {
         ...(drill.outcome === 'ok' ? { sound: drill } : {}),
         ...(drill.outcome === 'failed' ? { failed: drill } : {}),
       };
-      this.#merge(found, atMs);
+      this.#known.set(store, withKnownDrills(found, this.#known, atMs));
       this.#save();
       this.#recordMetrics(atMs);
     }
@@ -149,12 +149,8 @@ export class DrillSchedule {
     if (inventory === undefined || inventory === this.#lastInventory) return;
     this.#lastInventory = inventory;
     const before = JSON.stringify([...this.#known.values()]);
-    for (const entry of inventory.drills) this.#merge(entry, nowMs);
+    for (const entry of inventory.drills) this.#known.set(entry.store, withKnownDrills(entry, this.#known, nowMs));
     if (JSON.stringify([...this.#known.values()]) !== before) this.#save();
-  }
-
-  #merge(entry: DrillSummary, nowMs: number): void {
-    this.#known.set(entry.store, mergeDrillHistories(this.#known.get(entry.store) ?? entry, entry, nowMs));
   }
 
   #recordMetrics(nowMs: number): void {
@@ -186,6 +182,13 @@ function emptyDrillHistory(store: string): DrillSummary {
   return { store, firstMs: undefined, last: undefined, sound: undefined, failed: undefined };
 }
 
+/** Adds what was saved under the store's name, unless the name then meant another store. */
+export function withKnownDrills(entry: DrillSummary, known: DrillState, nowMs: number): DrillSummary {
+  const saved = known.get(entry.store) ?? entry;
+  const isOtherStore = saved.address !== undefined && entry.address !== undefined && saved.address !== entry.address;
+  return isOtherStore ? entry : mergeDrillHistories(saved, entry, nowMs);
+}
+
 /**
  * Keeps the newer of each pair of drills, and the older first backup. A drill dated in the future comes from a wrong
  * clock, so any other drill counts as newer.
@@ -199,6 +202,7 @@ export function mergeDrillHistories(a: DrillSummary, b: DrillSummary, nowMs: num
   };
   return {
     store: a.store,
+    address: b.address ?? a.address,
     firstMs: a.firstMs === undefined || b.firstMs === undefined ? (a.firstMs ?? b.firstMs) : Math.min(a.firstMs, b.firstMs),
     last: newer(a.last, b.last),
     sound: newer(a.sound, b.sound),

@@ -61,6 +61,8 @@ const NO_CATALOG: Omit<Catalog, 'cluster'> = {
   facts: [],
   anomalies: [],
   leftovers: [],
+  drills: [],
+  addresses: new Map(),
   unreachable: [],
 };
 

@@ -9,6 +9,7 @@ import { mountOf, readMounts } from '../../util/mounts.ts';
 import { runBinary } from '../../util/run-binary.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { withIoSlot } from './small-file.ts';
+import type { DirectoryIdentity } from '../types.ts';
 
 export interface DiskIdentity {
   /** The path of the directory inside its file system. It tells a bind mount from the directory that the mount hides. */
@@ -65,6 +66,13 @@ export function createIdentityReader(stateDir: string): IdentityReader {
  */
 export function birthMarkOf({ ino, birthtimeNs }: Pick<BigIntStats, 'ino' | 'birthtimeNs'>): string | undefined {
   return birthtimeNs % NANOSECONDS_PER_SECOND === 0n ? undefined : `inode ${ino} born ${birthtimeNs}`;
+}
+
+export async function identifyDirectory(path: string): Promise<DirectoryIdentity | undefined> {
+  const stats = await statIfPossible(path);
+  if (stats === undefined) return undefined;
+  const hasBirthTime = birthMarkOf(stats) !== undefined;
+  return { inode: String(stats.ino), ...(hasBirthTime && { born: String(stats.birthtimeNs) }) };
 }
 
 /** Includes the mount point. */

@@ -27,6 +27,7 @@ import { probeLimitations } from './network-share.ts';
 import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-directory.ts';
 import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
+import { identifyDirectory } from './identity.ts';
 
 export interface LocalStoreTools extends DiskReaders {
   /** Holds the record of the store's backups: see store-state.ts. */
@@ -120,6 +121,8 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         const at = await root.forReading();
         return at === undefined ? undefined : readDiskSpace(at);
       }, signal),
+
+    identifyDirectory: (below, { signal }) => guarded(() => identifyDirectory(join(path, below)), signal),
 
     put: (key, body, { signal }) =>
       guarded(

@@ -21,6 +21,6 @@ export function storedFact(fields: Partial<Acceptance>): GenerationFact {
 }
 
 export function catalogOf(backups: readonly Backup[], facts: readonly GenerationFact[] = []): Catalog {
-  const empty = { discontinuities: [], anomalies: [], leftovers: [], unreachable: [] };
+  const empty = { discontinuities: [], anomalies: [], leftovers: [], drills: [], addresses: new Map(), unreachable: [] };
   return { cluster: 'prod', backups, facts, generations: generationsOf(backups, facts), owner: ASSUMED_OWNER, ...empty };
 }
