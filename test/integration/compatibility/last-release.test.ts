@@ -185,6 +185,16 @@ describe.concurrent.for([
   { name: 'a downgrade', before: 'today', after: 'last' },
   { name: 'an upgrade', before: 'last', after: 'today' },
 ] as const)('after $name', ({ before, after }) => {
+  test('a signed drill counts, and its record disturbs nothing once its backup is gone', async (context) => {
+    const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true } });
+    await host.startEtcd('original');
+    const id = await host.backUp(before);
+    await host.run(before, 'drill');
+    context.expect(JSON.stringify(await host.run(after, 'status'))).toMatch(new RegExp(`"success":\\{[^}]*${id}`));
+    await host.backUp('today', '--prune');
+    context.expect((await host.agreedView()).backups).toHaveLength(1);
+  });
+
   test.for(['plain', 'encrypted and signed'])('%s backups keep their checks, holds and key indexes', async (kind, context) => {
     const host = new Host(context, kind === 'plain' ? {} : encryptedAndSigned);
     const etcd = await host.startEtcd('original');
