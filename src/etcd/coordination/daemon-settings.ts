@@ -17,6 +17,12 @@ export function parseDaemonSettings(value: unknown): DaemonSettings | undefined 
   return { cron: textOf(cron), timeZone, file: textOf(file), digest: textOf(digest) };
 }
 
+/** Whether scheduled backups stop if `candidate` is active instead of `other`. Unknown settings decide nothing. */
+export function wouldStopBackups(candidate: DaemonSettings | undefined, other: DaemonSettings | undefined): boolean {
+  if (candidate === undefined || other === undefined) return false;
+  return candidate.cron === undefined && other.cron !== undefined;
+}
+
 function textOf(value: unknown): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }

@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import type { DaemonSettings } from './daemon-settings.ts';
-import { describeHolder, isClusterMismatch, type LeasedKey } from './leased-key.ts';
+import { type DaemonSettings, wouldStopBackups } from './daemon-settings.ts';
+import { describeHolder, type Holder, isClusterMismatch, type LeasedKey } from './leased-key.ts';
 
 /**
  * - `leader`: this daemon is active, and its lease is valid.
@@ -51,6 +51,9 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
   const settled = Promise.withResolvers<void>();
   let leadership: Leadership = { role: 'unknown', reason: 'etcd has not been queried yet' };
   let announced = false;
+  let ownSettings: DaemonSettings | undefined;
+  /** The active daemon that this one saw last as a standby. */
+  let lastLeader: Holder | undefined;
   let hasNewSettings = false;
   let shouldYield = false;
   let wake = new AbortController();
@@ -81,12 +84,25 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
       acquired = await key.acquire(stop.signal);
     }
     if (acquired.outcome === 'held') transitionTo({ role: 'leader' });
-    else if (acquired.outcome === 'held-by-other') transitionTo({ role: 'standby', leader: describeHolder(acquired.holder) });
+    else if (acquired.outcome === 'held-by-other') standBy(acquired.holder);
     else transitionTo({ role: 'unknown', reason: acquired.error.message });
   }
 
+  function standBy(holder: Holder): void {
+    const leader = describeHolder(holder);
+    const isKnown = holder.holder === lastLeader?.holder && wouldStopBackups(lastLeader.settings, ownSettings);
+    if (wouldStopBackups(holder.settings, ownSettings) && !isKnown)
+      logger.warn({ leader }, 'the active daemon takes no scheduled backups; restart that daemon, so that this one takes over');
+    lastLeader = holder;
+    transitionTo({ role: 'standby', leader });
+  }
+
   async function delayStandby(): Promise<void> {
-    if (leadership.role === 'standby') await beforeTakeover?.(abortAfter(Math.ceil(vacancyMs + periodMs), stop.signal));
+    if (leadership.role !== 'standby') return;
+    const maxDelayMs = Math.ceil(vacancyMs + periodMs);
+    const mustGoLast = wouldStopBackups(ownSettings, lastLeader?.settings);
+    if (mustGoLast) await sleep(maxDelayMs, undefined, { signal: stop.signal, ref: false }).catch(() => undefined);
+    else await beforeTakeover?.(abortAfter(maxDelayMs, stop.signal));
   }
 
   /** Releases the lease, and waits for a successor. A lease that cannot be released expires in the meantime. */
@@ -143,6 +159,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
       if (announced) listener(leadership);
     },
     publish: (settings) => {
+      ownSettings = settings;
       key.setSettings(settings);
       hasNewSettings = true;
       if (leadership.role === 'leader') wake.abort();

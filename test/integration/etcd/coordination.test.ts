@@ -206,6 +206,24 @@ describe.concurrent('across lease renewals', () => {
     await until(() => second.leadership.role === 'leader', 'the standby did not take over');
   });
 
+  test('a standby without a backup schedule leaves the lease to a daemon that yields, but succeeds one that has gone', async (context) => {
+    const [a, b] = pair(context, '/no-backups');
+    const settings = { timeZone: 'UTC', file: undefined, digest: undefined };
+    const first = a.campaign('daemon');
+    first.publish({ ...settings, cron: '0 * * * *' });
+    await first.settled;
+    const second = b.campaign('daemon');
+    second.publish({ ...settings, cron: undefined });
+    await second.settled;
+    const roles: string[] = [];
+    first.onChange(({ role }) => roles.push(role));
+    first.yieldToStandby();
+    await until(() => roles.length === 3, 'the lease stayed vacant');
+    expect(roles).toEqual(['leader', 'unknown', 'leader']);
+    await first.resign();
+    await until(() => second.leadership.role === 'leader', 'the standby did not take over');
+  });
+
   test('a lock outlives its TTL while the holder is alive', async (context) => {
     const [a, b] = pair(context, '/outlives');
     const lock = lockOf(await a.lock('a long backup'));
