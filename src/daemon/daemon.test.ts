@@ -22,6 +22,7 @@ import { WardenError } from '../errors.ts';
 import type { MemberStatus } from '../etcd/types.ts';
 import type { JobRequest } from './jobs/registry.ts';
 import { BinaryReplaced } from './jobs/child-process.ts';
+import { NO_CANDIDACY } from './cluster/leader-election.ts';
 import { runDaemon } from './daemon.ts';
 
 const MINUTE = 60_000;
@@ -81,7 +82,7 @@ describe('the daemon', () => {
         startLeadership: (cluster, _logger, onChange) => {
           campaigns.push(`+${cluster.name}`);
           onChange({ role: 'leader' });
-          return { yieldToStandby: () => undefined, resign: async () => Promise.resolve(void campaigns.push(`-${cluster.name}`)) };
+          return { ...NO_CANDIDACY, resign: async () => Promise.resolve(void campaigns.push(`-${cluster.name}`)) };
         },
         electionCounter: undefined,
         assess: undefined,

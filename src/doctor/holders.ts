@@ -14,11 +14,13 @@ export interface WorkReport {
   readonly elected: Holder | undefined;
   /** The process that holds the lock, for example for a backup or a defragmentation. */
   readonly lock: Holder | undefined;
+  /** When a daemon last stored a scheduled backup, in Unix milliseconds. */
+  readonly lastServedMs?: number | undefined;
   /** The reason why the holders are unknown. */
   readonly error: string | undefined;
 }
 
-/** The timeout for reading two keys from one or two members. */
+/** The timeout for reading three keys from one or two members. */
 const READ_TIMEOUT_MS = 3_000;
 
 /** Rejects only if the signal aborts. */
@@ -37,7 +39,8 @@ export async function readHolders(
   const coordination = openCoordination(access ?? configured, { keyPrefix: cluster.keyPrefix, clusterId, logger });
   const readSignal = abortAfter(READ_TIMEOUT_MS, signal);
   try {
-    return { ...(await coordination.readHolders(readSignal)), error: undefined };
+    const [holders, lastServedMs] = await Promise.all([coordination.readHolders(readSignal), coordination.readLastServedMs(readSignal)]);
+    return { ...holders, lastServedMs, error: undefined };
   } catch (error) {
     signal.throwIfAborted();
     const reason = isTimeUp(readSignal) ? `etcd did not respond within ${READ_TIMEOUT_MS / 1000} s` : asError(error).message;

@@ -176,7 +176,7 @@ async function reviewStores(responses: Responses, etcd: EtcdFacts, context: JobC
   const probed = etcd.kind === 'probed' ? etcd : undefined;
   const known = withSuccessions(listing.catalog, probed?.succession?.state.records ?? []);
   const catalog = await identifyOwnerForReport(known, probed && { view: probed.view, access: accessOf(cluster) }, context.signal);
-  const sources = { ...listing, catalog, cluster, view: probed?.view, probedAtMs, elected: work?.elected };
+  const sources = { ...listing, catalog, cluster, view: probed?.view, probedAtMs, work };
   const gathered = await gatherBackupFacts(sources, context);
   const isNew = catalog.backups.length === 0 && listing.last.losses.length === 0;
   const firstSinceMs = isNew && work !== undefined ? firstBackupSince(work, context.now().getTime()) : undefined;

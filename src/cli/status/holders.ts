@@ -24,7 +24,7 @@ export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): 
 }
 
 /** Returns the JSON fields that docs/json.md describes. */
-export function describeWork({ elected, lock, error }: WorkReport): Record<keyof WorkReport, string | undefined> {
+export function describeWork({ elected, lock, error }: WorkReport): Record<'elected' | 'lock' | 'error', string | undefined> {
   return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
 }
 

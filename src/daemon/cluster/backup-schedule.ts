@@ -23,6 +23,8 @@ export interface ScheduleContext extends ClusterContext {
   readonly saveAttempt: (error: WardenError | undefined) => Promise<void>;
   /** Called when a backup finds that etcd rejects writes, so that the cluster is probed immediately. */
   readonly onNoSpace: () => void;
+  /** Returns when any daemon last stored a scheduled backup, if that is known. */
+  readonly lastServedMs: () => number | undefined;
 }
 
 /** Times are in Unix milliseconds. */
@@ -34,6 +36,8 @@ export interface ScheduleStatus {
   readonly isBackingUp?: boolean;
   /** When a backup of this process last succeeded. */
   readonly lastSuccessMs?: number | undefined;
+  /** When any daemon last stored a scheduled backup. Known only with several daemons. */
+  readonly lastServedMs?: number | undefined;
   readonly consecutiveFailures: number;
   readonly lastError: JobFailure | undefined;
 }
@@ -73,6 +77,8 @@ export class BackupSchedule {
   #active: ActiveBackup | undefined;
   /** The slot in progress, including its retries. */
   #run: SlotRun | undefined;
+  /** The slot during which this daemon last yielded. */
+  #yieldedRun: SlotRun | undefined;
   #running: Promise<void> | undefined;
   #heartbeat: Promise<void> = Promise.resolve();
   readonly #heartbeatTimeout = new AbortController();
@@ -82,6 +88,8 @@ export class BackupSchedule {
   #failures = 0;
   #failureTimesMs: readonly number[] = [];
   #lastError: JobFailure | undefined;
+  /** Since when the backup that failed last has been wanted: the first attempt of its slot, or else its failure. */
+  #wantedSinceMs: number | undefined;
 
   constructor(config: ClusterConfig, context: ScheduleContext) {
     this.#context = context;
@@ -131,7 +139,7 @@ export class BackupSchedule {
   /** Starts a backup if a slot is due. @returns when to call this again */
   tick(nowMs: number): number {
     const { postBackupTasks, leadership, random, stopping } = this.#context;
-    if (!isActive(leadership())) this.#forgetSupersededFailure(nowMs);
+    if (this.#isFailureSuperseded(nowMs)) this.#forgetFailure();
     if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
     const { schedule, catchUpMs } = this.#config.backup;
     const before = this.#state;
@@ -166,6 +174,15 @@ export class BackupSchedule {
     await this.#heartbeat;
   }
 
+  /** The slot in progress keeps its retries, because the successor may fail too, or find the slot too old. */
+  onYield(): void {
+    this.#yieldedRun = this.#run;
+  }
+
+  get hasFailed(): boolean {
+    return this.#lastError !== undefined;
+  }
+
   /** Whether a backup is running, or is waiting for its jitter or its retry. */
   get isBusy(): boolean {
     const isPending = this.#slots !== undefined && this.#state.pending !== undefined;
@@ -194,6 +211,7 @@ export class BackupSchedule {
       running: this.#run && { ...this.#run },
       isBackingUp: this.isBusy,
       lastSuccessMs: this.#lastSuccessMs,
+      lastServedMs: this.#context.lastServedMs(),
       consecutiveFailures: this.#failures,
       lastError: this.#lastError,
     };
@@ -265,7 +283,9 @@ export class BackupSchedule {
       logger.info({ attempt: run.attempt + 1, inMs: delayMs }, 'the daemon will retry the backup');
       await clock.sleep(delayMs, AbortSignal.any([stopping, this.#reloaded.signal]));
       // In the meantime, another daemon may have been elected, or the API may have started a backup.
-      if (stopping.aborted || !this.#config.backup.enabled || !isActive(leadership()) || this.#isServed(run.slotMs)) return;
+      const isResponsible = isActive(leadership()) || this.#yieldedRun === run;
+      const isServed = this.#isServed(run.slotMs) || this.#isServedByAnyDaemonSince(run.sinceMs);
+      if (stopping.aborted || !this.#config.backup.enabled || !isResponsible || isServed) return;
       run.attempt += 1;
     }
   }
@@ -310,23 +330,38 @@ export class BackupSchedule {
     return this.#active;
   }
 
-  /** A standby makes no further attempt, so a later backup of the active daemon ends its failure. */
-  #forgetSupersededFailure(nowMs: number): void {
-    const { postBackupTasks, metrics } = this.#context;
+  #isServedByAnyDaemonSince(sinceMs: number): boolean {
+    const servedMs = this.#context.lastServedMs();
+    return servedMs !== undefined && servedMs > sinceMs;
+  }
+
+  /** Whether another daemon has taken the backup that failed here. */
+  #isFailureSuperseded(nowMs: number): boolean {
+    const { leadership, postBackupTasks } = this.#context;
+    const sinceMs = this.#wantedSinceMs;
+    if (sinceMs === undefined) return false;
+    if (this.#isServedByAnyDaemonSince(sinceMs)) return true;
+    // An operator may have taken a backup in the stores, which says nothing about the active daemon.
+    if (isActive(leadership())) return false;
     const { inventory, newestComplete } = postBackupTasks.stored;
     // One copy is enough, because the active daemon cannot fill a directory on this host.
     const newestMs = (inventory?.newestVerified ?? newestComplete)?.timeMs;
-    if (this.#lastError === undefined || newestMs === undefined) return;
-    const isBackedUpSince = newestMs > this.#lastError.atMs && newestMs <= nowMs;
-    if (!isBackedUpSince) return;
+    return newestMs !== undefined && newestMs > sinceMs && newestMs <= nowMs;
+  }
+
+  #forgetFailure(): void {
+    const { metrics, postBackupTasks } = this.#context;
     this.#clearFailures();
+    this.#saveAttempt(undefined);
     metrics.set('etcd_warden_backup_consecutive_failures', { cluster: this.#config.name }, 0);
+    postBackupTasks.start();
   }
 
   #clearFailures(): void {
     this.#failures = 0;
     this.#failureTimesMs = [];
     this.#lastError = undefined;
+    this.#wantedSinceMs = undefined;
   }
 
   #handleFailure(error: WardenError): void {
@@ -346,6 +381,7 @@ export class BackupSchedule {
       this.#failureTimesMs = [...this.#failureTimesMs, clock.now()].slice(-MAX_FAILURE_TIMES);
     }
     this.#lastError = failureAt(clock.now(), error);
+    this.#wantedSinceMs = this.#run?.sinceMs ?? clock.now();
     recordFailure(metrics, this.#config.name, error, this.#failures);
     if (isPostponed) logger.warn({ error }, 'the backup was not taken, because another process holds the lock');
     else logger.error({ error, failures: this.#failures }, 'the backup failed');

@@ -33,6 +33,7 @@ import { CutSchedule } from './quota/cut-schedule.ts';
 import type { OpenStatusClient } from './quota/size-probe.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
+import { ServedSlots } from './served-slots.ts';
 import { drillStateFile, slotStateFile, type StoreIds } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
@@ -80,6 +81,7 @@ export class ClusterController {
   readonly #stopping = new AbortController();
   readonly #postBackupTasks: PostBackupTasks;
   readonly #schedule: BackupSchedule;
+  readonly #servedSlots: ServedSlots;
   readonly #repair: Repair;
   readonly #handover: Handover;
   readonly #verification: VerificationSchedule;
@@ -118,6 +120,12 @@ export class ClusterController {
       saveAttempt: (error) =>
         recordAttempt({ stateDir, cluster: name, atMs: ports.clock.now(), isService: sandboxOf() === 'service', error }, ports.logger),
       onNoSpace: () => void this.observe(),
+      lastServedMs: () => this.#servedSlots.lastServedMs,
+    });
+    this.#servedSlots = new ServedSlots({
+      ...context,
+      readLastServedMs: (signal) => this.#candidacy.readLastServedMs(signal),
+      hasFailed: () => this.#schedule.hasFailed,
     });
     this.#repair = new Repair(config, { ...context, postBackupTasks: this.#postBackupTasks, schedule: this.#schedule });
     this.#handover = new Handover(name, {
@@ -127,6 +135,7 @@ export class ClusterController {
       observation: () => this.#observer.observation,
       recordsChanges: () => this.#config.backup.enabled && this.#config.changes.keepMs !== undefined,
       yieldToStandby: () => {
+        this.#schedule.onYield();
         this.#recording.onYield();
         this.#candidacy.yieldToStandby();
       },
@@ -244,6 +253,10 @@ export class ClusterController {
       quota: () => this.#cuts.tick(nowMs),
       chores: () => (isDecided ? this.#postBackupTasks.tick(nowMs) : Infinity),
       backups: () => (isDecided ? this.#schedule.tick(nowMs) : Infinity),
+      servedSlots: () => {
+        this.#servedSlots.tick();
+        return Infinity;
+      },
       repair: () => this.#repair.tick(nowMs),
       protection: () => {
         this.#protection.tick(this.status(), nowMs);

@@ -29,6 +29,7 @@ interface Scenario extends Partial<Pick<Simulation, 'cluster' | 'afterMs' | 'rol
   readonly jobs?: Partial<Record<JobKind, (nowMs: number) => unknown>>;
   readonly alarms?: ClusterView['alarms'];
   readonly isReceiverDown?: boolean;
+  readonly roleAfterYield?: ElectionState;
 }
 
 /** By default, every backup fails, and no standby takes the lease. */
@@ -43,6 +44,8 @@ async function start({ jobs, alarms = [], isReceiverDown = false, role = { role:
     record: () => NEVER,
     ...jobs,
   };
+  const etcd = { lastServedMs: START - MINUTE };
+  let setRole: (state: ElectionState) => void;
   let beforeTakeover: BeforeTakeover | undefined;
   const daemon = await simulateDaemon({
     clock,
@@ -61,14 +64,15 @@ async function start({ jobs, alarms = [], isReceiverDown = false, role = { role:
       },
       startLeadership: (_cluster, _logger, onChange, _followSettings, hook) => {
         beforeTakeover = hook;
+        setRole = onChange;
         onChange(role);
         const yieldToStandby = (): void => {
           events.push('yield');
           yieldMinutes.push((clock.now() - START) / MINUTE);
           onChange({ role: 'alone', reason: 'yielded' });
-          void clock.sleep(30_000, new AbortController().signal).then(() => onChange({ role: 'leader' }));
+          void clock.sleep(30_000, new AbortController().signal).then(() => onChange(simulation.roleAfterYield ?? { role: 'leader' }));
         };
-        return { ...NO_CANDIDACY, yieldToStandby };
+        return { ...NO_CANDIDACY, yieldToStandby, readLastServedMs: () => Promise.resolve(etcd.lastServedMs) };
       },
     },
   });
@@ -81,7 +85,9 @@ async function start({ jobs, alarms = [], isReceiverDown = false, role = { role:
     timeout.abort();
     return isInTime;
   }
-  return { clock, events, yieldMinutes, started, answers, takesOverWithin };
+  const countAttempts = (): number => started.filter((kind) => kind === 'backup').length;
+  const elect = (): void => setRole({ role: 'leader' });
+  return { daemon, etcd, countAttempts, elect, clock, events, yieldMinutes, started, answers, takesOverWithin };
 }
 
 describe('an active daemon whose backups fail', { timeout: 60_000 }, () => {
@@ -131,6 +137,45 @@ describe('an active daemon whose backups fail', { timeout: 60_000 }, () => {
     await clock.advance(6 * MINUTE);
     expect(started).toContain('backup');
     expect(events).not.toContain('yield');
+  });
+});
+
+describe('after a handover', { timeout: 60_000 }, () => {
+  const cluster = clusterConfig({ backup: { ...BACKUP, retries: 5, maxAgeMs: 10 * MINUTE } });
+
+  test('the slot keeps its retries, and the next slot is left to the successor', async () => {
+    const { clock, events, countAttempts } = await start({ cluster, roleAfterYield: STANDBY });
+    await clock.advance(65 * MINUTE);
+    expect(events).toEqual(['backup-failed', 'yield']);
+    expect(countAttempts()).toBe(6);
+  });
+
+  test('a retry that succeeds ends the alert', async () => {
+    const { clock, events, answers } = await start({ cluster, roleAfterYield: STANDBY });
+    await clock.advance(5 * MINUTE);
+    answers.backup = () => backupResult();
+    await clock.advance(5 * MINUTE);
+    expect(events).toEqual(['backup-failed', 'yield', 'resolved backup-failed']);
+  });
+
+  test("a backup in the successor's own directory ends the alert and the retries, but not too-old", async () => {
+    const { clock, daemon, etcd, events, countAttempts } = await start({ cluster, roleAfterYield: STANDBY });
+    await clock.advance(2.5 * MINUTE);
+    etcd.lastServedMs = clock.now();
+    await clock.advance(10 * MINUTE);
+    expect(events).toEqual(['backup-failed', 'yield', 'resolved backup-failed']);
+    expect(countAttempts()).toBe(3);
+    expect(await daemon.get('/readyz')).toContain('too-old');
+  });
+
+  test("the successor's alert ends if its predecessor takes the backup", async () => {
+    const { clock, elect, etcd, events } = await start({ role: STANDBY });
+    elect();
+    await clock.advance(5 * MINUTE);
+    expect(events).not.toContain('resolved backup-failed');
+    etcd.lastServedMs = clock.now();
+    await clock.advance(3 * MINUTE);
+    expect(events).toContain('resolved backup-failed');
   });
 });
 

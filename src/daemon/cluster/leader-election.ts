@@ -27,11 +27,13 @@ export function isActive(state: LeadershipState | undefined): boolean {
 }
 
 export interface Candidacy extends Pick<Campaign, 'yieldToStandby'> {
+  /** Returns when a daemon last stored a scheduled backup, if etcd shows it. Never rejects. */
+  readLastServedMs(signal: AbortSignal): Promise<number | undefined>;
   /** Leaves the election, so that a standby takes over. Never rejects. */
   resign(): Promise<void>;
 }
 
-export const NO_CANDIDACY: Candidacy = { yieldToStandby: () => undefined, resign: () => Promise.resolve() };
+export const NO_CANDIDACY: Candidacy = { yieldToStandby: () => undefined, readLastServedMs: () => Promise.resolve(undefined), resign: () => Promise.resolve() };
 
 export type StartLeadership = (
   cluster: ClusterConfig,
@@ -91,5 +93,13 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange, foll
     await orAbort(closed, abortAfter(RESIGN_TIMEOUT_MS)).catch(() => undefined);
   }
 
-  return { resign, yieldToStandby: () => campaign?.yieldToStandby() };
+  async function readLastServedMs(signal: AbortSignal): Promise<number | undefined> {
+    if (stopped) return undefined;
+    return coordination?.readLastServedMs(signal).catch((error: unknown) => {
+      logger.debug({ error: asError(error) }, 'cannot read the last served slot');
+      return undefined;
+    });
+  }
+
+  return { resign, readLastServedMs, yieldToStandby: () => campaign?.yieldToStandby() };
 };

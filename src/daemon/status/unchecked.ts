@@ -112,12 +112,15 @@ function isMissedByAdvisoryStep(code: string, { newest, inventory }: ClusterStat
 
 /** These problems are results of jobs, which a daemon does not have after a restart or an election. */
 function awaitsFirstResult({ code, sinceMs = Infinity }: Problem, status: ClusterStatus): boolean {
-  const { nextSlotMs, lastSuccessMs, newestComplete, maintenance, recording } = status;
+  const { nextSlotMs, lastSuccessMs, maintenance, recording } = status;
   if (code === 'backup-failed') {
     // An operator who has fixed the cause takes a backup, and the next slot may be a day away.
-    const isBackedUpSince = newestComplete !== undefined && newestComplete.timeMs > sinceMs;
-    return nextSlotMs !== undefined && lastSuccessMs === undefined && !isBackedUpSince;
+    return nextSlotMs !== undefined && lastSuccessMs === undefined && !isBackedUpSince(sinceMs, status);
   }
   if (code === 'changes-behind') return recording !== undefined && (recording.report?.storedMs ?? -Infinity) < recording.sinceMs;
   return MAINTENANCE_CODES.has(code) && maintenance.nextMs !== undefined && maintenance.last === undefined;
+}
+
+function isBackedUpSince(sinceMs: number, { newestComplete, lastServedMs, lastSuccessMs }: ClusterStatus): boolean {
+  return [newestComplete?.timeMs, lastServedMs, lastSuccessMs].some((timeMs) => timeMs !== undefined && timeMs > sinceMs);
 }

@@ -13,6 +13,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { listedFactsOf } from '../assessment/backups.ts';
 import type { BackupTaker, HostBackupFacts } from '../assessment/facts.ts';
+import type { WorkReport } from '../holders.ts';
 import { findServiceFailures } from './service-failures.ts';
 
 export interface BackupSources extends Listing {
@@ -22,8 +23,8 @@ export interface BackupSources extends Listing {
   /** Undefined if no member responds. */
   readonly view: ClusterView | undefined;
   readonly probedAtMs: number;
-  /** The active daemon, if one is known. */
-  readonly elected: Holder | undefined;
+  /** Undefined without coordination, or if no member responds. */
+  readonly work: WorkReport | undefined;
 }
 
 export interface GatheredBackups extends ReviewedListing {
@@ -31,7 +32,7 @@ export interface GatheredBackups extends ReviewedListing {
 }
 
 export async function gatherBackupFacts(sources: BackupSources, context: JobContext): Promise<GatheredBackups> {
-  const { cluster, catalog, last, view, probedAtMs, elected } = sources;
+  const { cluster, catalog, last, view, probedAtMs, work } = sources;
   const { file, clusters } = context.config;
   const { inventory, notes } = await reviewListing(sources, last, cluster, context, { clusterId: view && hex(view.clusterId) });
   const isOnlyCluster = file !== undefined && Object.keys(clusters).length === 1;
@@ -40,13 +41,13 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
   const facts: HostBackupFacts = {
     ...listedFactsOf(inventory),
     cluster: isOnlyCluster ? undefined : catalog.cluster,
-    takenBy: backupTakerOf(elected),
+    takenBy: backupTakerOf(work?.elected),
     disagreement: unrepaired(inventory.proof.disagreement, view),
     foreign: view && foreignHistoryReason(catalog, observedClusterOf(view), probedAtMs),
     changesKeepMs: cluster.changes.keepMs,
     drills: { enabled: areDrillsScheduled, maxAgeMs: cluster.drill.maxAgeMs, stores: inventory.drills },
   };
-  const serviceFailures = await findServiceFailures(catalog.cluster, facts, context);
+  const serviceFailures = await findServiceFailures(catalog.cluster, { ...facts, lastServedMs: work?.lastServedMs }, context);
   return { facts: { ...facts, serviceFailures }, inventory, notes };
 }
 

@@ -39,3 +39,11 @@ test('a backup that a lock has postponed is no failure', async () => {
   await record(new WardenError('locked', 'maintenance holds the lock'));
   expect(await report()).toEqual([]);
 });
+
+test('with a directory on each host, a failure names the active host, and ends with its first backup', () => {
+  const attempts = { count: 3, atMs: FAILED_MS, code: 'disk-full', message: 'no space' };
+  const backups = { newestComplete: undefined, takenBy: { kind: 'other-host', daemon: 'm2' }, maxAgeMs: HOUR } as const;
+  const evaluate = (lastServedMs: number) => evaluateFailedAttempts(attempts, { ...backups, lastServedMs }, FAILED_MS + HOUR);
+  expect(evaluate(FAILED_MS - 1)[0]?.measured).toContain('the active daemon is now m2');
+  expect(evaluate(FAILED_MS + 1)).toEqual([]);
+});

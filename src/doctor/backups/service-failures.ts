@@ -7,10 +7,11 @@ import { splitWords } from '../../platform/instances/unit-syntax.ts';
 import { type Properties, showUnits } from '../../platform/start/tools.ts';
 import { formatAgo } from '../../util/units.ts';
 import type { HostBackupFacts } from '../assessment/facts.ts';
+import type { WorkReport } from '../holders.ts';
 import type { Finding } from '../types.ts';
 import { failureText } from './facts.ts';
 
-type KnownBackups = Pick<HostBackupFacts, 'newestComplete' | 'takenBy' | 'maxAgeMs'>;
+type KnownBackups = Pick<HostBackupFacts, 'newestComplete' | 'takenBy' | 'maxAgeMs'> & Pick<WorkReport, 'lastServedMs'>;
 
 const UNITS = ['etcd-warden.service', 'etcd-warden-once.service', 'etcd-warden-backup.service'];
 const CONFIG_ASSIGNMENT = 'ETCD_WARDEN_CONFIG=';
@@ -30,13 +31,19 @@ export async function findServiceFailures(cluster: string, backups: KnownBackups
 export function evaluateFailedAttempts(attempts: FailedAttempts | undefined, backups: KnownBackups, nowMs: number): Finding[] {
   if (attempts === undefined) return [];
   const { count, atMs, isService = false } = attempts;
+  const { takenBy, lastServedMs } = backups;
+  // The active daemon may back up to a directory that this host does not see.
+  const isServedSince = lastServedMs !== undefined && lastServedMs > atMs;
+  if (takenBy.kind === 'other-host' && isServedSince) return [];
+
   const hasNewerBackup = backups.newestComplete !== undefined && backups.newestComplete.timeMs > atMs;
-  const hasStoppedTrying = backups.takenBy.kind === 'other-host' || nowMs - atMs > backups.maxAgeMs;
+  const hasStoppedTrying = takenBy.kind === 'other-host' || nowMs - atMs > backups.maxAgeMs;
   if (hasNewerBackup && (hasStoppedTrying || !isService)) return [];
 
   const which = count > 1 ? `the last ${count} backup attempts` : 'the last backup attempt';
   const who = isService ? "this host's service" : '`etcd-warden run` on this host';
-  const measured = `${which} of ${who} failed (${formatAgo(nowMs - atMs)}): ${failureText(attempts)}`;
+  const successor = takenBy.kind === 'other-host' ? `; the active daemon is now ${takenBy.daemon}` : '';
+  const measured = `${which} of ${who} failed (${formatAgo(nowMs - atMs)}): ${failureText(attempts)}${successor}`;
   const remedy = "Fix the reported cause, which may exist only in the service's sandbox. Its next backup clears this finding.";
   return [{ code: 'backup-failed', measured, ...(isService && { remedy }) }];
 }

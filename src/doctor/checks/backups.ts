@@ -71,7 +71,7 @@ async function checkBackups(
   const known = await identifyOwnerForReport(withSuccessions(stored, succession?.records ?? []), checkContext, context.signal);
   const { catalog, changes } = await readChangesAndBases(stores, known, context);
   const work = view !== undefined && cluster.coordinate ? await readHolders(cluster, view, context) : undefined;
-  const sources = { cluster, catalog, changes, last, view, probedAtMs, elected: work?.elected };
+  const sources = { cluster, catalog, changes, last, view, probedAtMs, work };
   const { facts, inventory, notes } = await gatherBackupFacts(sources, context);
   const nowMs = context.now().getTime();
   const assessment = assessBackups(facts, nowMs);

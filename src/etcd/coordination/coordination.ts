@@ -17,7 +17,7 @@ import { holdLock, type Lock } from './lock-renewal.ts';
 import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
 import { ownKey, ownKeyIn } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
-import { readSlot, recordSlot, isSlotServed } from './slots.ts';
+import { readSlot, recordSlot, isSlotServed, servedMsOf } from './slots.ts';
 import type { ClusterAccess } from '../types.ts';
 
 export type LockResult =
@@ -66,6 +66,8 @@ export interface Coordination {
    * @throws WardenError if the key cannot be read
    */
   isSlotServed(slot: string, signal?: AbortSignal): Promise<boolean>;
+  /** Returns when a daemon last stored a scheduled backup, in Unix milliseconds. @throws WardenError if the key cannot be read */
+  readLastServedMs(signal?: AbortSignal): Promise<number | undefined>;
   /** Never replaces a newer slot with an older one. @throws WardenError */
   recordSlot(slot: string, id: string, signal?: AbortSignal): Promise<void>;
   /**
@@ -161,6 +163,7 @@ export function openCoordination(access: ClusterAccess, options: CoordinationOpt
       return { elected: leader, lock: lockHolder };
     },
     isSlotServed: async (slot, signal) => isSlotServed(await readSlot(client, slotKey, signal), slot, Date.now()),
+    readLastServedMs: async (signal) => servedMsOf(await readSlot(client, slotKey, signal), Date.now()),
     recordSlot: (slot, id, signal) => recordSlot(client, slotKey, { slot, id, by: holder, at: new Date().toISOString() }, signal),
     ensureIdentityRevision: (signal) => ensureIdentityRevision(client, ownKey(prefix, 'identity'), signal),
     campaign: (purpose, beforeTakeover) => {

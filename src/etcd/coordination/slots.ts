@@ -30,6 +30,13 @@ export function isSlotServed(record: SlotRecord | undefined, slot: string, now: 
   return recorded > requested && recorded <= now + CLOCK_TOLERANCE_MS;
 }
 
+/** Returns when the backup of the record was stored. A time in the future comes from a wrong clock, so it does not count. */
+export function servedMsOf(record: SlotRecord | undefined, now: number): number | undefined {
+  if (record === undefined) return undefined;
+  const atMs = Date.parse(record.at);
+  return atMs <= now ? atMs : undefined;
+}
+
 /** Uses compare-and-swap, so that the newer slot wins if two daemons finish concurrently. */
 export async function recordSlot(client: FailoverClient, key: string, record: SlotRecord, signal: AbortSignal | undefined): Promise<void> {
   await client.run(`recording ${key}`, signal, async (attempt) => {
