@@ -1,4 +1,4 @@
-/** A backup that lacks the files for a new control plane says so in a warning. The newest one's warning becomes a finding. */
+/** A backup that lacks host files, or has stale ones, says so in a warning. The newest one's warning becomes a finding. */
 import type { Manifest } from './types.ts';
 
 const CODES = ['files-incomplete', 'control-plane-keys-missing'] as const;
@@ -11,4 +11,10 @@ export interface FilesGap {
 export function filesGapOf(warnings: Manifest['warnings']): { readonly filesGap?: FilesGap } {
   const filesGap = warnings.find((warning): warning is FilesGap => CODES.some((code) => code === warning.code));
   return filesGap === undefined ? {} : { filesGap };
+}
+
+/** A backup can have stale files and a gap at once. */
+export function staleFilesOf(warnings: Manifest['warnings']): { readonly staleFiles?: string } {
+  const warning = warnings.find(({ code }) => code === 'files-stale');
+  return warning === undefined ? {} : { staleFiles: warning.message };
 }

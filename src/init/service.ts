@@ -171,7 +171,7 @@ async function planHostFiles(cluster: ClusterConfig, signal: AbortSignal): Promi
   const warnings = exposed.map(({ warning }) => warning);
   if (alone.length > 0)
     warnings.push(
-      `to keep home directories hidden, the service gets ${alone.join(', ')} without the directory. If you replace such a file, backups warn until you restart the daemon; of a symbolic link, they always warn. A subdirectory avoids both`,
+      `to keep home directories hidden, the service gets ${alone.join(', ')} without the directory. If you replace such a file, backups keep its old content until you restart the daemon. Of a symbolic link, they always warn. To avoid both, use a subdirectory whose name does not start with a dot`,
     );
   return { paths: mounted.map((path) => ({ path, writable: false, closedParent: undefined })), warnings };
 }

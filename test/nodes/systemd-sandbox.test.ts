@@ -105,6 +105,13 @@ test('the daemon stores the current host files wherever they lie, and reports on
   for (const path of followed) expect(await host.read(`/srv/files${path}`), path).toBe('new');
   expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/root/.ssh`)).toBe('config\n');
   expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/home`)).toBe('ops\n');
+
+  const status = await host.sh('etcd-warden status || true');
+  expect(status).toMatch(/old content of .*\/home\/ops\/moved/s);
+  expect(status).toContain('systemctl restart etcd-warden');
+  expect(status).not.toMatch(/^protected/m);
+  await host.sh('systemctl restart etcd-warden');
+  await untilSucceeds(host, 'etcd-warden status | grep -q ^protected');
 });
 
 test('a symbolic link directly in a home directory is stored with the content of its target, and named as possibly stale', async () => {
@@ -112,6 +119,7 @@ test('a symbolic link directly in a home directory is stored with the content of
   await host.write('/home/ops/v1/a', 'content', '600');
   await host.sh('ln -s /home/ops/v1/a /root/link; etcd-warden init --yes --encrypt --backup-files /root/link');
   expect(await runUnit(host)).toMatch(/\/root\/link .* may be stale/);
+  expect(await host.sh('etcd-warden show latest --json')).not.toContain('files-stale');
   expect(await host.sh('etcd-warden export latest --files - | tar -xO root/link')).toBe('content');
 });
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseMounts } from '../../util/mounts.ts';
-import { accessAdviceOf, movedMountsOf, staleMountsOf } from './access.ts';
+import { accessAdviceOf, mayBeLink, movedMountsOf, staleMountsOf } from './access.ts';
 
 test.each([
   ['/srv/pki', 'ENOENT', 'pod', /\/srv\/pki of the node.*controlPlane\.backupFiles.*volumeMounts/],
@@ -25,4 +25,14 @@ test('a stored file may be stale if the host has moved the source of its mount a
   const ofHost = parseMounts('1 0 8:1 / / rw - ext4\n2 1 8:2 / /home rw - ext4');
   const own = parseMounts('3 0 0:9 / /home ro - tmpfs\n4 3 8:2 /ops/a.old /home/ops/a ro - ext4\n5 3 8:2 /ops/b /home/ops/b ro - ext4');
   expect(movedMountsOf(['/home/ops/a', '/home/ops/b'], own, ofHost)).toEqual(['/home/ops/a']);
+});
+
+test.each([
+  ['a file that was moved aside', '/root/.kube/config.old', false],
+  ['a link to a mounted directory', '/root/v1/config', true],
+  ['a link out of the home directory', '/etc/kubernetes/admin.conf', true],
+])('the source of a mount shows whether it is %s', (_, source, isLink) => {
+  const root = '1 0 8:1 / / rw - ext4';
+  const own = [root, '2 1 0:9 / /root ro - tmpfs', '3 2 8:1 /root/v1 /root/v1 ro - ext4', `4 2 8:1 ${source} /root/.kube/config ro - ext4`];
+  expect(mayBeLink('/root/.kube/config', parseMounts(own.join('\n')), parseMounts(root))).toBe(isLink);
 });

@@ -1,5 +1,5 @@
 /** Explains host files that the service or a pod does not see as root does. Pure. */
-import { dirname } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { isSandboxMount } from '../../data-dir/disk-path.ts';
 import { isHiddenFromService, isInHome, type Sandbox } from '../../platform/sandbox.ts';
 import { isWithin, type Mount, mountOf } from '../../util/mounts.ts';
@@ -33,6 +33,20 @@ export function movedMountsOf(paths: readonly string[], mounts: readonly Mount[]
   const uncovered = binds.filter((mount) => mountOf(mount.path, mounts) === mount);
   const moved = uncovered.filter((mount) => isSandboxMount(mount, hostMounts)).map(({ path }) => path);
   return moved.filter((mount) => overlaps(mount, paths));
+}
+
+/**
+ * Whether a moved mount may be a symbolic link, which no restart changes. The service also sees a link's target at its
+ * own path, because `init` mounts it. It does not see a file that was moved aside in a hidden directory.
+ */
+export function mayBeLink(path: string, mounts: readonly Mount[], hostMounts: readonly Mount[]): boolean {
+  const own = mountOf(path, mounts);
+  const ofHost = mountOf(path, hostMounts);
+  if (own === undefined || ofHost === undefined) return true;
+  const isOnSameMount = own.device === ofHost.device && isWithin(own.source, ofHost.source);
+  if (!isOnSameMount) return true;
+  const sourcePath = join(ofHost.path, relative(ofHost.source, own.source));
+  return !isSandboxMount(mountOf(sourcePath, mounts), hostMounts);
 }
 
 function overlaps(mount: string, paths: readonly string[]): boolean {

@@ -1,4 +1,5 @@
 /** Stores the files listed in `backup.files` next to a backup. A failure here never fails the etcd backup; it becomes a warning. */
+import { hostname } from 'node:os';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
@@ -10,7 +11,7 @@ import { plural } from '../../util/plural.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
-import { reasonWithAdvice } from './read.ts';
+import { type FileProblem, reasonWithAdvice } from './read.ts';
 import { selectFiles } from './selection.ts';
 
 export interface FilesResult {
@@ -88,9 +89,10 @@ export class BackupFiles {
     const unread = archive.problems.filter(({ kind }) => kind !== 'skipped');
     this.#missing = unread.length;
     for (const problem of unread.slice(0, MAX_WARNINGS)) {
-      const outcome = problem.kind === 'changed' ? 'may be stored in an inconsistent state' : 'is not stored';
+      const outcome = problem.kind === 'unread' ? 'is not stored' : 'may be stored in an inconsistent state';
       this.#warn('file-unread', `${problem.path} ${outcome}: ${reasonWithAdvice(problem)}`);
     }
+    this.#warnOfStaleFiles(archive.problems);
     const rest = unread.slice(MAX_WARNINGS);
     const moreFiles = plural(rest.length, '1 more file is', `${rest.length} more files are`);
     if (rest.length > 0) this.#warn('file-unread', `${moreFiles} not stored or may be inconsistent; see the log`);
@@ -109,6 +111,15 @@ export class BackupFiles {
     const areSameStores = filesStores.length === stores.length && filesStores.every((name) => stores.includes(name));
     const hasSeparateStores = !areSameStores || baseStores !== undefined;
     return { ...this.#object.files, ...(hasSeparateStores ? { stores: filesStores } : {}) };
+  }
+
+  /** This warning becomes a finding. The files also keep `file-unread`, for which retention keeps an earlier backup. */
+  #warnOfStaleFiles(problems: readonly FileProblem[]): void {
+    const paths = problems.filter(({ kind }) => kind === 'stale').map(({ path }) => path);
+    if (paths.length === 0) return;
+    const named = paths.slice(0, MAX_WARNINGS).join(', ');
+    const more = paths.length > MAX_WARNINGS ? ` and ${paths.length - MAX_WARNINGS} more` : '';
+    this.#warn('files-stale', `the backup has the old content of ${named}${more}, replaced since etcd-warden started on ${hostname()}`);
   }
 
   /** Call this before the manifest is written to the store. */

@@ -14,7 +14,7 @@ import { orAbort, succeeds } from '../../util/waiting.ts';
 import { readHostMounts } from '../../platform/record/observe.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { readMounts } from '../../util/mounts.ts';
-import { accessAdviceOf, movedMountsOf, staleMountsOf } from './access.ts';
+import { accessAdviceOf, mayBeLink, movedMountsOf, staleMountsOf } from './access.ts';
 
 export interface ReadLimits {
   /** The total size of all files, which also limits memory use. */
@@ -27,6 +27,8 @@ export interface ReadLimits {
 /** Far more than certificates, keys and Pod manifests need. A directory such as `/` reaches the limits quickly. */
 export const READ_LIMITS: ReadLimits = { bytes: 16 * 2 ** 20, entries: 10_000, ms: 30_000 };
 
+const REPLACED_REASON = 'the host has replaced it since it was mounted: restart the service or the pod';
+
 /** Called for each file as it is stored. The content is valid only until the callback returns. */
 export type FileObserver = (path: string, content: Buffer) => void;
 
@@ -35,8 +37,8 @@ export interface FileProblem {
   readonly reason: string;
   /** How to give the service or the pod access, if its sandbox can be the cause. */
   readonly advice?: string | undefined;
-  /** `changed`: stored, but possibly inconsistent. `skipped`: omitted on purpose, such as a socket. */
-  readonly kind: 'unread' | 'changed' | 'skipped';
+  /** `changed`: stored, but possibly inconsistent. `stale`: stored with old content. `skipped`: omitted on purpose, such as a socket. */
+  readonly kind: 'unread' | 'changed' | 'stale' | 'skipped';
 }
 
 export function reasonWithAdvice({ reason, advice }: FileProblem): string {
@@ -93,11 +95,15 @@ export class FilesReader {
   async #reportStaleMounts(paths: readonly string[]): Promise<void> {
     const mounts = await readMounts();
     for (const path of staleMountsOf(paths, mounts))
-      this.#report(path, 'the host has replaced it since it was mounted: restart the service or the pod', 'changed');
+      this.#report(path, REPLACED_REASON, 'stale');
     if (sandboxOf() !== 'service') return;
     const reason =
       'it may be stale, because the host has replaced it since it was mounted, or it is a symbolic link: restart the service, or back up the target of the link instead';
-    for (const path of movedMountsOf(paths, mounts, await readHostMounts('/'))) this.#report(path, reason, 'changed');
+    const hostMounts = await readHostMounts('/');
+    for (const path of movedMountsOf(paths, mounts, hostMounts)) {
+      if (mayBeLink(path, mounts, hostMounts)) this.#report(path, reason, 'changed');
+      else this.#report(path, REPLACED_REASON, 'stale');
+    }
   }
 
   /** Adds everything below `path` to `found`, or nothing if that would exceed the limits. */

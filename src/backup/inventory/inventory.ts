@@ -16,7 +16,7 @@ import { runGaps } from '../../config/formats/cron.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { errorDetails } from '../../errors.ts';
-import { type FilesGap, filesGapOf } from '../../format/files-gap.ts';
+import { type FilesGap, filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
 import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
@@ -126,6 +126,8 @@ export interface InventoryBackup {
   readonly suspect: string | undefined;
   readonly kubernetes?: KubernetesNeeds | undefined;
   readonly filesGap?: FilesGap;
+  /** The warning about host files that were stored with old content. */
+  readonly staleFiles?: string;
   /** The findings that this backup could not check. */
   readonly unchecked?: readonly string[];
 }
@@ -315,6 +317,7 @@ function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, ku
     suspect,
     ...needs,
     ...filesGapOf(warnings),
+...staleFilesOf(warnings),
     ...uncheckedOf(warnings),
   };
 }

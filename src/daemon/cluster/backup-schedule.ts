@@ -4,7 +4,7 @@ import type { BackupResult } from '../../backup/backup.ts';
 import { isHeartbeatDue } from '../../backup/heartbeat-rule.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
-import { filesGapOf } from '../../format/files-gap.ts';
+import { filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
 import { sendHeartbeat } from '../../notify/heartbeat.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { PostBackupTasks } from './post-backup/tasks.ts';
@@ -409,6 +409,7 @@ export class BackupSchedule {
       suspect,
       kubernetes,
       ...filesGapOf(warnings),
+...staleFilesOf(warnings),
       ...uncheckedOf(warnings),
     });
     if (isHeartbeatDue(result)) this.#heartbeat = this.#sendHeartbeat();

@@ -57,7 +57,7 @@ export function endsProtection({ code }: Pick<Finding, 'code'>): boolean {
 /** Whether a restore would fail or lack data although the backups are intact. A finding explains why. */
 export function hasCaveat({ findings, backups }: Assessment): boolean {
   const limits = backups?.inventory?.limits?.map(({ code }) => code) ?? [];
-  const caveats = new Set<string>([...REPLICATION_FAULT_CODES, ...limits, 'writes-left-behind']);
+  const caveats = new Set<string>([...REPLICATION_FAULT_CODES, ...limits, 'writes-left-behind', 'files-stale']);
   // These limits leave the newest backup as it is.
   caveats.delete('backup-unproved');
   caveats.delete('backups-dropped');

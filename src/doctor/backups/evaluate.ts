@@ -38,6 +38,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
   if (newest !== undefined) findings.push(...evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
   if (newest?.filesGap !== undefined)
     findings.push({ code: newest.filesGap.code, measured: `${newest.filesGap.message} (backup ${newest.id})` });
+  if (newest?.staleFiles !== undefined) findings.push({ code: 'files-stale', measured: `${newest.staleFiles} (backup ${newest.id})` });
   for (const { message, ...limit } of inventory?.limits ?? []) findings.push({ ...limit, measured: message });
   const doubted = inventory?.doubted ?? [];
   if (doubted.length > 0) {

@@ -1,7 +1,7 @@
 import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
 
-type KnownBackup = Pick<InventoryBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes' | 'filesGap'>;
+type KnownBackup = Pick<InventoryBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes' | 'filesGap' | 'staleFiles'>;
 
 /**
  * The input for evaluating the backups. The daemon has it in memory (ClusterStatus), and a command gets it from an

@@ -203,6 +203,12 @@ export const BACKUP_FINDINGS = {
     why: 'A preset in `backup.files` stands for these keys, but etcd-warden cannot see or read them. After the loss of all control-plane nodes, the cluster could not be rebuilt.',
     act: 'In the Helm chart, set `controlPlane.backupFiles=true`. Otherwise run etcd-warden on a control-plane node with permission to read the files, and add a custom certificate directory to `backup.files`. The next backup clears this finding.',
   },
+  'files-stale': {
+    verdict: 'warn',
+    title: 'the backups have the old content of a replaced host file',
+    why: 'The file is mounted alone into the service or the pod, and such a mount does not follow a replacement. A restore would bring back the old file.',
+    act: 'Restart the daemon that took the backup: run `systemctl restart etcd-warden` on its host, or restart its pod. The next backup clears this finding.',
+  },
   'control-plane-keys-missing': {
     verdict: 'warn',
     title: 'the backups can restore the cluster, but not rebuild it',
