@@ -946,6 +946,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: the stored files lack the keys of the control plane'
           description: The stored files lack the keys of the control plane. A preset in `backup.files` stands for these keys, but etcd-warden cannot see or read them. After the loss of all control-plane nodes, the cluster could not be rebuilt.
           runbook: docs/findings.md#files-incomplete
+      - alert: EtcdDoctorFilesStale
+        expr: max by (cluster) (etcd_warden_finding{code="files-stale"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the backups have the old content of a replaced host file'
+          description: The backups have the old content of a replaced host file. The file is mounted alone into the service or the pod, and such a mount does not follow a replacement. A restore would bring back the old file.
+          runbook: docs/findings.md#files-stale
       - alert: EtcdDoctorControlPlaneKeysMissing
         expr: max by (cluster) (etcd_warden_finding{code="control-plane-keys-missing"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
