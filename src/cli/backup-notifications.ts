@@ -2,10 +2,11 @@
 import { backupShortcomingsOf, pruneShortcomingsOf } from '../backup/shortcomings.ts';
 import type { BackupAndPruning } from '../backup/without-daemon.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import { notify, senderOf, uncheckedByBackup } from '../daemon/once/notifications.ts';
+import { notify, uncheckedByBackup } from '../daemon/once/notifications.ts';
 import { explained } from '../errors.ts';
 import { detectHost, withHost } from '../notify/host.ts';
 import { RETRY_WINDOW_MS } from '../notify/retry.ts';
+import { senderOf } from '../notify/sent-notice.ts';
 import type { Condition } from '../notify/types.ts';
 import type { Invocation } from './command.ts';
 import { printNote } from './output/terminal.ts';

@@ -1,5 +1,4 @@
 /** Tells the receivers about the problems that remain at the end of a single run, and about those that have cleared. */
-import { hostname } from 'node:os';
 import type { ClusterConfig, Receiver } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -9,12 +8,13 @@ import type { Host } from '../../notify/host.ts';
 import { byKey } from '../../notify/notifier.ts';
 import { TransientFailure, withRetries } from '../../notify/retry.ts';
 import { send } from '../../notify/send.ts';
+import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { JobResults } from './job-results.ts';
 import type { FailedPart, Part, PartName } from './parts.ts';
 import { planNotices } from './plan-notices.ts';
-import { type SentNotice, updateSentNotices } from './sent-notices.ts';
+import { updateSentNotices } from './sent-notices.ts';
 
 const CONDITION_CODES: Readonly<Record<PartName, string>> = {
   backup: 'backup-failed',
@@ -88,11 +88,6 @@ interface Problems {
   readonly ttlMs: number;
   /** Transient failures are retried until `performance.now()` has this value. */
   readonly retryUntilMs: number;
-}
-
-/** Each pod of a CronJob has a different host name. */
-export function senderOf(inPod: boolean): string {
-  return inPod ? 'job' : hostname();
 }
 
 /**

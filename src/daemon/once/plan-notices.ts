@@ -2,11 +2,8 @@
 import type { Receiver } from '../../config/types.ts';
 import { isSameAlert, resolvesOtherHost } from '../../notify/firing-alerts.ts';
 import type { Host } from '../../notify/host.ts';
+import { type SentNotice, titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';
-import type { FindingText } from '../../telemetry/findings/types.ts';
-import type { SentNotice } from './sent-notices.ts';
 
 interface NoticeFacts {
   readonly cluster: string;
@@ -89,9 +86,3 @@ function expiryOf({ nowMs, ttlMs }: NoticeFacts): number {
   return Math.round(nowMs + ttlMs);
 }
 
-function titleOf({ code, host }: SentNotice): string {
-  // A lost quorum that was seen is the same on every host.
-  if (code === 'no-quorum' && host !== undefined) return UNREACHED_TEXT.title;
-  const texts: Readonly<Record<string, FindingText | undefined>> = FINDINGS;
-  return texts[code]?.title ?? code;
-}

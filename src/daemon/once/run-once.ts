@@ -10,6 +10,7 @@ import type { Finding } from '../../doctor/types.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
 import { detectHost, withHost } from '../../notify/host.ts';
 import { RETRY_WINDOW_MS } from '../../notify/retry.ts';
+import { senderOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked } from '../../notify/types.ts';
 import { registerDisk } from '../../store/local/disk-timeout.ts';
 import type { StuckProcess } from '../../store/local/stuck-processes.ts';
@@ -32,7 +33,7 @@ import { readiness } from '../status/readiness.ts';
 import { uncheckedIn } from '../status/unchecked.ts';
 import { failedStoresOf, withoutRetries } from './failed-stores.ts';
 import { JobResults } from './job-results.ts';
-import { notify, senderOf, quotaConditionsOf, uncheckedByParts, withFailedParts } from './notifications.ts';
+import { notify, quotaConditionsOf, uncheckedByParts, withFailedParts } from './notifications.ts';
 import { hasFailed, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
 
 export interface OnceRequest {

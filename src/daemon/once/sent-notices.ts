@@ -11,43 +11,13 @@ import { asError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { fallbackDelayMsOf } from '../../etcd/cluster/known-members-file.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
-import { integer, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
-import type { Condition } from '../../notify/types.ts';
+import { decodeNotices, readNotices, type SentNotice } from '../../notify/sent-notice.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { stateFile } from '../cluster/state-files.ts';
 
-/** It has no text, because messages name paths and addresses that etcd's other users need not see. */
-export interface SentNotice {
-  readonly receiver: string;
-  readonly code: string;
-  readonly severity: Condition['severity'];
-  /** All times are in Unix milliseconds. */
-  readonly sinceMs: number;
-  /** A resend by a run that could not check the problem does not count. */
-  readonly sentMs: number;
-  /** Where the problem was last found, if other hosts may not have it. */
-  readonly host?: string | undefined;
-  /** When the next run should have confirmed the problem. Set for Alertmanager, and with `host`. */
-  readonly untilMs?: number | undefined;
-}
-
 /** Without quorum, a request would otherwise delay the notification by the full request timeout. */
 const ETCD_TIMEOUT_MS = 5_000;
-const MAX_NOTICES = 1_000;
-
-const readNotices = list(
-  record<SentNotice>({
-    receiver: text,
-    code: text,
-    severity: oneOf('critical', 'warning'),
-    sinceMs: integer,
-    sentMs: integer,
-    host: optional(text),
-    untilMs: optional(integer),
-  }),
-  MAX_NOTICES,
-);
 
 type Update = (before: readonly SentNotice[]) => Promise<readonly SentNotice[]>;
 
@@ -102,7 +72,7 @@ async function updateInEtcd(cluster: ClusterConfig, sender: string, { logger, si
 
   const found = await tryInEtcd((keys, deadline) => keys.read([key], deadline));
   const stored = found?.get(keyText(key));
-  const before = stored === undefined ? [] : decode(stored.value);
+  const before = stored === undefined ? [] : decodeNotices(stored.value);
   const after = JSON.stringify(await update(before));
 
   const isUnchanged = after === JSON.stringify(before);
@@ -111,6 +81,3 @@ async function updateInEtcd(cluster: ClusterConfig, sender: string, { logger, si
   await tryInEtcd((keys, deadline) => keys.put([put], deadline));
 }
 
-function decode(value: Buffer): readonly SentNotice[] {
-  return orUndefined(() => readNotices(JSON.parse(value.toString()), '')) ?? [];
-}
