@@ -12,6 +12,8 @@ import { fetchFiringAlerts } from '../notify/firing-alerts.ts';
 import { detectHost, withHost } from '../notify/host.ts';
 import { byKey, Notifier } from '../notify/notifier.ts';
 import { send } from '../notify/send.ts';
+import { senderOf } from '../notify/sent-notice.ts';
+import { sandboxOf } from '../platform/sandbox.ts';
 import type { Finding } from '../doctor/types.ts';
 import { detectSidecarPod, type SidecarPod } from '../platform/sidecar/pod.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
@@ -34,6 +36,8 @@ import { JobQueue, type JobExecutor } from './jobs/queue.ts';
 import { createHangTrackers } from './jobs/hang-trackers.ts';
 import { startLeadership, isActive, type StartLeadership } from './cluster/leader-election.ts';
 import { MountedFiles } from './mounted-files.ts';
+import { Endings } from './notified/endings.ts';
+import type { RecordClient } from './notified/record-keeper.ts';
 import { ClusterDiscovery } from './cluster/cluster-discovery.ts';
 import { pageModel } from './status/page-model.ts';
 import { readQuotaFromMetrics, type ReadQuota } from './cluster/quota-cache.ts';
@@ -77,6 +81,7 @@ export interface DaemonPorts {
   readonly notifier: SystemdNotifier;
   readonly send: typeof send;
   readonly fetchFiringAlerts: typeof fetchFiringAlerts;
+  readonly loadRecordClient: () => Promise<RecordClient>;
   readonly random: () => number;
   /** Calls `reload` on every SIGHUP. @returns a function that removes the handler */
   readonly onHangup: (reload: () => void) => () => void;
@@ -111,6 +116,7 @@ class Daemon {
   readonly #queue: JobQueue;
   readonly #listeners: Listeners;
   readonly #notifications: Notifier;
+  readonly #endings: Endings;
   readonly #scheduler: Scheduler;
   readonly #discovery: ClusterDiscovery;
   readonly #advisor: Advisor;
@@ -145,6 +151,7 @@ class Daemon {
       notifier: systemdNotifier(process.env, logger),
       send,
       fetchFiringAlerts,
+      loadRecordClient: () => import('./notified/etcd-records.ts'),
       random: Math.random,
       onHangup: (reload) => {
         process.on('SIGHUP', reload);
@@ -175,10 +182,21 @@ class Daemon {
       });
     this.#queue = new JobQueue(run, clock, metrics);
     this.#scheduler = new Scheduler({ ...this.#ports, queue: this.#queue, logger, metrics });
-    this.#discovery = new ClusterDiscovery({ ...this.#ports, queue: this.#queue, logger, metrics, wake: () => this.#scheduler.wake() });
+    const wake = (): void => this.#scheduler.wake();
+    this.#discovery = new ClusterDiscovery({ ...this.#ports, queue: this.#queue, logger, metrics, wake });
     this.#listeners = new Listeners({ probes: this.#probeSource(), api: this.#apiSource() }, logger);
     this.#advisor = new Advisor(logger, signal);
-    this.#notifications = new Notifier(config.notify, { ...this.#ports, logger, metrics, signal, sender: this.#host.label });
+    const inPod = sandboxOf() === 'pod';
+    const identity = { host: this.#host, inPod, sender: senderOf(inPod) };
+    this.#endings = new Endings(config, { ...this.#ports, ...identity, logger, stateDir: config.stateDir, wake });
+    this.#notifications = new Notifier(config.notify, {
+      ...this.#ports,
+      logger,
+      metrics,
+      signal,
+      sender: this.#host.label,
+      record: this.#endings,
+    });
   }
 
   async run(): Promise<void> {
@@ -234,7 +252,9 @@ class Daemon {
     const { isFirstScanPending } = this.#discovery;
     const found = byKey(conditionsOf(statuses, ready, Object.fromEntries(advised), { isFirstScanPending }));
     const conditions = withHost([...found.values()], this.#host, this.#config);
-    this.#notifications.update({ conditions, roles, isCheckedByStandby, isUnchecked: this.#uncheckedIn(statuses) });
+    const isUnchecked = this.#uncheckedIn(statuses);
+    this.#endings.update({ statuses: configured, conditions, isUnchecked });
+    this.#notifications.update({ conditions, roles, isCheckedByStandby, isUnchecked });
     // Only now does the notifier know the latest failure.
     for (const { cluster } of configured) this.#scheduler.get(cluster)?.yieldIfFailing(() => this.#notifications.unsentOf(cluster));
   }
@@ -320,6 +340,7 @@ class Daemon {
     this.#disks.configure(config.stores);
     await this.#discovery.configure(config);
     await this.#scheduler.apply(config, this.#options.lastFileDigest?.());
+    this.#endings.configure(config);
     this.#metrics.set('etcd_warden_config_loaded_timestamp_seconds', {}, this.#loadedMs / 1000);
     this.#metrics.set('etcd_warden_config_reload_failed', {}, 0);
     // Records the baseline before the daemon is ready, so that a file that is replaced later is detected.
@@ -350,7 +371,7 @@ class Daemon {
       this.#logger.warn({ running: this.#queue.running }, 'stopping the running jobs, because half of the grace period has elapsed');
       this.#queue.stop('the daemon is shutting down');
     }
-    await closed;
+    await Promise.all([closed, this.#endings.close()]);
     // Resign only now, because a standby could not start while a job here still holds the cluster lock.
     await this.#scheduler.resign();
     await this.#reloading;

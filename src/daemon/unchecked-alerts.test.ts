@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { clusterConfig, type FakeClock, fakeClock, inventoryResult } from '../../test/support/daemon-fakes.ts';
 import { clusterViewOf, memberView } from '../../test/support/etcd/membership.ts';
-import { simulateDaemon } from '../../test/support/simulated-daemon.ts';
+import { fakeRecords, simulateDaemon } from '../../test/support/simulated-daemon.ts';
 import type { Receiver } from '../config/types.ts';
 import type { DoctorRun } from '../doctor/types.ts';
 import { WardenError } from '../errors.ts';
@@ -95,8 +95,9 @@ test('while the daemon runs, what could not be checked is not resolved, and what
     const clock = fakeClock(START);
     const world: World = { problems, obstacle: 'none' };
     const receivers = fakeReceivers(clock);
+    const records = fakeRecords();
     const every = (minutes: number) => ({ cron: `*/${minutes} * * * *`, timeZone: 'UTC', jitterMs: 0 });
-    let cluster = clusterConfig({ doctor: { schedule: every(15) }, backup: { schedule: every(20) } });
+    let cluster = clusterConfig({ coordinate: true, doctor: { schedule: every(15) }, backup: { schedule: every(20) } });
     await using daemons = new AsyncDisposableStack();
     const start = () =>
       simulateDaemon({
@@ -105,7 +106,7 @@ test('while the daemon runs, what could not be checked is not resolved, and what
         receivers: ['alertmanager', 'slack'],
         afterMs: AFTER_MS,
         answer: (job) => answerOf(job, world, clock.now()),
-        ports: { ...receivers.ports, observe: async () => Promise.resolve(probe(world)) },
+        ports: { ...receivers.ports, ...records.ports, observe: async () => Promise.resolve(probe(world)) },
       });
     let daemon = await start();
     daemons.defer(() => daemon[Symbol.asyncDispose]());

@@ -43,13 +43,21 @@ export function withHost(conditions: readonly Condition[], host: Host, config: P
   return conditions.map((condition) => {
     const { cluster, code, text } = condition;
     const isOfDirectory = code in BACKUP_FINDINGS && hasDirectoryStore(cluster, config);
-    const isLocal = condition.isLocal === true || HOST_CODES.has(code) || (isOfDirectory && DIRECTORY_CODES.has(code));
+    const isLocal = condition.isLocal === true || isLocalProblem(condition, config);
     const canDiffer = isLocal || isOfDirectory || cluster === undefined || code in CERTIFICATE_FINDINGS;
     const named = { ...condition, text: `on ${host.label}: ${text}` };
     // A backup of any host resolves this problem. The operator must still learn which host has failed.
     if (!canDiffer) return code === 'backup-failed' ? named : condition;
     return { ...named, ...(host.isStable && { host: host.label }), ...(isLocal && { isLocal }) };
   });
+}
+
+/** Whether only the host that has found this problem can check it. */
+export function isLocalProblem(
+  { cluster, code }: Pick<Condition, 'cluster' | 'code'>,
+  config: Pick<Config, 'clusters' | 'stores'>,
+): boolean {
+  return HOST_CODES.has(code) || (DIRECTORY_CODES.has(code) && hasDirectoryStore(cluster, config));
 }
 
 /** A watched cluster may be in any store. */

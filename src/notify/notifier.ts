@@ -15,7 +15,7 @@ import { type fetchFiringAlerts, mayBeSentByOther, resolvesOtherHost } from './f
 import { ALERT_TTL_MS } from './payloads.ts';
 import { retryAfterOf, TransientFailure } from './retry.ts';
 import type { send } from './send.ts';
-import type { Condition, IsUnchecked, Notice, UnsentProblems } from './types.ts';
+import type { Condition, IsUnchecked, Notice, NoticeRecord, UnsentProblems } from './types.ts';
 
 export interface NotifierPorts {
   readonly clock: { now(): number; monotonicMs(): number };
@@ -23,6 +23,7 @@ export interface NotifierPorts {
   readonly metrics: Metrics;
   readonly send: typeof send;
   readonly fetchFiringAlerts: typeof fetchFiringAlerts;
+  readonly record?: NoticeRecord;
   /** The label of this host. */
   readonly sender: string;
   /** Aborted when the daemon stops. */
@@ -193,6 +194,12 @@ export class Notifier {
     }));
   }
 
+  /** A problem that this process has sent ends with its own text. */
+  #recordedEndings({ receiver, sent }: ReceiverState): Notice[] {
+    const endings = this.#ports.record?.endingsFor(receiver.kind) ?? [];
+    return endings.filter((ending) => !sent.has(keyOf(ending)));
+  }
+
   #repeatedResolutions({ resolutions }: ReceiverState, atMs: number): Notice[] {
     for (const [key, { firstMs }] of resolutions) {
       const problem = this.#problems.get(key);
@@ -231,7 +238,7 @@ export class Notifier {
     if (signal.aborted) return;
     state.busy = true;
     try {
-      const due = [...this.#dueNotices(state, atMs), ...this.#repeatedResolutions(state, atMs)];
+      const due = [...this.#dueNotices(state, atMs), ...this.#recordedEndings(state), ...this.#repeatedResolutions(state, atMs)];
       const notices = receiver.kind === 'alertmanager' ? await this.#alertsToSend(state, due, atMs) : due;
       if (notices.length > 0) {
         await deliver(receiver, notices, clock.now(), signal);
@@ -271,6 +278,7 @@ export class Notifier {
 
   #noteDelivery(notice: Notice, { receiver, sent, resolutions }: ReceiverState, atMs: number): void {
     const key = keyOf(notice);
+    this.#ports.record?.noteDelivery(receiver.kind, notice);
     if (notice.resolved) {
       sent.delete(key);
       if (receiver.kind === 'alertmanager') resolutions.set(key, { notice, firstMs: resolutions.get(key)?.firstMs ?? atMs, lastMs: atMs });

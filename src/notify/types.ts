@@ -44,5 +44,12 @@ export interface Notice extends Condition {
   readonly ttlMs?: number;
 }
 
+/** Remembers across restarts what each receiver was told. */
+export interface NoticeRecord {
+  /** Returns the resolutions that are due for recorded problems. */
+  endingsFor(receiver: string): Notice[];
+  noteDelivery(receiver: string, notice: Notice): void;
+}
+
 /** The problems of a cluster that a receiver still has to get. `transient`: only those that wait for the long delay. */
 export type UnsentProblems = 'none' | 'transient' | 'prompt';

@@ -32,7 +32,7 @@ const FOUNDATION = 'util';
 // Layers inside a directory, for value imports. Types and the files directly in the directory are shared by all of them.
 // `*` stands for everything that is not named, including those files.
 const INNER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
-  daemon: [['once'], ['status'], ['cluster'], ['jobs']],
+  daemon: [['once', 'notified'], ['status'], ['cluster'], ['jobs']],
   restore: [['*'], ['plan'], ['from-member'], ['build']],
   changes: [['recorder'], ['join'], ['segments']],
   etcd: [['coordination', 'hashkv'], ['kv'], ['cluster'], ['client'], ['transport']],

@@ -6,6 +6,8 @@ import type { ClusterConfig, Config, Receiver } from '../../src/config/types.ts'
 import { type ElectionState, NO_CANDIDACY } from '../../src/daemon/cluster/leader-election.ts';
 import { type DaemonPorts, runDaemon } from '../../src/daemon/daemon.ts';
 import type { JobRequest } from '../../src/daemon/jobs/registry.ts';
+import type { RecordClient } from '../../src/daemon/notified/record-keeper.ts';
+import { type Entry, withChanges } from '../../src/daemon/notified/records.ts';
 import { WardenError } from '../../src/errors.ts';
 import { backupResult, daemonConfig, EMPTY, type FakeClock, fakeJobs, inventoryResult, recordingLogger, settle } from './daemon-fakes.ts';
 
@@ -19,6 +21,20 @@ export interface Simulation {
   readonly afterMs?: number;
   readonly role?: ElectionState;
   readonly ports: Pick<DaemonPorts, 'observe' | 'send'> & Partial<DaemonPorts>;
+}
+
+/** The records of sent notifications, which several daemons can share. Only the cluster `prod` has any. */
+export function fakeRecords() {
+  const client: RecordClient = {
+    readEntries: ({ name }) =>
+      etcd.isDown ? Promise.reject(new Error('etcd is down')) : Promise.resolve(name === 'prod' ? etcd.entries : []),
+    writeChanges: (_cluster, changes) => {
+      etcd.entries = withChanges(etcd.entries, changes);
+      return Promise.resolve();
+    },
+  };
+  const etcd = { entries: [] as Entry[], isDown: false, ports: { loadRecordClient: () => Promise.resolve(client) } };
+  return etcd;
 }
 
 export async function simulateDaemon({
@@ -76,6 +92,7 @@ export async function simulateDaemon({
         hangup = reload;
         return () => undefined;
       },
+      ...fakeRecords().ports,
       ...ports,
     },
   });

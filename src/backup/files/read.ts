@@ -94,8 +94,7 @@ export class FilesReader {
 
   async #reportStaleMounts(paths: readonly string[]): Promise<void> {
     const mounts = await readMounts();
-    for (const path of staleMountsOf(paths, mounts))
-      this.#report(path, REPLACED_REASON, 'stale');
+    for (const path of staleMountsOf(paths, mounts)) this.#report(path, REPLACED_REASON, 'stale');
     if (sandboxOf() !== 'service') return;
     const reason =
       'it may be stale, because the host has replaced it since it was mounted, or it is a symbolic link: restart the service, or back up the target of the link instead';

@@ -317,7 +317,7 @@ function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, ku
     suspect,
     ...needs,
     ...filesGapOf(warnings),
-...staleFilesOf(warnings),
+    ...staleFilesOf(warnings),
     ...uncheckedOf(warnings),
   };
 }

@@ -409,7 +409,7 @@ export class BackupSchedule {
       suspect,
       kubernetes,
       ...filesGapOf(warnings),
-...staleFilesOf(warnings),
+      ...staleFilesOf(warnings),
       ...uncheckedOf(warnings),
     });
     if (isHeartbeatDue(result)) this.#heartbeat = this.#sendHeartbeat();

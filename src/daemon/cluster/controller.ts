@@ -60,6 +60,7 @@ export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   /** `backup.enabled` is false, so nothing is known or reported about backups. */
   readonly backupsOff?: boolean;
   readonly leadership: LeadershipState | undefined;
+  readonly lastPruneMs?: number | undefined;
   readonly maintenance: MaintenanceStatus;
   readonly drills: DrillStatus;
   /** Undefined without `changes.keep`. */
@@ -345,6 +346,7 @@ export class ClusterController {
       leadership: this.#leadership,
       ...this.#schedule.status(),
       ...this.#postBackupTasks.stored,
+      lastPruneMs: this.#postBackupTasks.lastPruneMs,
       disagreement: this.#disagreement,
       maintenance: this.#maintenance.status(),
       drills: this.#drills.status(),

@@ -33,7 +33,11 @@ export interface Candidacy extends Pick<Campaign, 'yieldToStandby'> {
   resign(): Promise<void>;
 }
 
-export const NO_CANDIDACY: Candidacy = { yieldToStandby: () => undefined, readLastServedMs: () => Promise.resolve(undefined), resign: () => Promise.resolve() };
+export const NO_CANDIDACY: Candidacy = {
+  yieldToStandby: () => undefined,
+  readLastServedMs: () => Promise.resolve(undefined),
+  resign: () => Promise.resolve(),
+};
 
 export type StartLeadership = (
   cluster: ClusterConfig,

@@ -85,4 +85,3 @@ function isRepeatDue({ sentMs }: SentNotice, { receiver, nowMs, repeatMs }: Noti
 function expiryOf({ nowMs, ttlMs }: NoticeFacts): number {
   return Math.round(nowMs + ttlMs);
 }
-

@@ -80,4 +80,3 @@ async function updateInEtcd(cluster: ClusterConfig, sender: string, { logger, si
   const put = { key, value: Buffer.from(after), modRevision: stored?.modRevision ?? 0n, lease: 0n };
   await tryInEtcd((keys, deadline) => keys.put([put], deadline));
 }
-

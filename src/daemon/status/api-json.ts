@@ -107,7 +107,14 @@ function leaderChangesJson({ hour, day, newest }: LeaderCounts): object {
   });
 }
 
-function backupJson({ timeMs, kubernetes, filesGap: _filesGap, staleFiles: _staleFiles, unchecked: _unchecked, ...backup }: InventoryBackup): object {
+function backupJson({
+  timeMs,
+  kubernetes,
+  filesGap: _filesGap,
+  staleFiles: _staleFiles,
+  unchecked: _unchecked,
+  ...backup
+}: InventoryBackup): object {
   const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
   return nullable({ ...backup, suspect: backup.suspect, ...needs, time: time(timeMs) });
 }

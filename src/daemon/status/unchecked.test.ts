@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterConfig, clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
-import { uncheckedIn } from './unchecked.ts';
+import { awaitsRecheck, uncheckedIn } from './unchecked.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 
@@ -60,4 +60,17 @@ test('a failed advisory step of a backup or a listing resolves none of its findi
   expect(isUnchecked('encryption-key-removed', { inventory })).toBe(true);
   expect(isUnchecked('store-filling', { inventory })).toBe(false);
   expect(isUnchecked('store-filling', { newest: { ...inventory.newest!, unchecked: ['store-filling'] } })).toBe(true);
+});
+
+test.each(['full-of-data', 'backup-failed', 'retention-failed'])('only a result from after its notification ends a recorded %s', (code) => {
+  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: NOW } as const;
+  const checkedAt = (atMs: number): ClusterStatus => ({
+    ...clusterStatus(NOW),
+    nextSlotMs: NOW + 60_000,
+    lastSuccessMs: atMs,
+    lastPruneMs: atMs,
+    doctorRun: { cluster: 'prod', atMs, checks: [], memory: { learned: {} } },
+  });
+  expect(awaitsRecheck(notice, checkedAt(NOW - 1))).toBe(true);
+  expect(awaitsRecheck(notice, checkedAt(NOW + 1))).toBe(false);
 });

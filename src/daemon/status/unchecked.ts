@@ -9,6 +9,7 @@ import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
 import { DEAD_VOTER_CODES, missingVotersOf } from '../../doctor/members/dead-voters.ts';
 import { DISK_CODES } from '../../doctor/quota/disk.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { AbsentProblem } from '../../notify/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
@@ -38,7 +39,7 @@ const STORE_CODES: ReadonlySet<string> = new Set<FindingCode>([
   'changes-gap',
 ]);
 
-const MAINTENANCE_CODES: ReadonlySet<string> = new Set(['maintenance-failed', 'maintenance-refused', ...Object.values(DISK_CODES)]);
+export const MAINTENANCE_CODES: ReadonlySet<string> = new Set(['maintenance-failed', 'maintenance-refused', ...Object.values(DISK_CODES)]);
 
 interface Schedules {
   /** The configured clusters. A single run has none, because it schedules no doctor run. */
@@ -64,6 +65,34 @@ export function uncheckedIn(
       awaitsFirstResult(problem, status)
     );
   };
+}
+
+/**
+ * The further rules for a problem that another process has notified. Its record names no store or member, and the job
+ * that found it may not have run here yet.
+ */
+export function awaitsRecheck({ code, severity, sentMs }: SentNotice, status: ClusterStatus): boolean {
+  const { doctorRun, inventory, lastPruneMs, leadership, maintenance, nextSlotMs, observation } = status;
+  const isAfterNotice = (timeMs: number | undefined): boolean => timeMs !== undefined && timeMs > sentMs;
+  if (leadership === undefined) return true;
+  // A newly elected daemon may have results from before the problem began.
+  if (isLeftToDoctor(code) && doctorRun !== undefined && !isAfterNotice(doctorRun.atMs)) return true;
+  const awaitsRound = maintenance.nextMs !== undefined && !isAfterNotice(maintenance.last?.atMs);
+  if (MAINTENANCE_CODES.has(code)) return awaitsRound;
+  if (DEAD_VOTER_CODES.has(code)) return observation?.view.members.some(({ presence }) => presence === 'unknown') === true;
+  // A single run sends `live-data-grows` as `quota-soon`.
+  if (code === 'quota-soon' || code === 'live-data-grows') {
+    const isGrowing = maintenance.quotaWarnings?.some((warning) => warning.code === 'live-data-grows') === true;
+    return isGrowing || awaitsRound;
+  }
+
+  const takesBackups = nextSlotMs !== undefined;
+  if (!takesBackups) return false;
+  if (code === 'backup-failed' || code === 'members-disagree') return !isBackedUpSince(sentMs, status);
+  if (code === 'retention-failed') return !isAfterNotice(lastPruneMs);
+  // The critical problem of this name is about the newest backup, which each listing checks.
+  const isOfVerification = code === 'verification-failed' && severity === 'warning';
+  return isOfVerification && !isAfterNotice(inventory?.verification.lastMs);
 }
 
 function isMissedByProbe(code: string, { isDiscovered, observation, failedProbe, maintenance }: ClusterStatus): boolean {

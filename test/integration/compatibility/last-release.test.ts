@@ -181,6 +181,33 @@ test.concurrent('the last release reads the backup of data that was replaced aft
   context.expect(await host.run('today', 'list')).toMatchObject({ generations: [{}, { accepted: false }], oddities: [] });
 });
 
+test.concurrent("the last release leaves a daemon's record of notifications alone, and the daemon ends its problems", async (context) => {
+  const receiver = await startReceiver();
+  context.onTestFinished(() => receiver.close());
+  const host = new Host(context, { backup: { schedule: '*/5 * * * * *', retries: 0 } });
+  const etcd = await host.startEtcd('original');
+  const [port] = await freePorts(1);
+  const notify = { webhookUrlFile: writeSecret('webhook-daemon', receiver.url), after: '1s' };
+  host.use(etcd.endpoint, { notify, http: { listen: `127.0.0.1:${port}` } });
+  const countRecords = async (): Promise<number> =>
+    (await etcd.etcdctl('get', '/etcd-warden/notified/', '--prefix')).split('backup-failed').length - 1;
+  async function runDaemonUntil(records: number): Promise<void> {
+    const daemon = startWarden(['run', '--config', host.config], { timeoutMs: 120_000 });
+    context.onTestFinished(() => daemon.kill('SIGKILL'));
+    await until(async () => (await countRecords()) === records, daemon.stderr, { timeoutMs: 90_000 });
+    daemon.kill('SIGTERM');
+    await daemon.done;
+  }
+
+  writeFileSync(host.store, 'not a directory');
+  await runDaemonUntil(1);
+  await host.attempt('last', 'run', '--once');
+  context.expect(await countRecords()).toBe(2);
+  rmSync(host.store);
+  await runDaemonUntil(0);
+  await host.run('last', 'run', '--once');
+});
+
 describe.concurrent.for([
   { name: 'a downgrade', before: 'today', after: 'last' },
   { name: 'an upgrade', before: 'last', after: 'today' },

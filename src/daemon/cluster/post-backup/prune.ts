@@ -10,6 +10,7 @@ export class PruneTask {
   readonly #context: TaskContext;
   readonly #inventory: InventoryTask;
   #isRequested = false;
+  #completedMs: number | undefined;
 
   constructor(context: TaskContext, inventory: InventoryTask) {
     this.#context = context;
@@ -21,12 +22,16 @@ export class PruneTask {
     return this.#isRequested || hasWaitingBackups(this.#inventory.stored);
   }
 
+  get completedMs(): number | undefined {
+    return this.#completedMs;
+  }
+
   markDue(): void {
     this.#isRequested = true;
   }
 
   async run(copying: PruneOptions['copying']): Promise<void> {
-    const { config, logger, logNotes, metrics } = this.#context;
+    const { clock, config, logger, logNotes, metrics } = this.#context;
     const cluster = config().name;
     const countFailure = (code: string): void => metrics.add('etcd_warden_retention_failures_total', { cluster, code });
     this.#isRequested = false;
@@ -34,6 +39,7 @@ export class PruneTask {
     const result = await runTaskJob(this.#context, { kind: 'prune', request }, ({ code }) => countFailure(code));
     if (result === undefined) return;
 
+    if (result.skipped.length === 0) this.#completedMs = clock.now();
     recordPrune(metrics, cluster, result.lines);
     const failedRemovals = failedRemovalsOf(result);
     this.#inventory.noteFailedRemovals(failedRemovals);

@@ -38,6 +38,7 @@ export class PostBackupTasks {
   #rerunRequested = false;
   #startedMs = -Infinity;
   #endedMs = 0;
+  #lastPruneMs: number | undefined;
   #unacceptedSinceMs: number | undefined;
 
   /**
@@ -94,6 +95,11 @@ export class PostBackupTasks {
   /** The stores that were too slow for a backup, and have not caught up. Only copies upload to them. */
   get slowStores(): readonly string[] {
     return this.#copies.slowStores;
+  }
+
+  /** When a prune last reached all stores. The inventory has its failures. */
+  get lastPruneMs(): number | undefined {
+    return this.#lastPruneMs;
   }
 
   get isBusy(): boolean {
@@ -205,6 +211,7 @@ export class PostBackupTasks {
     const shouldPrune = this.#prune.isDue;
     if (shouldPrune) await this.#prune.run(this.#copies.copying);
     if (shouldPrune || !isListed) await this.#inventory.run();
+    this.#lastPruneMs = this.#prune.completedMs;
     this.#changeLog.markDeliveryDue();
 
     // A running copy may still use files that look like leftovers.

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
+import { type DaemonFacts, mayEnd } from './ownership.ts';
+
+const ACTIVE: DaemonFacts = {
+  config: { clusters: {}, stores: {} },
+  cluster: clusterConfig(),
+  leadership: { role: 'leader' },
+  host: { label: 'host a', isStable: true },
+  inPod: false,
+  sender: 'a',
+  ownRecord: 'a/daemon',
+};
+const POD = { ...ACTIVE, host: { label: 'node a', isStable: true }, inPod: true, sender: 'job', ownRecord: 'job/daemon' };
+const leadership = { role: 'standby', leader: 'b' } as const;
+const DAEMONS = {
+  'the active daemon': ACTIVE,
+  'a standby': { ...ACTIVE, leadership },
+  'a daemon without backups': { ...ACTIVE, cluster: clusterConfig({ backup: { enabled: false } }) },
+  'the active pod': POD,
+  'a standby pod': { ...POD, leadership },
+};
+
+test.each([
+  ['a standby', 'ends', 'backup-failed', 'a/daemon', undefined],
+  ['a standby', 'ends', 'member-disk-low', 'a/daemon', 'host a'],
+  ['a standby', 'leaves', 'retention-failed', 'a/daemon', undefined],
+  ['the active daemon', 'ends', 'retention-failed', 'b/daemon', undefined],
+  ['the active daemon', 'leaves', 'retention-failed', 'b/daemon', 'host b'],
+  ['the active daemon', 'leaves', 'backup-failed', 'b/daemon', undefined],
+  ['the active daemon', 'leaves', 'retention-failed', 'b', undefined],
+  ['a daemon without backups', 'leaves', 'backup-failed', 'a', undefined],
+  ['a daemon without backups', 'ends', 'backup-failed', 'a/daemon', undefined],
+  ['the active pod', 'ends', 'backup-failed', 'job/daemon', 'node b'],
+  ['the active pod', 'leaves', 'member-disk-low', 'job/daemon', 'node b'],
+  ['a standby pod', 'leaves', 'store-unreachable', 'job/daemon', undefined],
+  ['a standby pod', 'ends', 'member-disk-low', 'job/daemon', 'node a'],
+] as const)('%s %s %s in the record %s, found on %s', (daemon, verdict, code, record, host) => {
+  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, host } as const;
+  expect(mayEnd({ record, notice }, DAEMONS[daemon])).toBe(verdict === 'ends');
+});

@@ -1,0 +1,61 @@
+/** Decides which daemon ends a recorded problem: one that would find it, if it still existed. Pure. */
+import type { ClusterConfig, Config } from '../../config/types.ts';
+import { type Host, isLocalProblem } from '../../notify/host.ts';
+import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { isActive, type LeadershipState } from '../cluster/leader-election.ts';
+import { isCheckedByStandby } from '../status/notification-conditions.ts';
+import { MAINTENANCE_CODES } from '../status/unchecked.ts';
+import { DAEMON_SUFFIX, type Entry } from './records.ts';
+
+export interface DaemonFacts {
+  readonly config: Pick<Config, 'clusters' | 'stores'>;
+  readonly cluster: ClusterConfig;
+  readonly leadership: LeadershipState | undefined;
+  readonly host: Host;
+  /** All pods share their records, because their names change. */
+  readonly inPod: boolean;
+  readonly sender: string;
+  readonly ownRecord: string;
+}
+
+export function mayEnd(entry: Entry, daemon: DaemonFacts): boolean {
+  const { record, notice } = entry;
+  const { code, host } = notice;
+  const { cluster, leadership, sender } = daemon;
+  const isOwnRecord = record === daemon.ownRecord;
+  // The active daemon also ends its own problems with work that was turned off since.
+  if (!isWorkEnabled(code, cluster) && !(isOwnRecord && isActive(leadership))) return false;
+
+  const isLocal = isLocalProblem({ cluster: cluster.name, code }, daemon.config);
+  const isElected = leadership?.role === 'leader';
+  const isOfOwnTimer = record === sender || record === `${sender}/backup`;
+  if (!isOwnRecord && !isOfOwnTimer) {
+    const isLeftToActiveDaemon = host === undefined && !isLocal && !isCheckedByStandby(code);
+    return isElected && record.endsWith(DAEMON_SUFFIX) && isLeftToActiveDaemon;
+  }
+
+  // The pod may have moved, and the other node may never get one again.
+  if (isOfOtherNode(entry, daemon)) return isElected && !isLocal;
+  if (isActive(leadership)) return true;
+  return !mayBeOfOtherPod(entry, daemon) && (isLocal || isCheckedByStandby(code));
+}
+
+/** Whether this daemon has sent the problem, or an earlier process in its place. */
+export function isOwnEntry(entry: Entry, daemon: DaemonFacts): boolean {
+  if (entry.record !== daemon.ownRecord || isOfOtherNode(entry, daemon)) return false;
+  return isActive(daemon.leadership) || !mayBeOfOtherPod(entry, daemon);
+}
+
+export function isOfOtherNode(entry: Entry, daemon: DaemonFacts): boolean {
+  return entry.notice.host !== undefined && mayBeOfOtherPod(entry, daemon);
+}
+
+function mayBeOfOtherPod({ notice }: Entry, { inPod, host }: DaemonFacts): boolean {
+  return inPod && notice.host !== host.label;
+}
+
+/** A timer may still take the backups beside a daemon that only maintains, or the other way round. */
+function isWorkEnabled(code: string, { backup, maintenance }: ClusterConfig): boolean {
+  if (code in BACKUP_FINDINGS) return backup.enabled && backup.schedule.cron !== undefined;
+  return !MAINTENANCE_CODES.has(code) || maintenance.enabled;
+}
