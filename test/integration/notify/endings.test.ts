@@ -18,10 +18,12 @@ async function startSite({ onTestFinished }: TestContext) {
   const directory = temporaryDirectory('endings');
   const store = join(directory, 'store');
   writeFileSync(store, 'not a directory');
+  const webhookUrlFile = join(directory, 'webhook');
+  writeFileSync(webhookUrlFile, receiver.url, { mode: 0o600 });
   const config = {
     clusters: { main: { endpoints: cluster.endpoints, backup: { schedule: '*/5 * * * * *', retries: 0, maxAge: '1h' } } },
     stores: { disk: { type: 'local', path: store } },
-    notify: { webhookUrl: receiver.url, after: '1s' },
+    notify: { webhookUrlFile, after: '1s' },
   };
   const hasHeard = (status: string): boolean =>
     receiver.heard.some(({ body }) => body.includes(`"code":"backup-failed","severity":"warning","status":"${status}"`));
@@ -48,7 +50,7 @@ test.concurrent('a restarted daemon ends its problem, although the record was un
 test.concurrent('a daemon ends the problem of the timer that it replaces', async (context) => {
   const { config, directory, hasHeard, repair } = await startSite(context);
   const file = join(directory, 'config.yaml');
-  writeFileSync(file, JSON.stringify({ ...config, stateDir: join(directory, 'state') }), { mode: 0o600 });
+  writeFileSync(file, JSON.stringify({ ...config, stateDir: join(directory, 'state') }));
   await runWarden(['run', '--once', '--config', file]);
   context.expect(hasHeard('firing')).toBe(true);
   repair();
