@@ -107,7 +107,7 @@ test('the daemon stores the current host files wherever they lie, and reports on
   expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/home`)).toBe('ops\n');
 
   const status = await host.sh('etcd-warden status || true');
-  expect(status).toMatch(/old content of .*\/home\/ops\/moved/s);
+  expect(status).toMatch(/new content of .*\/home\/ops\/moved/s);
   expect(status).toContain('systemctl restart etcd-warden');
   expect(status).not.toMatch(/^protected/m);
   await host.sh('systemctl restart etcd-warden');

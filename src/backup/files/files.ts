@@ -5,6 +5,7 @@ import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { filesKey } from '../../format/object-keys.ts';
 import type { StoredFiles } from '../../format/types.ts';
+import { sandboxOf } from '../../platform/sandbox.ts';
 import { targetStoresOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { plural } from '../../util/plural.ts';
@@ -119,7 +120,8 @@ export class BackupFiles {
     if (paths.length === 0) return;
     const named = paths.slice(0, MAX_WARNINGS).join(', ');
     const more = paths.length > MAX_WARNINGS ? ` and ${paths.length - MAX_WARNINGS} more` : '';
-    this.#warn('files-stale', `the backup has the old content of ${named}${more}, replaced since etcd-warden started on ${hostname()}`);
+    const remedy = sandboxOf() === 'service' ? 'run `systemctl restart etcd-warden`' : 'restart the pod or the container';
+    this.#warn('files-stale', `on ${hostname()}, ${remedy}, so that the next backup has the new content of ${named}${more}`);
   }
 
   /** Call this before the manifest is written to the store. */
