@@ -33,12 +33,13 @@ describe('objects that Kubernetes recreates or that have finished', () => {
     unknown: [],
     data,
   });
-  const ownedBy = (apiVersion: string): JsonObject => ({
-    metadata: { ownerReferences: [{ apiVersion, kind: 'X', name: 'x', controller: true }] },
+  const ownedBy = (apiVersion: string, kind = 'X'): JsonObject => ({
+    metadata: { ownerReferences: [{ apiVersion, kind, name: 'x', controller: true }] },
   });
 
   test.each([
     object('Event'),
+    object('PersistentVolumeClaim', ownedBy('v1', 'Pod')),
     object('ReplicaSet', ownedBy('apps/v1'), 'apps/v1'),
     object('Job', { status: { conditions: [{ type: 'Complete', status: 'True' }] } }, 'batch/v1'),
     object('Pod', { status: { phase: 'Succeeded' } }),
@@ -50,6 +51,10 @@ describe('objects that Kubernetes recreates or that have finished', () => {
     object('Pod', { status: { phase: 'Running' } }),
     object('Job', {}, 'batch/v1'),
     object('Secret', ownedBy('cert-manager.io/v1')),
+    object('Secret', ownedBy('apps/v1', 'Deployment')),
+    object('Secret', ownedBy('v1', 'Pod')),
+    object('ConfigMap', ownedBy('apps/v1', 'Deployment')),
+    object('PersistentVolumeClaim', ownedBy('apps/v1', 'StatefulSet')),
     object('Node', {}, 'longhorn.io/v1beta2'),
     object('EndpointSlice'),
     object('Endpoints'),

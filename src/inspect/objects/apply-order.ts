@@ -78,12 +78,32 @@ const CREATED_BY_KUBERNETES: ReadonlySet<string> = new Set([
 /** API groups whose controllers recreate the objects that they own. */
 const CONTROLLERS: ReadonlySet<string> = new Set(['v1', 'apps/v1', 'batch/v1']);
 
-/** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job would run again. */
-export function isSkippedOnApply({ kind, name, apiVersion, data }: StoredObject): boolean {
-  if (CREATED_BY_KUBERNETES.has(kind) && isBuiltInGroup(apiVersion)) return true;
+/** The built-in kinds that those controllers create. Anyone can give another object such an owner, but nothing recreates it. */
+const CREATED_BY_CONTROLLERS: ReadonlySet<string> = new Set([
+  'Pod',
+  'ReplicaSet',
+  'ControllerRevision',
+  'Job',
+  'Endpoints',
+  'EndpointSlice',
+]);
+
+function isRecreatedByOwner({ kind, apiVersion, data }: StoredObject): boolean {
+  if (kind === 'Secret') return false;
   const { metadata }: KubernetesObject = data;
-  const owners = objectsOf(metadata?.ownerReferences);
-  if (owners.some(({ controller, apiVersion: version }) => controller === true && CONTROLLERS.has(textOf(version)))) return true;
+  const owner = objectsOf(metadata?.ownerReferences).find(({ controller }) => controller === true);
+  if (owner === undefined || !CONTROLLERS.has(textOf(owner.apiVersion))) return false;
+  // What a pod owns, such as an ephemeral volume or a leader lock, is of no use to the next pod.
+  if (owner.kind === 'Pod') return true;
+  return CREATED_BY_CONTROLLERS.has(kind) || !isBuiltInGroup(apiVersion);
+}
+
+/** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job would run again. */
+export function isSkippedOnApply(object: StoredObject): boolean {
+  const { kind, name, apiVersion, data } = object;
+  if (CREATED_BY_KUBERNETES.has(kind) && isBuiltInGroup(apiVersion)) return true;
+  if (isRecreatedByOwner(object)) return true;
+  const { metadata }: KubernetesObject = data;
   const [labels, annotations] = [objectOrEmpty(metadata?.labels), objectOrEmpty(metadata?.annotations)];
   switch (kind) {
     case 'ConfigMap':
