@@ -3,6 +3,7 @@
  * settings share one ID. A key that has not changed since the backup must be equal in both. The check therefore
  * compares a few keys, starting with the identity key, which etcd-warden writes once with a random value.
  */
+import { WardenError } from '../errors.ts';
 import { keyText, type KeysClient, type LiveKey } from '../etcd/kv/keys-client.ts';
 import { displayKey } from './display/text.ts';
 import { changeAt } from './revisions.ts';
@@ -12,7 +13,9 @@ export type SameEtcd =
   | { readonly kind: 'same' }
   | { readonly kind: 'other'; readonly why: string }
   /** All compared keys have changed since the backup. */
-  | { readonly kind: 'unknown' };
+  | { readonly kind: 'unknown' }
+  /** The user may not read the compared keys. If `identity` is set, permission to read that key is enough. */
+  | { readonly kind: 'denied'; readonly identity: Buffer | undefined };
 
 export interface SameEtcdRequest {
   readonly directory: KeyDirectory;
@@ -28,12 +31,27 @@ const KEYS_READ = 48;
 /** In an object store, each value costs one request. */
 const VALUES_COMPARED = 4;
 
-export async function checkSameEtcd({ directory, revision, live, identity, signal }: SameEtcdRequest): Promise<SameEtcd> {
+export async function checkSameEtcd(request: SameEtcdRequest): Promise<SameEtcd> {
+  const bySample = await compareKeys(request, KEYS_READ).catch(undefinedIfDenied);
+  if (bySample !== undefined) return bySample;
+  const { directory, identity, signal } = request;
+  if ((await directory.find(identity, signal)) === undefined) return { kind: 'denied', identity: undefined };
+  const byIdentity = await compareKeys(request, 1).catch(undefinedIfDenied);
+  if (byIdentity === undefined) return { kind: 'denied', identity };
+  return byIdentity.kind === 'unknown' ? { kind: 'denied', identity: undefined } : byIdentity;
+}
+
+function undefinedIfDenied(error: unknown): undefined {
+  if (error instanceof WardenError && error.code === 'permission-denied') return undefined;
+  throw error;
+}
+
+async function compareKeys({ directory, revision, live, identity, signal }: SameEtcdRequest, maxKeys: number): Promise<SameEtcd> {
   const entries: KeyEntry[] = [];
   const own = await directory.find(identity, signal);
   if (own !== undefined) entries.push(own);
   for await (const entry of directory.entries({}, signal)) {
-    if (entries.length >= KEYS_READ) break;
+    if (entries.length >= maxKeys) break;
     if (entry.key.length > 0 && !entry.key.equals(identity)) entries.push(entry);
   }
   const present = await live.read(

@@ -4,6 +4,8 @@ import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { count, plural } from '../../util/plural.ts';
+import { command } from '../../util/quote.ts';
+import { displayKey } from '../display/text.ts';
 import type { SameEtcd } from '../same-etcd.ts';
 import type { OpenedSnapshot } from '../types.ts';
 import type { PutPlan } from './types.ts';
@@ -45,10 +47,23 @@ export function historyProblem(
   { name, backup }: Pick<OpenedSnapshot, 'name' | 'backup'>,
   { acceptCluster }: Permissions,
 ): WardenError | undefined {
-  if (same.kind !== 'other' || acceptCluster || clusterOfBackup(backup) === undefined) return undefined;
+  if (acceptCluster || clusterOfBackup(backup) === undefined) return undefined;
+  if (same.kind === 'denied') return comparisonDenied(name, same.identity);
+  if (same.kind !== 'other') return undefined;
   return refused(
     `${name} and the endpoints have the same cluster ID but belong to different etcd clusters: ${same.why}`,
     'check --endpoints; if they are correct, add --accept-cluster',
+  );
+}
+
+function comparisonDenied(source: string, identity: Buffer | undefined): WardenError {
+  const keys = identity === undefined ? ['--prefix=true', ''] : [identity.toString()];
+  const grant = command('etcdctl', 'role', 'grant-permission', 'ROLE', 'read', ...keys);
+  const compared = identity === undefined ? 'keys of any prefix' : displayKey(identity);
+  return new WardenError(
+    'permission-denied',
+    `cannot check that ${source} is a backup of this etcd cluster: the check compares ${compared}, which this user may not read`,
+    { hint: `if you are sure of the endpoints, add --accept-cluster. Or let root allow the check for your role: \`${grant}\`` },
   );
 }
 
@@ -91,6 +106,7 @@ export function warningsOf(
       from === live && same.kind === 'unknown',
       'the backup may be from a different etcd cluster: all compared keys have changed since the backup',
     ],
+    [same.kind === 'denied', 'the backup may be from a different etcd cluster: this user may not read the keys that would show it'],
     [backup?.suspect !== undefined, `the backup is suspect: ${backup?.suspect}`],
     [kubernetes.keys > 0, `Kubernetes: ${KUBERNETES}`],
     [
