@@ -28,6 +28,7 @@ import type { KeyRange } from '../../inspect/types.ts';
 import { unifiedLines } from '../../inspect/unified-diff.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { jsonText, printJsonList } from '../output/json.ts';
+import { printNote } from '../output/terminal.ts';
 import { chosenCluster, clusterSettings } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { DiffInvocation } from './flags.ts';
@@ -60,6 +61,7 @@ interface Side {
 export async function diff(invocation: DiffInvocation): Promise<CommandResult> {
   const [one = '', other = '', ...targetArgs] = invocation.arguments;
   if (one === LIVE && other === LIVE) throw usageError('the cluster cannot be compared with itself', 'etcd-warden diff latest live');
+  if (invocation.options.summary === true && invocation.options.values === true) throw usageError('--summary does not work with --values');
   const target = targetOf(invocation, targetArgs);
   // Both sides are read in full, unless the arguments can only be a key prefix.
   const range = target.selection === undefined ? prefixRange(target.key!) : {};
@@ -178,10 +180,26 @@ async function compare(
   const afterKeys = comparedKeysOf(after, before, sameHistory);
   async function* found(): AsyncGenerator<Difference, void, undefined> {
     for (const range of ranges) yield* differences(beforeKeys, afterKeys, { range, own: ownKeyFilter(range), sameHistory, signal, counts });
+    if (Object.values(counts).every((keys) => keys === 0)) warnOfNoMatch(invocation, target, kubernetes);
   }
   /** Changed fields are not listed if the complete values are shown. */
   const fields = kubernetes && options.values !== true;
   const exitCode = (): number => (options.exitCode === true && counts.added + counts.removed + counts.changed > 0 ? 1 : 0);
+  const head = {
+    before: before.json,
+    after: after.json,
+    prefix: kubernetes || ranges[0]?.from === undefined ? null : keyJson(ranges[0].from),
+  };
+  const titles = [`- ${titleOf(before)}`, `+ ${titleOf(after)}`];
+  if (options.summary === true) {
+    progress({ step: 'diff', message: 'comparing the keys' });
+    const summary = await (await import('./diff-summary.ts')).summarizeDifferences(found());
+    return {
+      exitCode: exitCode(),
+      json: { ...head, ...summary.json, counts },
+      text: [titles, summary.text, `in all: ${countsText(counts)}`],
+    };
+  }
   if (json) {
     async function* elements(): AsyncGenerator<unknown, void, undefined> {
       for await (const difference of found())
@@ -190,16 +208,10 @@ async function compare(
           ...(kubernetes ? { fields: await fieldsJson(invocation, difference) } : {}),
         };
     }
-    const head = {
-      before: before.json,
-      after: after.json,
-      prefix: kubernetes || ranges[0]?.from === undefined ? null : keyJson(ranges[0].from),
-    };
     const failed = await printJsonList(output, head, 'changes', elements(), () => ({ counts }));
     return { exitCode: failed === 0 ? exitCode() : failed };
   }
-  const title = ({ name, revision }: Side): string => `${displayKey(Buffer.from(name))} at revision ${revision}`;
-  await output.write(`- ${title(before)}\n+ ${title(after)}\n`);
+  await output.write(`${titles.join('\n')}\n`);
   let seen = 0;
   for await (const difference of found()) {
     seen += 1;
@@ -213,6 +225,17 @@ async function compare(
   }
   await output.write(`${countsText(counts)}\n`);
   return { exitCode: exitCode() };
+}
+
+function titleOf({ name, revision }: Side): string {
+  return `${displayKey(Buffer.from(name))} at revision ${revision}`;
+}
+
+/** A mistyped prefix or name would pass for a comparison without differences. */
+function warnOfNoMatch({ output }: DiffInvocation, { key = Buffer.alloc(0) }: Target, kubernetes: boolean): void {
+  if (!kubernetes && key.length === 0) return;
+  const wanted = kubernetes ? 'such Kubernetes objects' : `a key with the prefix ${displayKey(key)}`;
+  printNote(output, `nothing was compared: neither side has ${wanted}`, 'warning');
 }
 
 const MARKS = { added: '+', removed: '-', changed: '~' } as const;

@@ -60,6 +60,7 @@ export const CHANGES_FLAGS = [
 
 export const DIFF_FLAGS = [
   ['--values', 'show how the values differ'],
+  ['--summary', 'show counts by kind and namespace, or by prefix, instead of the keys'],
   ['--exit-code', 'exit with code 1 if there are differences'],
   FULL,
   SHOW_SECRETS,

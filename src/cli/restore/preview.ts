@@ -172,7 +172,7 @@ const COLUMNS: readonly Column<Group>[] = [
   { title: 'KIND', wrap: true, value: kindText },
 ];
 
-function kindText({ kind, resource, prefix }: Group): string {
+export function kindText({ kind, resource, prefix }: Group): string {
   if (prefix === undefined) return kind ?? resource ?? '';
   return prefix.length === 0 ? '(other keys)' : displayKey(prefix);
 }
@@ -190,7 +190,7 @@ function namesText({ names, ...counts }: Group, effect: RestoreEffect): Text {
   ];
 }
 
-function volatileText(volatile: readonly VolatileObjects[]): Text {
+export function volatileText(volatile: readonly VolatileObjects[]): Text {
   if (volatile.length === 0) return undefined;
   const all = volatile.map(({ what, count: number }) => count(number, ...VOLATILE_LABELS[what]));
   return `Not counted, because they change constantly: ${all.join(', ')}.`;
