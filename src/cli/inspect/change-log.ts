@@ -18,8 +18,8 @@ import { withChangeStores } from '../restore/change-stores.ts';
 import { storesNamed, withCatalog } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { ChangesInvocation } from './flags.ts';
-import { resolveRanges, type Target } from './objects.ts';
-import { keyJson, type Sources, withSnapshot } from './shared.ts';
+import { namesBuiltInKind, resolveRanges, type Target } from './objects.ts';
+import { type InspectedSnapshot, keyJson, type Sources, withSnapshot } from './shared.ts';
 
 export interface ChangeLogSelection {
   /** The leading fields of the JSON output. */
@@ -63,15 +63,17 @@ export async function withChangeLog(
       const sources = { cluster, catalog, stores: backupSource.stores, changeStores: all, identities };
       const gaps: Gap[] = [];
       return work(async () => {
+        const objects = target.certain
+          ? await withSnapshot(invocation, sources, 'latest', (opened) => resolveObjectMatcher(opened, target, signal))
+          : await guessObjectMatcher(invocation, sources, target);
         const range = prefixRange(prefix);
-        const matches: Matcher = target.certain
-          ? await resolveObjectMatcher(invocation, sources, target)
-          : ({ key }) => isInRange(key, range);
+        const hasPrefix: Matcher = ({ key }) => !target.certain && isInRange(key, range);
+        const matches: Matcher = (record) => hasPrefix(record) || objects?.(record) === true;
         return {
           head: {
             cluster,
             since: sinceMs === undefined ? null : isoTime(sinceMs),
-            prefix: target.certain || prefix.length === 0 ? null : keyJson(prefix),
+            prefix: objects !== undefined || prefix.length === 0 ? null : keyJson(prefix),
           },
           segments,
           gaps,
@@ -98,31 +100,55 @@ function gapText({ after, before, reason }: Gap): string {
     : `the changes between revisions ${after} and ${before} are missing from the change log`;
 }
 
+/** Without -n or -A, `namespace/shop` is a key prefix, and also names an object if the newest backup has that kind. */
+async function guessObjectMatcher(invocation: ChangesInvocation, sources: Sources, target: Target): Promise<Matcher | undefined> {
+  const { signal } = invocation.context;
+  if (target.key === undefined || target.selection === undefined) return undefined;
+  try {
+    return await withSnapshot(invocation, sources, 'latest', async (opened) => {
+      const { directory, held, snapshot, indexed } = opened;
+      // Most such words are plain prefixes, which are not worth reading a whole backup.
+      if (!indexed && !namesBuiltInKind(target)) return undefined;
+      directory.expect?.({});
+      const keys = snapshotSide(directory, held.last);
+      if ((await findApiServers({}, keys, signal)).length === 0) return undefined;
+      const { kubernetes } = await resolveRanges(target, [{ keys, name: snapshot.name }], signal);
+      return kubernetes ? resolveObjectMatcher(opened, target, signal) : undefined;
+    });
+  } catch (error) {
+    signal.throwIfAborted();
+    // The changes of a prefix can be listed without any backup.
+    if (error instanceof WardenError) return undefined;
+    throw error;
+  }
+}
+
 /**
  * Uses the newest backup to determine the keys under which objects of this kind are stored. The change log can also
  * have API servers that the backup lacks, because they were deleted before it or created after it.
  */
-async function resolveObjectMatcher(invocation: ChangesInvocation, sources: Sources, target: Target): Promise<Matcher> {
-  const { signal } = invocation.context;
-  return withSnapshot(invocation, sources, 'latest', async ({ directory, held, snapshot }) => {
-    directory.expect?.({});
-    const side = { keys: snapshotSide(directory, held.last), name: snapshot.name };
-    const wanted = target.selection?.registry;
-    const stored = (await findApiServers({}, side.keys, signal)).map(({ registry }) => registry);
-    const isStored = wanted === undefined || stored.includes(wanted) || stored.length === 0;
-    const selection = target.selection && { ...target.selection, registry: isStored ? wanted : undefined };
-    const { ranges } = await resolveRanges({ ...target, selection }, [side], signal);
-    const matches = (key: Buffer): boolean => ranges.some((range) => isInRange(key, range));
-    if (wanted !== undefined && isStored) return ({ key }) => matches(key);
-    const registries = new Registries([...stored, ...(wanted === undefined ? [] : [wanted])]);
-    return ({ key, value }) => {
-      if (wanted === undefined && matches(key)) return true;
-      const registry = registries.of(key, value);
-      if (registry === undefined || stored.includes(registry) || (wanted ?? registry) !== registry) return false;
-      // All API servers have the same layout below their prefixes.
-      return matches(Buffer.concat([Buffer.from(stored[0] ?? ''), key.subarray(Buffer.byteLength(registry))]));
-    };
-  });
+async function resolveObjectMatcher(
+  { directory, held, snapshot }: InspectedSnapshot,
+  target: Target,
+  signal: AbortSignal,
+): Promise<Matcher> {
+  directory.expect?.({});
+  const side = { keys: snapshotSide(directory, held.last), name: snapshot.name };
+  const wanted = target.selection?.registry;
+  const stored = (await findApiServers({}, side.keys, signal)).map(({ registry }) => registry);
+  const isStored = wanted === undefined || stored.includes(wanted) || stored.length === 0;
+  const selection = target.selection && { ...target.selection, registry: isStored ? wanted : undefined };
+  const { ranges } = await resolveRanges({ ...target, selection }, [side], signal);
+  const matches = (key: Buffer): boolean => ranges.some((range) => isInRange(key, range));
+  if (wanted !== undefined && isStored) return ({ key }) => matches(key);
+  const registries = new Registries([...stored, ...(wanted === undefined ? [] : [wanted])]);
+  return ({ key, value }) => {
+    if (wanted === undefined && matches(key)) return true;
+    const registry = registries.of(key, value);
+    if (registry === undefined || stored.includes(registry) || (wanted ?? registry) !== registry) return false;
+    // All API servers have the same layout below their prefixes.
+    return matches(Buffer.concat([Buffer.from(stored[0] ?? ''), key.subarray(Buffer.byteLength(registry))]));
+  };
 }
 
 type Matcher = (record: { readonly key: Buffer; readonly value: Buffer }) => boolean;

@@ -41,10 +41,10 @@ export async function changes(invocation: ChangesInvocation): Promise<CommandRes
     }
     const newest = segments.reduce((most, { last }) => (last > most ? last : most), 0n);
     await printTable(columnsFor(newest, options.values === true), rows(), output);
-    const scope = target.certain || prefix.length === 0 ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
+    const scope = head.prefix === null ? '' : ` of keys with the prefix ${displayKey(prefix)}`;
     printNote(output, `${count(found, 'change')}${scope}`);
     if (found === 0 && !target.certain && target.selection !== undefined)
-      printNote(output, 'for a Kubernetes object, add its namespace with -n, or use -A');
+      printNote(output, `for a Kubernetes object, add its namespace with -n${target.selection.name === undefined ? ', or use -A' : ''}`);
     return {};
   });
 }

@@ -10,7 +10,6 @@ import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { liveSide } from '../../inspect/live.ts';
 import { prefixRange } from '../../inspect/range.ts';
-import type { KeyRange } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { LiveKeyRow } from '../../inspect/writers/live-key-tally.ts';
 import { tallyLiveKeys } from '../../inspect/writers/read-live-keys.ts';
@@ -19,7 +18,7 @@ import type { Column } from '../output/table.ts';
 import { labelled } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
-import { resolveRanges, type Target } from './objects.ts';
+import { namesBuiltInKind, resolveRanges, type Target } from './objects.ts';
 import { writersResult } from './origins.ts';
 import { keyJson } from './shared.ts';
 import type { SummaryOptions } from './summary-options.ts';
@@ -40,16 +39,16 @@ export async function summarizeLiveKeys(
   const { endpoint, name } = source.status;
   progress({ step: 'read', message: `reading the live keys of ${name || endpoint}` });
   const levels = { depth, separator: Buffer.from(separator) };
-  const ranges = await resolveLiveRanges(access, target, signal);
+  const { ranges, kubernetes } = await resolveLiveRanges(access, target, signal);
   const { tally, amount } = await tallyLiveKeys(access, endpoint, { levels, limits: LIMITS, ranges }, signal);
   const { rows, total } = tally.result();
   const writers = writersResult(rows, { limit, sizeOf: ({ writtenBytes }) => writtenBytes, columns: COLUMNS });
-  const { key = Buffer.alloc(0), certain } = target;
+  const { key = Buffer.alloc(0) } = target;
   return {
     json: {
       cluster: access.name,
       source: 'live',
-      prefix: certain || key.length === 0 ? null : keyJson(key),
+      prefix: kubernetes || key.length === 0 ? null : keyJson(key),
       depth,
       separator,
       ...writers.json,
@@ -69,11 +68,11 @@ export async function summarizeLiveKeys(
 }
 
 /** Kubernetes names can be resolved to key ranges only by reading keys from the cluster. */
-async function resolveLiveRanges(access: ClusterAccess, target: Target, signal: AbortSignal): Promise<readonly KeyRange[]> {
-  if (!target.certain) return [prefixRange(target.key ?? Buffer.alloc(0))];
+async function resolveLiveRanges(access: ClusterAccess, target: Target, signal: AbortSignal): ReturnType<typeof resolveRanges> {
+  if (!target.certain && !namesBuiltInKind(target)) return { ranges: [prefixRange(target.key ?? Buffer.alloc(0))], kubernetes: false };
   const live = new LiveRange(access);
   try {
-    return (await resolveRanges(target, [{ keys: liveSide(live), name: 'the cluster' }], signal)).ranges;
+    return await resolveRanges(target, [{ keys: liveSide(live), name: 'the cluster' }], signal);
   } finally {
     live.close();
   }

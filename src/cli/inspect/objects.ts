@@ -6,7 +6,7 @@ import { onlyKey, prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import type { ApiServer } from '../../inspect/objects/registry.ts';
 import type { FoundObject } from '../../inspect/objects/find.ts';
-import { REGISTRY } from '../../kubernetes/resources.ts';
+import { findResources, REGISTRY, RESOURCES } from '../../kubernetes/resources.ts';
 import { keyArgument } from './shared.ts';
 import type { KeyInvocation } from './flags.ts';
 
@@ -56,6 +56,11 @@ export function targetOf(invocation: KeyInvocation, args: readonly string[]): Ta
 export function selectionFlags(invocation: KeyInvocation): string[] {
   const [namespace, registry] = [invocation.options.namespace, invocation.options.etcdPrefix];
   return [...(namespace === undefined ? [] : ['-n', namespace]), ...(registry === undefined ? [] : ['--etcd-prefix', registry])];
+}
+
+/** Whether the arguments start with the name of a built-in kind, as in `namespace/shop`. They can still be a key prefix. */
+export function namesBuiltInKind({ selection }: Target): boolean {
+  return selection?.kinds.some((kind) => findResources(kind, RESOURCES).length > 0) === true;
 }
 
 export type Located =
