@@ -1,5 +1,6 @@
 /** Opens the data at a point in time between two backups, for the commands that inspect data. */
-import { findBackup } from '../../catalog/find.ts';
+import { findBackup, periodOf } from '../../catalog/find.ts';
+import { laterInMinuteNote } from '../../catalog/later-in-minute.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { command } from '../../util/quote.ts';
 import { revisionOption } from '../options.ts';
@@ -31,6 +32,9 @@ export async function withRecoveryPoint<Result>(
 ): Promise<Result> {
   const { catalog, stores, changeStores, identities, cluster } = sources;
   const selector = selectorFor(reference, selection, catalog);
+  const isTime = catalog !== undefined && periodOf(reference) !== undefined;
+  const late = isTime ? laterInMinuteNote(reference, findBackup(catalog, reference)) : undefined;
+  if (late !== undefined) printNote(invocation.output, late);
   // A part of a backup has no checksum of its own, so data that is written to a cluster must come from a backup that was read in full.
   const trust = isPut(invocation) && !isFileReference(reference) ? catalog?.trust : undefined;
   if ((selector === undefined && trust === undefined) || catalog === undefined || cluster === undefined)
