@@ -11,6 +11,7 @@ import { readKeysCredential, withKeysAdvice } from './encryption-credential.ts';
 import { readText } from './instances/files.ts';
 import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './instances/pods.ts';
 import { listProcesses } from './instances/processes.ts';
+import type { FileView } from './instances/types.ts';
 import { givenSettings, settingOf } from './settings.ts';
 
 export interface ApiServerFile {
@@ -72,12 +73,37 @@ export async function describeUnreadableKeys(
  * @returns undefined if no API server of this host uses that cluster
  */
 export async function findApiServerFile(urls: readonly string[], signal: AbortSignal, root = '/'): Promise<ApiServerFile | undefined> {
-  const isOurs = (argv: readonly string[]): boolean =>
+  const [first] = await listApiServers(urls, signal, root);
+  return first && readFileOf(first, root);
+}
+
+/** Like {@link findApiServerFile}, for every API server of the cluster on this host. `etcdPrefix` is empty for the default. */
+export async function findApiServerFiles(
+  urls: readonly string[],
+  signal: AbortSignal,
+): Promise<(ApiServerFile & { readonly etcdPrefix: string })[]> {
+  const servers = await listApiServers(urls, signal, '/');
+  return Promise.all(
+    servers.map(async (server) => ({ ...(await readFileOf(server, '/')), etcdPrefix: flagOf(server.argv, 'etcd-prefix') })),
+  );
+}
+
+interface LocalApiServer {
+  readonly argv: readonly string[];
+  readonly running?: { readonly pid: number };
+  readonly pod: { readonly view: FileView } | undefined;
+}
+
+async function listApiServers(urls: readonly string[], signal: AbortSignal, root: string): Promise<LocalApiServer[]> {
+  const isOurs = ({ argv }: Pick<LocalApiServer, 'argv'>): boolean =>
     basename(argv[0] ?? '') === API_SERVER && usesCluster(flagOf(argv, 'etcd-servers'), urls);
-  const running = (await listProcesses(root, signal)).find(({ argv }) => isOurs(argv));
-  const pod = (await containersIn(await readManifestFiles(root), root)).find(({ argv }) => isOurs(argv));
-  const argv = (running ?? pod)?.argv;
-  if (argv === undefined) return undefined;
+  const processes = (await listProcesses(root, signal)).filter(isOurs);
+  const pod = (await containersIn(await readManifestFiles(root), root)).find(isOurs);
+  if (processes.length === 0 && pod !== undefined) return [{ argv: pod.argv, pod }];
+  return processes.map((running) => ({ argv: running.argv, running, pod }));
+}
+
+async function readFileOf({ argv, running, pod }: LocalApiServer, root: string): Promise<ApiServerFile> {
   const inside = flagOf(argv, FLAG);
   if (inside === '') return { path: undefined, text: undefined };
   const inProc = running && join(root, 'proc', String(running.pid));
@@ -131,7 +157,7 @@ function usesCluster(servers: string, urls: readonly string[]): boolean {
 }
 
 /** Reads the file, or else the copy that the service has. */
-async function readHostFile(path: string | undefined, root = '/'): Promise<string | undefined> {
+export async function readHostFile(path: string | undefined, root = '/'): Promise<string | undefined> {
   if (path === undefined) return undefined;
   return (await readWithTimeout(join(root, path))) ?? readKeysCredential(path);
 }

@@ -4,7 +4,7 @@
  */
 import { createDecipheriv } from 'node:crypto';
 import { xsalsa20poly1305 } from '@noble/ciphers/salsa.js';
-import { orUndefined } from '../../util/fallback.ts';
+import { orUndefined, tryParseJson } from '../../util/fallback.ts';
 import { startsWith } from '../../util/values.ts';
 import type { Provider } from './configuration.ts';
 
@@ -36,6 +36,30 @@ export function decrypt(provider: Extract<Provider, { key: Buffer }>, key: Buffe
   // aescbc authenticates nothing, and a wrong key yields valid padding once in 256 attempts.
   const isGenuine = provider.kind === 'aescbc' ? STRICT_PREFIXES.some((prefix) => startsWith(plain, prefix)) : isApiObject(plain);
   return isGenuine ? plain : undefined;
+}
+
+/** `kms`: only the plugin has the key. `missing`: no key has the name in the value. `wrong`: no key with that name decrypts it. */
+export type DecryptFault = 'kms' | 'missing' | 'wrong';
+
+export type Decrypted =
+  | { readonly plain: Buffer; readonly fault?: undefined }
+  | { readonly plain?: undefined; readonly fault: DecryptFault };
+
+/** Tries each provider that an encrypted value names. */
+export function decryptValue(providers: readonly Provider[], key: Buffer, value: Buffer): Decrypted {
+  let fault: DecryptFault = 'missing';
+  for (const provider of providers) {
+    if (provider.kind === 'identity') continue;
+    const prefix = Buffer.from(ciphertextPrefixOf(provider));
+    if (!startsWith(value, prefix)) continue;
+    if (provider.kind === 'kms') return { fault: 'kms' };
+    const plain = decrypt(provider, key, value.subarray(prefix.length));
+    // Among millions of values, a wrong aescbc key can yield the two bytes with which JSON starts.
+    const isNoise = plain?.[0] === BRACE && tryParseJson(plain.toString()) === undefined;
+    if (plain !== undefined && !isNoise) return { plain };
+    fault = 'wrong';
+  }
+  return { fault };
 }
 
 const OPEN: Readonly<Record<'aesgcm' | 'aescbc' | 'secretbox', (secret: Buffer, sealed: Buffer, key: Buffer) => Buffer>> = {

@@ -3,7 +3,7 @@ import type { Bolt } from '../../boltdb/bolt.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import type { EncryptionConfiguration } from '../../kubernetes/encryption/configuration.ts';
-import { decrypt, ciphertextPrefixOf } from '../../kubernetes/encryption/decrypt.ts';
+import { decryptValue } from '../../kubernetes/encryption/decrypt.ts';
 import { KeyTrial } from '../../kubernetes/encryption/key-trial.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap } from '../../kubernetes/objects.ts';
@@ -12,7 +12,6 @@ import { keyOf, valueOf } from '../../mvcc/key-value.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { liveRecords } from '../../mvcc/state.ts';
-import { startsWith } from '../../util/values.ts';
 
 /** Each is a namespace, a ConfigMap, and a field of its data. */
 const WANTED = {
@@ -52,13 +51,7 @@ export function dataReaderOf(db: Bolt, scratch: Scratch, signal: AbortSignal): D
 
 /** The trial decrypts only a sample. */
 function plainOf(key: Buffer, value: Buffer, encryption: EncryptionConfiguration | undefined): Buffer {
-  for (const provider of [...(encryption?.values() ?? [])].flat()) {
-    if (!('key' in provider)) continue;
-    const prefix = Buffer.from(ciphertextPrefixOf(provider));
-    const plain = startsWith(value, prefix) ? decrypt(provider, key, value.subarray(prefix.length)) : undefined;
-    if (plain !== undefined) return plain;
-  }
-  return value;
+  return decryptValue([...(encryption?.values() ?? [])].flat(), key, value).plain ?? value;
 }
 
 function fieldOf(value: Buffer, field: string): string {
