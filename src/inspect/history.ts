@@ -1,4 +1,5 @@
 /** Merges the changes to one key from one or more backups with the same history. */
+import type { TimeMark } from '../changes/point-in-time.ts';
 import type { RevisionMark } from '../format/types.ts';
 import { compareBigints } from '../util/values.ts';
 import type { KeyEntry, KeyRevision } from './types.ts';
@@ -43,7 +44,7 @@ export function mergeHistory(known: readonly KnownChanges[], marks: readonly Rev
 }
 
 /** Revisions above a mark's revision were written after its time, and all others before it. */
-function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBracket {
+export function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBracket {
   const known = marks.map(({ time, revision }) => ({ time, revision: BigInt(revision) }));
   return (main) => {
     // UTC times with milliseconds can be compared as strings.
@@ -57,4 +58,15 @@ function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBrack
     }
     return { after, before };
   };
+}
+
+export function revisionMarkOf({ timeMs, revision }: TimeMark): RevisionMark {
+  return { time: new Date(timeMs).toISOString(), revision: String(revision) };
+}
+
+export function bracketText({ after, before }: TimeBracket): string | undefined {
+  const seconds = (time: string): string => time.replace(/\.\d+Z$/u, 'Z');
+  if (after !== undefined && before !== undefined) return `${seconds(after)} to ${seconds(before)}`;
+  if (before !== undefined) return `before ${seconds(before)}`;
+  return after === undefined ? undefined : `after ${seconds(after)}`;
 }

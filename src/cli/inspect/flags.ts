@@ -26,7 +26,11 @@ export const GET_FLAGS = [
   FULL,
   ['--yaml', 'print Kubernetes objects for `kubectl apply --server-side -f -`; objects above 256 KiB need --server-side'],
   ['--as-stored', 'print Kubernetes objects with all fields, including those that a new object cannot have'],
-  SHOW_SECRETS,
+  [SHOW_SECRETS[0], 'do not mask secrets, and decrypt what the Kubernetes API server has encrypted'],
+  [
+    '--encryption-config <path>',
+    "with --show-secrets: decrypt with this EncryptionConfiguration (default: that of this host's API server)",
+  ],
   'Restoring keys:',
   ['--put', 'restore the key to the running cluster'],
   ['--put-prefix', 'restore all keys that start with <key>'],
@@ -34,6 +38,7 @@ export const GET_FLAGS = [
   ['--yes', 'with --put: do not ask for confirmation'],
   ['--with-lease', 'with --put: attach the keys to their old lease, if it still exists'],
   ['--kubernetes', 'with --put: allow keys of a Kubernetes API server'],
+  ['--accept-unreadable', 'with --put: write values that the API server cannot decrypt, which breaks every list of their kind'],
   ['--accept-cluster', 'with --put: allow a different cluster than the one in the backup'],
   ['--accept-unsigned', 'with --put: use the backup with this ID even though no trusted key has signed it'],
 ] as const;

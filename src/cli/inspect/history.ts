@@ -4,7 +4,7 @@ import { errorDetails, type ErrorDetails, usageError, WardenError } from '../../
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
-import { type HistoryLine, type KnownChanges, mergeHistory } from '../../inspect/history.ts';
+import { bracketText, type HistoryLine, type KnownChanges, mergeHistory } from '../../inspect/history.ts';
 import type { RevisionMark } from '../../format/types.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import { Semaphore } from '../../store/semaphore.ts';
@@ -13,7 +13,7 @@ import { printNote } from '../output/terminal.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
 import type { HistoryInvocation } from './flags.ts';
-import { notFound } from './get.ts';
+import { notFound } from './not-found.ts';
 import { inspect } from './recovery-point.ts';
 import { readKeyChanges, idOf } from './key-changes.ts';
 import { locateOne, missingObjectError, targetOf } from './objects.ts';
@@ -196,14 +196,7 @@ const COLUMNS: readonly Column<Row & { readonly preview?: string | undefined }>[
   { title: 'VERSION', type: 'number', spare: 1, value: 'version' },
   { title: 'SIZE', type: 'bytes', value: 'valueBytes' },
   { title: 'LEASE', spare: 3, value: 'lease' },
-  { title: 'WHEN', spare: 2, value: whenText },
+  { title: 'WHEN', spare: 2, value: bracketText },
   { title: 'VALUE', spare: 4, wrap: true, value: 'preview' },
   { title: 'BACKUPS', wrap: true, value: ({ heldBy, recorded }) => [...heldBy, recorded === true ? CHANGE_LOG : ''].join(' ').trim() },
 ];
-
-function whenText({ after, before }: Row): string | undefined {
-  const seconds = (time: string): string => time.replace(/\.\d+Z$/u, 'Z');
-  if (after !== undefined && before !== undefined) return `${seconds(after)} to ${seconds(before)}`;
-  if (before !== undefined) return `before ${seconds(before)}`;
-  return after === undefined ? undefined : `after ${seconds(after)}`;
-}

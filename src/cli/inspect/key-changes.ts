@@ -1,9 +1,9 @@
 /** Finds the changes of one key in the change log. */
 import { readDatedChanges } from '../../changes/dated-changes.ts';
-import type { TimeMark } from '../../changes/point-in-time.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { RevisionMark } from '../../format/types.ts';
+import { revisionMarkOf } from '../../inspect/history.ts';
 import type { KeyRevision } from '../../inspect/types.ts';
 
 export interface KeyChanges {
@@ -33,15 +33,11 @@ export async function readKeyChanges(
   });
   for await (const { kept, by, after } of found) {
     revisions.push(kept);
-    for (const mark of [after, by]) if (mark !== undefined) marks.push(markOf(mark));
+    for (const mark of [after, by]) if (mark !== undefined) marks.push(revisionMarkOf(mark));
   }
   return { revisions, marks, previews };
 }
 
 export function idOf({ main, sub }: Pick<KeyRevision, 'main' | 'sub'>): string {
   return `${main}/${sub}`;
-}
-
-function markOf({ timeMs, revision }: TimeMark): RevisionMark {
-  return { time: new Date(timeMs).toISOString(), revision: String(revision) };
 }

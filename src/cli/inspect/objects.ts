@@ -1,7 +1,7 @@
 /** Resolves Kubernetes objects that are named on the command line in kubectl syntax. */
 import { asError, usageError, WardenError } from '../../errors.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
-import { DEFAULT_NAMESPACE, type ObjectSelection, parseSelection } from '../../inspect/objects/selection.ts';
+import { DEFAULT_NAMESPACE, type ObjectSelection, parseSelection, registryOf } from '../../inspect/objects/selection.ts';
 import { onlyKey, prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import type { ApiServer } from '../../inspect/objects/registry.ts';
@@ -25,8 +25,7 @@ export function targetOf(invocation: KeyInvocation, args: readonly string[]): Ta
   // In kubectl, `-n=shop` is the same as `-n shop`.
   const namespace = options.namespace?.replace(/^=/u, '');
   const allNamespaces = options.allNamespaces === true;
-  // The API server treats `tenant` and `/tenant/` as the same prefix.
-  const registry = options.etcdPrefix?.replace(/^\/*/u, '/').replace(/\/+$/u, '');
+  const registry = options.etcdPrefix === undefined ? undefined : registryOf(options.etcdPrefix);
   const certain = registry !== undefined || namespace !== undefined || allNamespaces || args.length > 1;
   if (namespace !== undefined && allNamespaces) throw usageError('--namespace does not work with --all-namespaces');
   if (namespace !== undefined && !/^[\w.-]+$/u.test(namespace))

@@ -1,4 +1,5 @@
 /** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
+import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails, refused, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
@@ -7,11 +8,13 @@ import { KeysClient } from '../../etcd/kv/keys-client.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
 import { executePut } from '../../inspect/put/execute.ts';
 import { clusterProblem, historyProblem, keysProblem, warningsOf } from '../../inspect/put/gate.ts';
-import { leaseAfter, planPut } from '../../inspect/put/plan.ts';
+import type { ObjectReview } from '../../inspect/put/object-review.ts';
+import { leaseAfter, planPut, type PlanRequest } from '../../inspect/put/plan.ts';
 import type { Change, Put, PutPlan } from '../../inspect/put/types.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import { type SameEtcd, checkSameEtcd } from '../../inspect/same-etcd.ts';
@@ -25,6 +28,8 @@ import { labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { GetInvocation } from './flags.ts';
+import { deletionHint } from './later-changes.ts';
+import { findObjectWarnings, startReview, unreadableProblem } from './put-objects.ts';
 import { keyJson, leaseJson } from './shared.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import { nullable } from '../../util/values.ts';
@@ -37,6 +42,10 @@ interface PutTask {
   readonly prefix: boolean;
   /** The revision to read from the backup. */
   readonly at: bigint;
+  /** All backups of the cluster. */
+  readonly backups: readonly Backup[];
+  /** Called if the backup has these keys, and the cluster lacks none of them. */
+  readonly onNothingAdded?: (() => Promise<void>) | undefined;
 }
 
 const PREVIEW_CHARACTERS = 60;
@@ -64,14 +73,27 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
   try {
     const same = await checkSameHistory(client, cluster, view, task, signal);
     check(historyProblem(same, snapshot, permissions));
-    const plan = await buildPlan(client, invocation, task, ownKeys(cluster.keyPrefix));
+    let review: ObjectReview | undefined;
+    const plan = await buildPlan(client, invocation, task, {
+      own: ownKeys(cluster.keyPrefix),
+      async onObject(key, value) {
+        review ??= await startReview(invocation, cluster, view, task.backups);
+        review.add(key, value);
+      },
+    });
     check(keysProblem(plan, permissions));
+    check(review && unreadableProblem(invocation, review, snapshot.backup));
+    if (plan.changes.every(({ kind }) => kind !== 'added')) await task.onNothingAdded?.();
+    // The owners of a Secret can be anywhere in the backup.
+    task.directory.expect?.({});
+    const objectWarnings = review === undefined ? [] : await findObjectWarnings(invocation, review, snapshotSide(task.directory, task.at));
     const result: Result = {
       plan,
       from: snapshot.name,
       clusterId: hex(view.clusterId),
       warnings: [
         ...warningsOf(plan, view, snapshot.backup, { withLease: options.withLease === true, same }),
+        ...objectWarnings,
         ...refusals.map(({ message }) => `this would currently be refused: ${message}`),
       ],
     };
@@ -128,7 +150,7 @@ async function buildPlan(
   live: KeysClient,
   invocation: GetInvocation,
   { key, prefix, at, directory, snapshot }: PutTask,
-  own: (key: Buffer) => boolean,
+  hooks: Pick<PlanRequest, 'own' | 'onObject'>,
 ): Promise<PutPlan> {
   const { options, context } = invocation;
   const { signal, progress } = context;
@@ -140,7 +162,7 @@ async function buildPlan(
     range: prefix ? prefixRange(key) : { from: key, to: Buffer.concat([key, Buffer.of(0)]) },
     at,
     withLease: options.withLease === true,
-    own,
+    ...hooks,
     preview(one, value, old) {
       const next = preview(one, value);
       const before = old && preview(one, old);
@@ -153,13 +175,11 @@ async function buildPlan(
   if (plan.changes.length + plan.same > 0) return plan;
   if (plan.own > 0)
     throw refused(`${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, 'the cluster does not need this key');
-  const { hintBeforeDeletion, deletionHint } = await import('./later-changes.ts');
-  const deleted = prefix ? await hintBeforeDeletion(invocation, { key, at }, directory) : undefined;
   throw new WardenError(
     'nothing-found',
     `${snapshot.name} has no key ${prefix ? 'with the prefix ' : ''}${displayKey(key)} at revision ${at}`,
     {
-      hint: deleted ?? deletionHint(key),
+      hint: deletionHint(key),
     },
   );
 }

@@ -9,8 +9,9 @@ import { plural } from '../../util/plural.ts';
 import type { DiffSide } from '../diff.ts';
 import { readValues } from '../values.ts';
 import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
-import { displayKey, safeLine } from '../display/text.ts';
+import { displayKey } from '../display/text.ts';
 import type { Instructions } from './instructions.ts';
+import { deletionTimeOf } from './reader.ts';
 import type { ResourceRange } from './resource-ranges.ts';
 import { isSkippedOnApply, rankOf } from './apply-order.ts';
 
@@ -22,7 +23,7 @@ export interface ManifestOptions {
 }
 
 /**
- * Returns the Kubernetes manifest of one object.
+ * Returns the Kubernetes manifest of one object. The caller decrypts it.
  * @throws WardenError `refused` for a secret, `nothing-found` for a value that is not a readable object
  */
 export function singleManifest(key: Buffer, value: Buffer, options: ManifestOptions): string {
@@ -33,13 +34,6 @@ export function singleManifest(key: Buffer, value: Buffer, options: ManifestOpti
     case 'secret':
       throw refused(`${name} is a secret, and a manifest with a masked value would destroy it`, 'add --show-secrets to print it');
     case 'sealed':
-      throw new WardenError(
-        'nothing-found',
-        `Kubernetes has encrypted ${name} (${safeLine(result.sealed)}), and etcd-warden cannot read it`,
-        {
-          hint: 'write it back unchanged with --put --kubernetes; the API server needs the same encryption key',
-        },
-      );
     case 'foreign':
       throw new WardenError('nothing-found', `the value of ${name} is not a Kubernetes object`, { hint: 'omit --yaml to print the value' });
   }
@@ -69,11 +63,19 @@ function manifestAt(key: Buffer, value: Buffer, { asStored, showSecrets }: Manif
   return { kind: 'manifest', manifest, object: stored };
 }
 
+interface StreamOptions extends ManifestOptions {
+  readonly onlyNeeded: boolean;
+  /** Receives each value that is omitted because it is encrypted. */
+  readonly onEncrypted: (key: Buffer, value: Buffer) => void;
+  /** Receives the name of each namespace whose deletion has begun. */
+  readonly onTerminating: (namespace: string) => void;
+}
+
 /** Yields the YAML of all objects in these key ranges, in an order in which `kubectl apply` succeeds. */
 export async function* streamManifests(
   ranges: readonly ResourceRange[],
   side: DiffSide,
-  options: ManifestOptions & { readonly onlyNeeded: boolean },
+  options: StreamOptions,
   signal: AbortSignal,
 ): AsyncGenerator<string, void, undefined> {
   const omitted = new OmittedObjects();
@@ -83,9 +85,11 @@ export async function* streamManifests(
       const result = manifestAt(key, value, options);
       if (result.kind !== 'manifest') {
         omitted.add(result.kind === 'sealed' ? `encrypted by Kubernetes with ${result.sealed}` : REASONS[result.kind], displayKey(key));
-        options.instructions.add({ sentence: OMISSION_REMEDIES[result.kind] }, displayKey(key));
+        if (result.kind === 'sealed') options.onEncrypted(key, value);
+        else options.instructions.add({ sentence: OMISSION_REMEDIES[result.kind] }, displayKey(key));
         continue;
       }
+      if (result.object.kind === 'Namespace' && deletionTimeOf(result.object) !== undefined) options.onTerminating(result.object.name);
       if (options.onlyNeeded && !options.asStored && isSkippedOnApply(result.object)) {
         omitted.count(result.object.kind);
         continue;
@@ -101,7 +105,6 @@ const REASONS = { secret: 'secret (add --show-secrets)', foreign: 'not readable 
 
 const OMISSION_REMEDIES = {
   secret: 'secrets are missing from the output; add --show-secrets to include them',
-  sealed: 'objects that Kubernetes has encrypted are missing from the output; restore each with --put --kubernetes',
   foreign: 'values that are not readable as Kubernetes objects are missing from the output',
 } as const;
 

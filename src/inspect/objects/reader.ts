@@ -1,5 +1,6 @@
 /** Renders stored Kubernetes objects as text. Loaded lazily, because the field table is large. */
 import { decodeStored } from '../../kubernetes/decode.ts';
+import { partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { yamlOf } from '../../kubernetes/yaml.ts';
 
@@ -7,6 +8,11 @@ import { yamlOf } from '../../kubernetes/yaml.ts';
 export function readObject(value: Buffer): StoredObject | undefined {
   const stored = decodeStored(value);
   return stored?.sealed === undefined ? stored : undefined;
+}
+
+/** @returns undefined unless the deletion of the object has begun */
+export function deletionTimeOf({ data }: StoredObject): string | undefined {
+  return textOf(partOf(data, 'metadata', 'deletionTimestamp')) || undefined;
 }
 
 /** Formats like `kubectl get -o yaml`, which hides managedFields. */

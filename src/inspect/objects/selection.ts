@@ -23,3 +23,8 @@ export function parseSelection(args: readonly string[], namespace: string | unde
   const kinds = kind.split(',').filter((each) => each !== '');
   return name !== undefined && kinds.length > 1 ? undefined : { kinds, name, namespace };
 }
+
+/** The API server treats `tenant` and `/tenant/` as the same `--etcd-prefix`. */
+export function registryOf(etcdPrefix: string): string {
+  return etcdPrefix.replace(/^\/*/u, '/').replace(/\/+$/u, '');
+}

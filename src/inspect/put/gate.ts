@@ -85,6 +85,9 @@ function differentClusters(from: string, live: string): string {
   return `the backup is from cluster ${from}, but the endpoints belong to cluster ${live}`;
 }
 
+export const UNREADABLE_CONSEQUENCE =
+  'listing that kind fails for the whole cluster, as in `kubectl get secrets -A`. kubectl cannot delete the object, and a restarted API server stays unready';
+
 const KUBERNETES =
   'a restored object has its old UID, so owners and controllers may not recognize it and the garbage collector may delete it. It gets a new resourceVersion, and no admission or validation runs';
 
@@ -111,7 +114,7 @@ export function warningsOf(
     [kubernetes.keys > 0, `Kubernetes: ${KUBERNETES}`],
     [
       kubernetes.encrypted > 0,
-      `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys`,
+      `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys. If any API server lacks a key, ${UNREADABLE_CONSEQUENCE}`,
     ],
     [omittedLeases > 0, `${count(omittedLeases, 'key')} had a lease in the backup and will have none; --with-lease restores leases`],
     [own > 0, `${count(own, 'key')} belonging to etcd-warden, such as its lock, will not be put back`],

@@ -2,7 +2,7 @@
 import { refused } from '../../errors.ts';
 import { keyText, type KeysClient, type LiveKey } from '../../etcd/kv/keys-client.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
-import { isKubernetesKey } from '../display/kubernetes.ts';
+import { isKubernetesKey, mayBeObject } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
@@ -25,6 +25,8 @@ export interface PlanRequest {
   readonly maxChanges?: number | undefined;
   /** Describes a change in one line that is safe for a terminal. The buffers are valid only during the call. */
   readonly preview: (key: Buffer, value: Buffer, live: Buffer | undefined) => string;
+  /** Receives each value that would be written and may be a Kubernetes object. */
+  readonly onObject?: ((key: Buffer, value: Buffer) => Promise<void>) | undefined;
   readonly onProgress?: ((compared: number) => void) | undefined;
   readonly signal: AbortSignal;
 }
@@ -70,6 +72,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'expiredLeases' : 'omittedLeases'] += 1;
     if (isKubernetesKey(entry.key, value)) plan.kubernetes.keys += 1;
     if (isEncryptedAtRest(value)) plan.kubernetes.encrypted += 1;
+    if (isEncryptedAtRest(value) || mayBeObject(value)) await request.onObject?.(entry.key, value);
     changes.push({ ...change, preview: request.preview(entry.key, value, now?.value) });
   }
 

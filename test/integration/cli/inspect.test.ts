@@ -190,7 +190,9 @@ describe('get', () => {
   test('a missing key gives exit code 10 and what is known about the key', async () => {
     const deleted = await call(at('get', 'latest', '/app/gone'));
     expect(deleted.code).toBe(10);
-    expect(deleted.err).toMatch(/\/app\/gone was deleted at revision \d+\nhint: to see the last value, add --revision \d+/u);
+    expect(deleted.err).toMatch(
+      /\/app\/gone was deleted at revision \d+ \(.+\)\nhint: to see the last value: `etcd-warden get \S+ \/app\/gone --revision \d+ /u,
+    );
     const { revision } = (await call(at('keys', first, '--json', '--limit', '1'))).json['snapshot'] as { revision: string };
     const early = await call(at('get', second, '/app/same', '--revision', revision));
     expect(early.err).toMatch(/did not exist yet at revision \d+.*\nhint: it was created at revision \d+/u);

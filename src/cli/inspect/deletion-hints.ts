@@ -1,0 +1,176 @@
+/** Says when the requested data was deleted, and which command reads its last state. It affects only standard error. */
+import { WardenError } from '../../errors.ts';
+import { findKeyFate, type KeyFate } from '../../inspect/before-deletion/key-search.ts';
+import { Past, type ReadablePoint } from '../../inspect/before-deletion/past.ts';
+import { findRangeDeletion } from '../../inspect/before-deletion/range-search.ts';
+import { type Deletion, isExact } from '../../inspect/before-deletion/timeline.ts';
+import { displayKey } from '../../inspect/display/text.ts';
+import type { Keyring } from '../../inspect/encryption/keyring.ts';
+import { bracketText } from '../../inspect/history.ts';
+import { prefixRange } from '../../inspect/range.ts';
+import type { KeyRange } from '../../inspect/types.ts';
+import { count, plural } from '../../util/plural.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
+import { printNote } from '../output/terminal.ts';
+import type { GetInvocation } from './flags.ts';
+import { applyCommand, getCommand, type GetVariant, targetArgs } from './get-command.ts';
+import { type InspectedSnapshot, isPut, type Sources } from './shared.ts';
+
+export interface Lead {
+  /** `unfinished`: the search gave up, so the advice is a command that searches further. */
+  readonly kind: 'deleted' | 'recreated' | 'present' | 'unfinished';
+  readonly fact: string;
+  readonly advice: string;
+}
+
+export interface NamespaceName {
+  readonly registry: string;
+  readonly name: string;
+}
+
+const SEARCHING = { step: 'find', message: 'searching the backups and the change log for a deletion' };
+
+/** All searches of one instance share one deadline. */
+export class DeletionHints {
+  readonly #invocation: GetInvocation;
+  readonly #opened: InspectedSnapshot;
+  readonly #keyring: Keyring;
+  readonly #past: Past;
+
+  /** @param opened its `held.last` is the selected revision */
+  constructor(invocation: GetInvocation, opened: InspectedSnapshot, sources: Sources, keyring: Keyring) {
+    this.#invocation = invocation;
+    this.#opened = opened;
+    this.#keyring = keyring;
+    const isChosen = ({ name }: { readonly name: string }): boolean => name === (invocation.options.store ?? name);
+    const chosen = { ...sources, stores: sources.stores.filter(isChosen), changeStores: sources.changeStores.filter(isChosen) };
+    this.#past = new Past(opened, opened.snapshot.backup, chosen);
+  }
+
+  /** @param key one that the opened data lacks */
+  async findKey(key: Buffer): Promise<Lead | undefined> {
+    const { deletion, present } = await this.#findFate(key, false);
+    const commandAt = (point: ReadablePoint): string => getCommand(this.#invocation, { source: this.#sourceOf(point) });
+    if (present !== undefined)
+      return {
+        kind: 'present',
+        fact: `${displayKey(key)} was written after the backup`,
+        advice: `a newer value is in the change log: \`${commandAt(present)}\``,
+      };
+    const history = this.#historyAdvice(targetArgs(this.#invocation));
+    const point = deletion && this.#past.lastPointIn(deletion.intact);
+    if (deletion === undefined || point === undefined) return this.#unfinished(history);
+    const verb = isPut(this.#invocation) ? 'put' : 'see';
+    return {
+      kind: 'deleted',
+      fact: `${displayKey(key)} was deleted ${this.#whenText(deletion)}`,
+      advice: `to ${verb} the last value: \`${commandAt(point)}\`${this.#caveat(deletion, point, history)}`,
+    };
+  }
+
+  /** Returns what there is to say about the last deletion of a namespace, and about its present state. */
+  async findNamespace({ registry, name }: NamespaceName): Promise<Lead[]> {
+    const { opened, newest, deletion, present } = await this.#findFate(Buffer.from(`${registry}/namespaces/${name}`), true);
+    const prefixFlag = optionalFlag('--etcd-prefix', this.#invocation.options.etcdPrefix);
+    const pipeAt = (point: ReadablePoint): string =>
+      applyCommand(this.#invocation, { source: this.#sourceOf(point), target: ['-n', name, ...prefixFlag] });
+    const history = this.#historyAdvice([`namespace/${name}`, ...prefixFlag]);
+    const remnant = `, so ${this.#opened.snapshot.name} has only a remnant of it`;
+    const point = deletion && this.#past.lastPointIn(deletion.intact);
+    const leads: Lead[] = [];
+    if (deletion !== undefined && point !== undefined) {
+      const sequel = opened?.kind === 'terminating' ? remnant : newest?.kind === 'intact' ? ', and it was created again' : '';
+      const describe = command('kubectl', 'describe', 'namespace', name);
+      const wait = newest?.kind === 'terminating' ? `. That fails while it is Terminating: \`${describe}\` shows what holds it` : '';
+      leads.push({
+        kind: newest?.kind === 'intact' ? 'recreated' : 'deleted',
+        fact: `the deletion of namespace ${name} began ${this.#whenText(deletion)}${sequel}`,
+        advice: `to restore the namespace as it was before: \`${pipeAt(point)}\`${wait}${this.#caveat(deletion, point, history)}`,
+      });
+    } else if (opened?.kind === 'terminating') {
+      leads.push({ kind: 'deleted', fact: `the deletion of namespace ${name} began at ${opened.deletionTime}${remnant}`, advice: history });
+    }
+    if (present !== undefined)
+      leads.push({
+        kind: 'present',
+        fact: `namespace ${name} exists at revision ${present.revision}`,
+        advice: `to restore it with its objects of that time: \`${pipeAt(present)}\``,
+      });
+    const unfinished = leads[0]?.kind === 'deleted' ? undefined : this.#unfinished(history);
+    return unfinished === undefined ? leads : [...leads, unfinished];
+  }
+
+  findPrefix(prefix: Buffer): Promise<Lead | undefined> {
+    const action = this.#invocation.options.putPrefix === true ? {} : { action: ['--put-prefix'] };
+    return this.#findRanges([prefixRange(prefix)], (keys) => `${count(keys, 'key')} with this prefix`, action);
+  }
+
+  findObjects(ranges: readonly KeyRange[]): Promise<Lead | undefined> {
+    return this.#findRanges(ranges, (keys) => count(keys, 'such object'), {});
+  }
+
+  print({ kind, fact, advice }: Lead): void {
+    printNote(this.#invocation.output, `${fact}; ${advice}`, kind === 'deleted' ? 'warning' : 'note');
+  }
+
+  /** Returns the error with the lead as its hint. With --json, an error is standard output, so it stays as it is. */
+  explain(error: WardenError, lead: Lead | undefined): WardenError {
+    if (lead === undefined) return error;
+    if (lead.kind !== 'unfinished' && !this.#invocation.json) return new WardenError(error.code, lead.fact, { hint: lead.advice });
+    this.print(lead);
+    return error;
+  }
+
+  async #findRanges(ranges: readonly KeyRange[], subjectOf: (keys: number) => string, variant: GetVariant): Promise<Lead | undefined> {
+    const { signal, progress } = this.#invocation.context;
+    progress(SEARCHING);
+    const deletion = await findRangeDeletion(this.#past, ranges, signal);
+    const point = deletion && this.#past.lastPointIn(deletion.intact);
+    const history = `with one of the lost keys as KEY, ${this.#historyAdvice(['KEY'])}`;
+    if (deletion === undefined || point === undefined) return this.#unfinished(history);
+    const line = getCommand(this.#invocation, { ...variant, source: this.#sourceOf(point) });
+    return {
+      kind: 'deleted',
+      fact: `${subjectOf(deletion.keys)} ${plural(deletion.keys, 'was', 'were')} deleted after revision ${deletion.intact.last}${this.#timeText(deletion)}`,
+      advice: `to get the data from before the deletion: \`${line}\`${this.#caveat(deletion, point, history)}`,
+    };
+  }
+
+  #findFate(key: Buffer, isNamespace: boolean): Promise<KeyFate> {
+    const { arguments: args, options, context } = this.#invocation;
+    context.progress(SEARCHING);
+    const includesLater = args[0] === 'latest' && options.at === undefined && options.revision === undefined;
+    return findKeyFate(this.#past, { key, isNamespace, includesLater, keyring: this.#keyring }, context.signal);
+  }
+
+  #sourceOf({ backup, revision, isUnambiguous }: ReadablePoint): string[] {
+    const [typed = ''] = this.#invocation.arguments;
+    const keepsReference = backup === undefined || (typed === 'latest' && isUnambiguous);
+    return [keepsReference ? typed : backup.id, '--revision', String(revision)];
+  }
+
+  #whenText(deletion: Deletion): string {
+    return `${isExact(deletion) ? `at revision ${deletion.by}` : `after revision ${deletion.intact.last}`}${this.#timeText(deletion)}`;
+  }
+
+  #timeText(deletion: Deletion): string {
+    const time = deletion.time ?? bracketText(this.#past.timeOf(deletion));
+    return time === undefined ? '' : ` (${time})`;
+  }
+
+  #caveat({ by }: Deletion, { revision }: ReadablePoint, history: string): string {
+    if (revision + 1n === by) return '';
+    return `. It lacks any change between revision ${revision} and the deletion${this.#past.isComplete ? '' : `; ${history}`}`;
+  }
+
+  #unfinished(advice: string): Lead | undefined {
+    return this.#past.isComplete
+      ? undefined
+      : { kind: 'unfinished', fact: 'the quick search for a deletion could not read all older data', advice };
+  }
+
+  #historyAdvice(target: readonly string[]): string {
+    const all = this.#opened.snapshot.backup === undefined ? [] : ['--all'];
+    return `\`${command('etcd-warden', 'history', this.#opened.snapshot.name, ...target, ...all)}\` lists the known revisions`;
+  }
+}

@@ -1,0 +1,80 @@
+/** Builds the complete `get` commands that hints suggest, as variants of the current one. */
+import { resolve } from 'node:path';
+import { completeCommand } from '../../doctor/advice/commands.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
+import { flagOf } from '../options.ts';
+import type { GetInvocation } from './flags.ts';
+import { selectionFlags } from './objects.ts';
+
+/** A part that is left out stays as the user typed it. */
+export interface GetVariant {
+  /** The backup, followed by --at or --revision. */
+  readonly source?: readonly string[] | undefined;
+  /** The key or the objects. */
+  readonly target?: readonly string[] | undefined;
+  /** The flags that say what to do with them. */
+  readonly action?: readonly string[];
+}
+
+const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored', 'showSecrets'] as const;
+const PUT_FLAGS = ['put', 'putPrefix', 'withLease', 'kubernetes', 'acceptCluster'] as const;
+
+export function getCommand(invocation: GetInvocation, variant: GetVariant): string {
+  const { source = sourceArgs(invocation), target = targetArgs(invocation), action = actionArgs(invocation) } = variant;
+  const [reference = '', ...selector] = source;
+  const line = command(
+    'etcd-warden',
+    'get',
+    reference,
+    ...target,
+    ...selector,
+    ...action,
+    ...optionalFlag('--store', invocation.options.store),
+  );
+  // Flags that are added at print time would land behind a pipe.
+  return completeCommand(line, invocation.context.flagsFor ?? (() => []));
+}
+
+/** Returns the pipe that creates the objects. */
+export function applyCommand(invocation: GetInvocation, variant: GetVariant, encryptionConfig = givenKeysOf(invocation)): string {
+  const action = ['--yaml', '--show-secrets', ...optionalFlag('--encryption-config', encryptionConfig)];
+  return `${getCommand(invocation, { ...variant, action })} | kubectl apply --server-side -f -`;
+}
+
+/** Returns the command that writes the stored bytes of Kubernetes objects. */
+export function putCommand(invocation: GetInvocation, target: readonly string[], flag: '--put' | '--put-prefix'): string {
+  const accepted = givenSwitches(invocation, ['acceptCluster', 'acceptUnsigned']);
+  return getCommand(invocation, { target, action: [flag, '--kubernetes', ...accepted, ...confirmationArgs(invocation)] });
+}
+
+/** Returns the current command, with the flags that decrypt. */
+export function decryptCommand(invocation: GetInvocation, encryptionConfig = givenKeysOf(invocation)): string {
+  const format = givenSwitches(invocation, ['yaml', 'asStored']);
+  return getCommand(invocation, { action: [...format, '--show-secrets', ...optionalFlag('--encryption-config', encryptionConfig)] });
+}
+
+export function targetArgs(invocation: GetInvocation): string[] {
+  return [...invocation.arguments.slice(1), ...selectionFlags(invocation), ...givenSwitches(invocation, ['allNamespaces', 'base64Key'])];
+}
+
+export function givenKeysOf({ options: { encryptionConfig } }: GetInvocation): string | undefined {
+  return encryptionConfig === undefined ? undefined : resolve(encryptionConfig);
+}
+
+function sourceArgs({ arguments: [reference = ''], options }: GetInvocation): string[] {
+  return [reference, ...optionalFlag('--at', options.at), ...optionalFlag('--revision', options.revision)];
+}
+
+function actionArgs(invocation: GetInvocation): string[] {
+  const switches = givenSwitches(invocation, [...SHOW_FLAGS, ...PUT_FLAGS]);
+  return [...switches, ...optionalFlag('--encryption-config', givenKeysOf(invocation)), ...confirmationArgs(invocation)];
+}
+
+/** The suggested command writes other data than the user has confirmed, so it prompts again if there is a terminal. */
+function confirmationArgs({ options, prompt }: GetInvocation): string[] {
+  return options.yes === true && options.dryRun !== true && prompt === undefined ? ['--yes'] : [];
+}
+
+function givenSwitches({ options }: GetInvocation, names: readonly (keyof GetInvocation['options'])[]): string[] {
+  return names.filter((name) => options[name] === true).map((name) => `--${flagOf(name)}`);
+}

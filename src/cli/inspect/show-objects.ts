@@ -1,0 +1,169 @@
+/** Prints several Kubernetes objects as manifests for `get`. */
+import { usageError, WardenError } from '../../errors.ts';
+import { displayKey } from '../../inspect/display/text.ts';
+import { UnreadableObjects } from '../../inspect/encryption/unreadable-objects.ts';
+import { Instructions } from '../../inspect/objects/instructions.ts';
+import { streamManifests } from '../../inspect/objects/manifests.ts';
+import { findApiServers, onlyApiServer, requireKubernetes } from '../../inspect/objects/registry.ts';
+import { findResourceRanges, type ResourceRange } from '../../inspect/objects/resource-ranges.ts';
+import { DEFAULT_NAMESPACE, type ObjectSelection } from '../../inspect/objects/selection.ts';
+import { count } from '../../util/plural.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
+import type { CommandResult } from '../command.ts';
+import { type Output, printNote } from '../output/terminal.ts';
+import { printable } from '../output/text.ts';
+import type { DeletionHints, Lead } from './deletion-hints.ts';
+import { findRemedies, type ShownData } from './encrypted.ts';
+import type { GetInvocation } from './flags.ts';
+import { applyCommand, putCommand } from './get-command.ts';
+import { isPut } from './shared.ts';
+
+interface ObjectList extends ObjectSelection {
+  readonly registry: string;
+  readonly ranges: readonly ResourceRange[];
+}
+
+const MAX_NAMES = 5;
+
+/** @param hints undefined for the running cluster */
+export async function printObjects(
+  invocation: GetInvocation,
+  selection: ObjectSelection,
+  data: ShownData,
+  hints?: DeletionHints,
+): Promise<CommandResult> {
+  const { options, output, context } = invocation;
+  const asStored = options.asStored === true;
+  if (options.yaml !== true && !asStored) throw await listRefusal(invocation, selection, data, hints);
+  const list = await resolveList(selection, data, context.signal);
+  const instructions = new Instructions();
+  const unreadable = new UnreadableObjects();
+  const hasOwnHint = (namespace: string): boolean => hints !== undefined && namespace === selection.namespace;
+  const wanted = {
+    asStored,
+    showSecrets: options.showSecrets === true,
+    instructions,
+    onlyNeeded: selection.kinds.length === 0,
+    onEncrypted: (key: Buffer, value: Buffer): void => unreadable.add(key, data.keyring.obstacleOf(key, value)),
+    onTerminating(namespace: string): void {
+      if (hasOwnHint(namespace)) return;
+      const search = namespaceCommand(invocation, 'get', namespace);
+      instructions.add(
+        { sentence: `it is being deleted, so only a remnant is left; \`${search}\` finds its state before that` },
+        `Namespace ${namespace}`,
+      );
+    },
+  };
+  let printed = 0;
+  for await (const text of streamManifests(list.ranges, data.side, wanted, context.signal)) {
+    printed += text.length;
+    await output.write(text);
+  }
+  printInstructions(output, instructions);
+  await printUnreadable(invocation, unreadable, data);
+  if (printed === 0) throw await emptyListError(invocation, list, data, hints);
+  await printNamespaceDeletion(list, hints);
+  const hasUnfitKeys =
+    options.encryptionConfig !== undefined && unreadable.groups.some(({ fault }) => fault === 'wrong' || fault === 'missing');
+  return { exitCode: hasUnfitKeys ? 3 : 0 };
+}
+
+async function resolveList(selection: ObjectSelection, { side, name }: ShownData, signal: AbortSignal): Promise<ObjectList> {
+  await requireKubernetes(selection, side, name, signal);
+  const server = onlyApiServer(await findApiServers(selection, side, signal), name);
+  return { ...selection, registry: server.registry, ranges: await findResourceRanges(selection, server, name, signal) };
+}
+
+export function printInstructions(output: Output, instructions: Instructions): void {
+  for (const { message, commands } of instructions.summaries()) {
+    printNote(output, message, 'warning');
+    for (const line of commands) output.err(`  ${printable(line)}`);
+  }
+}
+
+async function printUnreadable(invocation: GetInvocation, { groups, ungrouped }: UnreadableObjects, data: ShownData): Promise<void> {
+  const { output } = invocation;
+  const printed = new Set<string>();
+  for (const group of groups) {
+    const names = group.keys.slice(0, MAX_NAMES).map((key) => displayKey(key));
+    const more = group.count > names.length ? ` and ${group.count - names.length} more` : '';
+    printNote(
+      output,
+      `${names.join(', ')}${more}: objects that Kubernetes has encrypted are missing from the output: ${group.reason}`,
+      'warning',
+    );
+    for (const remedy of await findRemedies(invocation, group, data)) {
+      if (!printed.has(remedy)) output.err(`  ${printable(remedy)}`);
+      printed.add(remedy);
+    }
+  }
+  if (ungrouped > 0)
+    printNote(
+      output,
+      `the output also lacks ${count(ungrouped, 'more encrypted object')}: select one namespace or kind at a time`,
+      'warning',
+    );
+}
+
+async function findNamespaceLeads({ registry, namespace }: ObjectList, hints: DeletionHints | undefined): Promise<Lead[]> {
+  // Kubernetes refuses to delete the default namespace.
+  if (hints === undefined || namespace === undefined || namespace === DEFAULT_NAMESPACE) return [];
+  return hints.findNamespace({ registry, name: namespace });
+}
+
+async function printNamespaceDeletion(list: ObjectList, hints: DeletionHints | undefined): Promise<void> {
+  const [lead] = await findNamespaceLeads(list, hints);
+  const isWholeNamespace = list.kinds.length === 0;
+  if (lead?.kind === 'deleted' || (lead?.kind === 'recreated' && isWholeNamespace)) hints?.print(lead);
+}
+
+async function emptyListError(
+  invocation: GetInvocation,
+  list: ObjectList,
+  { name }: ShownData,
+  hints?: DeletionHints,
+): Promise<WardenError> {
+  const { namespace, kinds, ranges } = list;
+  const where = namespace === undefined ? '' : ` in namespace ${namespace}`;
+  const error = new WardenError('nothing-found', `${name} has no such objects${where}`, { hint: emptyListHint(invocation, list) });
+  if (hints === undefined) return error;
+  if (kinds.length === 0) return hints.explain(error, (await findNamespaceLeads(list, hints))[0]);
+  const lead = await hints.findObjects(ranges.map(({ range }) => range));
+  await printNamespaceDeletion(list, hints);
+  return hints.explain(error, lead);
+}
+
+function emptyListHint(invocation: GetInvocation, { namespace, kinds }: ObjectList): string {
+  if (namespace === undefined) return 'older backups may contain them: `etcd-warden list`';
+  if (kinds.length > 0) return 'to search all namespaces, add -A';
+  return `check the name of the namespace, or search all backups: \`${namespaceCommand(invocation, 'history', namespace)} --all\``;
+}
+
+function namespaceCommand({ options }: GetInvocation, name: 'get' | 'history', namespace: string): string {
+  return command('etcd-warden', name, 'latest', `namespace/${namespace}`, ...optionalFlag('--etcd-prefix', options.etcdPrefix));
+}
+
+/** Builds the error for several objects without --yaml. It is a usage error even if the data has no such objects. */
+async function listRefusal(
+  invocation: GetInvocation,
+  selection: ObjectSelection,
+  data: ShownData,
+  hints?: DeletionHints,
+): Promise<WardenError> {
+  const list = await resolveList(selection, data, invocation.context.signal).catch(() => undefined);
+  if (list !== undefined) await printNamespaceDeletion(list, hints);
+  if (!isPut(invocation))
+    return usageError(
+      'the command can show only one object, such as deployment/web',
+      'add --yaml for all of them, or list them with `etcd-warden keys latest`',
+    );
+  const ranges = selection.kinds.length === 0 ? [] : (list?.ranges ?? []);
+  const puts = ranges.map(({ range }) => `\`${putCommand(invocation, [String(range.from)], '--put-prefix')}\``);
+  const unchanged = puts.length === 0 ? '' : `. If they cannot be decrypted, write the stored bytes: ${puts.join(', ')}`;
+  return usageError(
+    invocation.options.putPrefix === true
+      ? '--put-prefix requires a key prefix'
+      : 'the command can put only one object, such as deployment/web',
+    `to restore all of them: \`${applyCommand(invocation, {})}\`${unchanged}`,
+  );
+}

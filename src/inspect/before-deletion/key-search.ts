@@ -1,0 +1,148 @@
+/** Searches for the last deletion of one key or Kubernetes object. */
+import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
+import type { Keyring } from '../encryption/keyring.ts';
+import { deletionTimeOf, readObject } from '../objects/reader.ts';
+import { changeAt } from '../revisions.ts';
+import type { KeysWithHistory, Past, ReadablePoint } from './past.ts';
+import { type Deletion, isExact, type KeyState, Timeline } from './timeline.ts';
+
+export interface KeyQuery {
+  readonly key: Buffer;
+  readonly keyring: Keyring;
+  /** The key of a namespace is deleted after its objects, so its tombstone does not say when the deletion began. */
+  readonly isNamespace: boolean;
+  /** Whether changes after the opened data count too. */
+  readonly includesLater: boolean;
+}
+
+export interface KeyFate {
+  /** The state in the opened data. Undefined if it could not be read. */
+  readonly opened: KeyState | undefined;
+  readonly newest: KeyState | undefined;
+  readonly deletion: Deletion | undefined;
+  /** The newest data in which the key is intact, unless a deletion follows. */
+  readonly present: ReadablePoint | undefined;
+}
+
+/** A key that exists was rarely deleted before, so only this many backups before its creation are searched. */
+const BACKUPS_BEFORE_CREATION = 3;
+
+/** The key indexes of older backups narrow down which part of the change log is worth reading. */
+export async function findKeyFate(past: Past, query: KeyQuery, signal: AbortSignal): Promise<KeyFate> {
+  const search = new KeySearch(past, query);
+  const { timeline } = search;
+  await past.attempt((limited) => search.readBackup(past.opened, limited), signal);
+  const opened = timeline.newest();
+  const isWanted = opened !== undefined && (opened.kind !== 'intact' || query.includesLater);
+  if (isWanted) {
+    await search.readOlderBackups(opened, signal);
+    await past.attempt((limited) => search.readChangeLog(opened, limited), signal);
+  }
+  const newest = timeline.newest();
+  const present =
+    newest?.kind === 'intact' ? past.lastPointIn({ first: newest.createRevision, last: timeline.knownUntil(newest) }) : undefined;
+  return { opened, newest, present, deletion: isWanted ? search.lastDeletion() : undefined };
+}
+
+class KeySearch {
+  readonly timeline = new Timeline();
+  readonly #past: Past;
+  readonly #query: KeyQuery;
+  readonly #readSegments = new Set<StoredSegment>();
+  #lastTombstone: bigint | undefined;
+
+  constructor(past: Past, query: KeyQuery) {
+    this.#past = past;
+    this.#query = query;
+  }
+
+  /** If no earlier value was seen, a tombstone still proves that the key existed just before. */
+  lastDeletion(): Deletion | undefined {
+    const by = this.#query.isNamespace ? undefined : this.#lastTombstone;
+    return this.timeline.lastDeletion() ?? (by === undefined ? undefined : { intact: { first: by - 1n, last: by - 1n }, by });
+  }
+
+  async readBackup({ directory, held }: KeysWithHistory, signal: AbortSignal): Promise<void> {
+    const { key } = this.#query;
+    const entry = (await directory.find(key, signal)) ?? { key, revisions: [] };
+    const oldest = changeAt(entry, held.first);
+    const first = oldest?.main ?? held.first;
+    const states = oldest === undefined ? [absentAt(first)] : [];
+    // A deletion cannot be taken back, so the values before an intact one need not be read.
+    let intactSince: bigint | undefined;
+    for (const revision of entry.revisions.filter(({ main }) => first <= main && main <= held.last).toReversed()) {
+      if (revision.createRevision === intactSince) continue;
+      const state = this.#stateOf(revision, revision.tombstone ? undefined : await directory.value(entry, revision, signal));
+      states.push(state);
+      if (state.kind !== 'intact') continue;
+      intactSince = state.createRevision;
+      const isLastBeforeDeletion = revision !== changeAt(entry, held.last);
+      if (isLastBeforeDeletion) break;
+    }
+    this.timeline.add({ first, last: held.last }, states);
+  }
+
+  async readOlderBackups(opened: KeyState, signal: AbortSignal): Promise<void> {
+    if (this.timeline.lastDeletion() !== undefined) return;
+    const exists = opened.kind === 'intact';
+    let remaining = exists ? BACKUPS_BEFORE_CREATION : Infinity;
+    const visit = async (keys: KeysWithHistory, limited: AbortSignal): Promise<boolean> => {
+      await this.readBackup(keys, limited);
+      remaining -= 1;
+      return remaining === 0 || this.timeline.lastDeletion() !== undefined;
+    };
+    await this.#past.visitBackups(exists ? opened.createRevision : this.#past.opened.held.last, visit, signal);
+  }
+
+  /** Reads the part around a known deletion first, because the time may not suffice for the rest. */
+  async readChangeLog(opened: KeyState, signal: AbortSignal): Promise<void> {
+    const { held } = this.#past.opened;
+    const known = this.timeline.lastDeletion();
+    if (known !== undefined) await this.#readBetween(known.intact.last, known.by, signal);
+    if (this.#query.includesLater) await this.#readBetween(held.last, undefined, signal);
+    // A key can come and go between two backups.
+    if (opened.kind !== 'intact') await this.#readBetween(known?.by ?? 0n, held.first, signal);
+  }
+
+  async #readBetween(after: bigint, until: bigint | undefined, signal: AbortSignal): Promise<void> {
+    const { key, includesLater } = this.#query;
+    const end = this.#past.opened.held.last;
+    for (const segment of await this.#past.listSegments(after, until, signal)) {
+      const deletion = this.timeline.lastDeletion();
+      if (deletion !== undefined && isExact(deletion) && deletion.by > segment.last) return;
+      if (this.#readSegments.has(segment)) continue;
+      this.#readSegments.add(segment);
+      const last = includesLater || segment.last < end ? segment.last : end;
+      const states = await this.#past.readChanges(
+        segment,
+        ({ main, tombstone }, record) => {
+          if (main > last || !record.key.equals(key)) return undefined;
+          return this.#stateOf({ main, createRevision: record.createRevision }, tombstone ? undefined : record.value);
+        },
+        signal,
+      );
+      if (states !== undefined) this.timeline.add({ first: segment.first, last }, states);
+    }
+  }
+
+  /** @param value undefined for a tombstone */
+  #stateOf({ main, createRevision }: Pick<KeyState, 'main' | 'createRevision'>, value: Buffer | undefined): KeyState {
+    if (value === undefined) {
+      if (main > (this.#lastTombstone ?? 0n)) this.#lastTombstone = main;
+      return absentAt(main);
+    }
+    const { key, keyring, isNamespace } = this.#query;
+    const plain = keyring.plainOf(key, value);
+    if (isNamespace && isEncryptedAtRest(plain)) throw new Error('an encrypted namespace does not show whether it is being deleted');
+    const object = readObject(plain);
+    const deletionTime = object && deletionTimeOf(object);
+    if (deletionTime === undefined) return { main, createRevision, kind: 'intact' };
+    // The timestamp of other kinds is the end of a grace period.
+    return { main, createRevision, kind: 'terminating', deletionTime: isNamespace ? deletionTime : undefined };
+  }
+}
+
+function absentAt(main: bigint): KeyState {
+  return { main, kind: 'absent', createRevision: 0n };
+}

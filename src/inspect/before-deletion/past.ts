@@ -1,0 +1,181 @@
+/** The older backups and the change log of an opened snapshot, as far as they can be read cheaply and within a deadline. */
+import { isEligible } from '../../catalog/eligible.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import { readDatedChanges } from '../../changes/dated-changes.ts';
+import { findRestorePath, nearestRestorable, restorableRanges, type TimeMark } from '../../changes/point-in-time.ts';
+import { firstRevision } from '../../changes/recovery-window.ts';
+import { chooseSegments, coverage, type RevisionRange } from '../../changes/segments/segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { RevisionMark } from '../../format/types.ts';
+import type { KeyValue } from '../../mvcc/key-value.ts';
+import type { Revision } from '../../mvcc/revision.ts';
+import type { Store } from '../../store/types.ts';
+import { raceTimeout } from '../../util/timeouts.ts';
+import { openCopies } from '../copies.ts';
+import { bracketsOf, revisionMarkOf, type TimeBracket } from '../history.ts';
+import { openKeyIndex } from '../index/open.ts';
+import type { KeyDirectory } from '../types.ts';
+import type { Deletion } from './timeline.ts';
+
+export interface PastSources {
+  /** Undefined for a snapshot file. */
+  readonly catalog: Catalog | undefined;
+  readonly stores: readonly Store[];
+  readonly changeStores: readonly Store[];
+  readonly identities: readonly string[] | undefined;
+}
+
+export interface KeysWithHistory {
+  readonly directory: KeyDirectory;
+  readonly held: RevisionRange;
+}
+
+/** Data that `get` can read. */
+export interface ReadablePoint {
+  /** Undefined for a snapshot file. */
+  readonly backup: Backup | undefined;
+  readonly revision: bigint;
+  /** Whether the revision alone selects this data among all backups. */
+  readonly isUnambiguous: boolean;
+}
+
+/** The older backups may take half of it, so that the change log gets its turn. */
+const SEARCH_TIMEOUT_MS = 5000;
+/** Bounds the memory for one segment. */
+const MAX_CHANGES = 200_000;
+
+export class Past {
+  /** False if the time was up, or something could not be read. */
+  isComplete = true;
+  readonly opened: KeysWithHistory;
+  readonly #backup: Backup | undefined;
+  readonly #sources: PastSources;
+  /** Those of the same generation. The revisions of other generations are unrelated. */
+  readonly #backups: readonly Backup[];
+  readonly #marks: RevisionMark[];
+  #segments: readonly StoredSegment[] | undefined;
+  #remainingMs: number;
+
+  /** @param opened its history ends at the revision that the user has selected */
+  constructor(opened: KeysWithHistory, backup: Backup | undefined, sources: PastSources, timeoutMs = SEARCH_TIMEOUT_MS) {
+    this.opened = opened;
+    this.#backup = backup;
+    this.#sources = sources;
+    this.#remainingMs = timeoutMs;
+    const generation = sources.catalog?.backups.filter(({ generationId }) => generationId === backup?.generationId) ?? [];
+    this.#backups = generation.filter((each) => isEligible(each) || each.id === backup?.id);
+    this.#marks = generation.flatMap(({ manifest }) => manifest.marks);
+  }
+
+  /**
+   * Runs one step of a search, for at most this share of the remaining time.
+   * @throws only if the signal aborts
+   */
+  async attempt(work: (signal: AbortSignal) => Promise<void>, signal: AbortSignal, share = 1): Promise<void> {
+    const startMs = performance.now();
+    try {
+      if (this.#remainingMs > 0) await raceTimeout(this.#remainingMs * share, signal, work);
+      else this.isComplete = false;
+    } catch {
+      this.#skip(signal);
+    }
+    this.#remainingMs -= performance.now() - startMs;
+  }
+
+  /** Visits the backups before a revision, newest first, until `visit` returns true. One without a key index is skipped. */
+  async visitBackups(
+    before: bigint,
+    visit: (keys: KeysWithHistory, signal: AbortSignal) => Promise<boolean>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const older = this.#backups.filter(({ manifest }) => BigInt(manifest.revision) < before).toReversed();
+    const visitAll = async (limited: AbortSignal): Promise<void> => {
+      for (const backup of older) {
+        const isDone = await this.#withIndex(backup, (keys) => visit(keys, limited), limited).catch(() => this.#skip(limited));
+        if (isDone === true) return;
+      }
+    };
+    await this.attempt(visitAll, signal, 0.5);
+  }
+
+  /** Returns the segments with changes after `after` and up to `until`, newest first. */
+  async listSegments(after: bigint, until: bigint | undefined, signal: AbortSignal): Promise<StoredSegment[]> {
+    if (this.#backup === undefined) return [];
+    if (this.#segments === undefined) {
+      const { segments, unreachable } = await readStoredChanges(this.#sources.changeStores, this.#backup.cluster, signal);
+      if (unreachable.length > 0) this.isComplete = false;
+      const own = segments.filter(({ generationId }) => generationId === this.#backup?.generationId);
+      this.#segments = coverage(own).flatMap(({ first, last }) => chooseSegments(own, first - 1n, last) ?? []);
+    }
+    return this.#segments.filter(({ first, last }) => last > after && first <= (until ?? first)).toReversed();
+  }
+
+  /**
+   * @param keep receives views into a shared buffer
+   * @returns undefined if the segment cannot be read
+   */
+  async readChanges<Kept>(
+    segment: StoredSegment,
+    keep: (revision: Revision, record: KeyValue) => Kept | undefined,
+    signal: AbortSignal,
+  ): Promise<Kept[] | undefined> {
+    const { changeStores: stores, identities } = this.#sources;
+    const changes: Kept[] = [];
+    const marks = new Set<TimeMark | undefined>();
+    try {
+      for await (const { kept, after, by } of readDatedChanges([segment], { stores, identities, signal }, keep)) {
+        if (changes.length === MAX_CHANGES) return this.#skip(signal);
+        changes.push(kept);
+        marks.add(after).add(by);
+      }
+    } catch {
+      return this.#skip(signal);
+    }
+    for (const mark of marks) if (mark !== undefined) this.#marks.push(revisionMarkOf(mark));
+    return changes;
+  }
+
+  timeOf({ intact, by }: Deletion): TimeBracket {
+    const bracketOf = bracketsOf(this.#marks);
+    return { after: bracketOf(intact.last + 1n).after, before: bracketOf(by).before };
+  }
+
+  /** Returns the last of these revisions that can be read. */
+  lastPointIn(range: RevisionRange): ReadablePoint | undefined {
+    if (this.#backup === undefined)
+      return range.last < this.opened.held.first ? undefined : { backup: undefined, revision: range.last, isUnambiguous: false };
+    const segments = this.#segments ?? [];
+    const bases = this.#backups.map((backup) => ({
+      backup,
+      first: firstRevision(backup.manifest),
+      revision: BigInt(backup.manifest.revision),
+    }));
+    const revision = nearestRestorable(restorableRanges(bases, segments), range.last).before;
+    if (revision === undefined || revision < range.first) return undefined;
+    const newest = this.#sources.catalog?.backups.at(-1);
+    // A backup that contains the revision needs no replay of the change log.
+    const containing = bases.findLast((base) => base.first <= revision && revision <= base.revision)?.backup;
+    if (containing !== undefined) return { backup: containing, revision, isUnambiguous: containing === newest };
+    const backup = findRestorePath(revision, bases, segments)?.base.backup;
+    return backup && { backup, revision, isUnambiguous: isEligible(backup) && backup.generationId === newest?.generationId };
+  }
+
+  async #withIndex(backup: Backup, visit: (keys: KeysWithHistory) => Promise<boolean>, signal: AbortSignal): Promise<boolean | undefined> {
+    const options = { ...this.#sources, signal };
+    const snapshot = await openCopies(backup, options);
+    try {
+      const directory = await openKeyIndex(snapshot, options);
+      if (directory === undefined) return this.#skip(signal);
+      const held = { first: firstRevision(backup.manifest), last: BigInt(backup.manifest.revision) };
+      return await visit({ directory, held }).finally(() => directory.close());
+    } finally {
+      await snapshot.close();
+    }
+  }
+
+  #skip(signal: AbortSignal): undefined {
+    signal.throwIfAborted();
+    this.isComplete = false;
+    return undefined;
+  }
+}

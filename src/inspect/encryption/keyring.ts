@@ -1,0 +1,60 @@
+/** Decrypts values that an API server has encrypted, for display. Plain values exist only in memory. */
+import type { Provider } from '../../kubernetes/encryption/configuration.ts';
+import { type DecryptFault, decryptValue } from '../../kubernetes/encryption/decrypt.ts';
+import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
+import type { PresentKeys } from '../../platform/encryption-config.ts';
+import type { DiffSide } from '../diff.ts';
+import { encryptionOf } from '../display/kubernetes.ts';
+import { safeLine } from '../display/text.ts';
+
+/** Why a value stays encrypted. */
+export interface Obstacle {
+  readonly fault: DecryptFault | 'not-requested' | 'no-configuration';
+  readonly reason: string;
+}
+
+export class Keyring {
+  readonly #files: readonly PresentKeys[] | undefined;
+  readonly #providers: readonly Provider[];
+
+  /** @param files undefined if nothing may be decrypted */
+  constructor(files?: readonly PresentKeys[]) {
+    this.#files = files;
+    this.#providers = (files ?? []).flatMap(({ configuration }) => [...configuration.values()].flat());
+  }
+
+  /** Returns the value itself if it is not encrypted, or cannot be decrypted. */
+  plainOf(key: Buffer, value: Buffer): Buffer {
+    return isEncryptedAtRest(value) ? (decryptValue(this.#providers, key, value).plain ?? value) : value;
+  }
+
+  /** Returns the same keys, with the values of {@link plainOf}. */
+  decrypting(side: DiffSide): DiffSide {
+    if (this.#providers.length === 0) return side;
+    const plainOf = this.plainOf.bind(this);
+    return {
+      async *keys(range, signal) {
+        for await (const found of side.keys(range, signal))
+          yield { ...found, value: async (reading) => plainOf(found.key, await found.value(reading)) };
+      },
+    };
+  }
+
+  /** @param value one that {@link plainOf} has left encrypted */
+  obstacleOf(key: Buffer, value: Buffer): Obstacle {
+    const name = safeLine(encryptionOf(value) ?? '');
+    if (name.startsWith('kms')) return { fault: 'kms', reason: `only the KMS plugin can decrypt ${name}` };
+    if (this.#files === undefined) return { fault: 'not-requested', reason: `${name} is decrypted only with --show-secrets` };
+    if (this.#files.length === 0)
+      return { fault: 'no-configuration', reason: `this host has no readable encryption configuration for ${name}` };
+    const { fault = 'missing' } = decryptValue(this.#providers, key, value);
+    return { fault, reason: keyFaultText(fault, value, [...new Set(this.#files.map(({ source }) => source))].join(' or ')) };
+  }
+}
+
+export function keyFaultText(fault: DecryptFault, value: Buffer, source: string): string {
+  const name = safeLine(encryptionOf(value) ?? '');
+  return fault === 'wrong'
+    ? `the key ${name} of ${source} does not decrypt the data: it is another key with the same name`
+    : `the key ${name} is not among the keys of ${source}`;
+}
