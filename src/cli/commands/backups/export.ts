@@ -2,6 +2,7 @@ import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
 import { sourcesOf } from '../../../catalog/copies.ts';
 import { findBackup } from '../../../catalog/find.ts';
+import { laterInMinuteNote } from '../../../catalog/later-in-minute.ts';
 import { count, shortList } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
@@ -97,6 +98,8 @@ export const definition = defineCommand({
           );
         }
         const backup = findBackup(catalog, reference);
+        const late = laterInMinuteNote(reference, backup);
+        if (late !== undefined) printNote(output, late);
         const { id, suspect, manifest } = backup;
         const identities = await loadIdentities(settings);
         if (suspect !== undefined) printNote(output, `${id} is suspect: ${suspect}`);
