@@ -148,6 +148,7 @@ describe('what --json prints', () => {
     await call('error', ['get', 'latest', '/looks/c', ...inspectArgs], 10);
     await call('history', ['history', 'latest', '/looks/a', '--all', '--values', ...inspectArgs], 0);
     await call('diff', ['diff', first.id, 'latest', ...inspectArgs], 0);
+    await call('diff --summary', ['diff', first.id, 'latest', '--summary', ...inspectArgs], 0);
     await call('diff', ['diff', first.id, 'latest', 'configmaps', '-n', 'default', ...inspectArgs], 0);
     await call('diff', ['diff', 'latest', 'live', '/looks/', '--values', '--endpoints', cluster.endpoints.join(','), ...inspectArgs], 0);
   });
