@@ -35,7 +35,7 @@ export async function loadKeyring(invocation: GetInvocation, sources?: Sources):
   const { loaded, context } = invocation;
   const { findReadingKeys, readGivenKeys, testedFileOf } = await import('../../inspect/encryption/configurations.ts');
   const given = givenKeysOf(invocation);
-  if (given !== undefined) return new Keyring([await readGivenKeys(given)]);
+  if (given !== undefined) return new Keyring(await readGivenKeys(given));
   const settings = sources?.cluster === undefined ? settingsForFile(loaded) : clusterSettings(loaded, sources.cluster);
   const tested = testedFileOf(sources?.catalog?.backups ?? []);
   const query = { urls: settings?.endpoints ?? [], configured: settings?.kubernetes.encryptionConfig, tested };

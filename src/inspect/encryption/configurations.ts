@@ -4,11 +4,13 @@ import type { Backup } from '../../catalog/types.ts';
 import { asError, usageError } from '../../errors.ts';
 import type { KubernetesNeeds } from '../../format/types.ts';
 import { type EncryptionConfiguration, parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
+import { decryptValue } from '../../kubernetes/encryption/decrypt.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
 import { findApiServerFiles, type PresentKeys, readHostFile } from '../../platform/encryption-config.ts';
 import { isMissing } from '../../platform/instances/files.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { registryOf } from '../objects/selection.ts';
+import type { ReadingKeys } from './keyring.ts';
 
 export interface HostQuery {
   /** The client URLs of the cluster. */
@@ -43,16 +45,16 @@ export async function findLiveKeys(query: HostQuery, signal: AbortSignal): Promi
 }
 
 /** Returns every configuration that may decrypt a value, whether or not it is in use. */
-export async function findReadingKeys(query: HostQuery, signal: AbortSignal): Promise<PresentKeys[]> {
+export async function findReadingKeys(query: HostQuery, signal: AbortSignal): Promise<ReadingKeys> {
   const found = [...(await readServerKeys(query, signal)), ...(await readNamedFile(query))];
-  return found.flatMap(({ source, configuration }) => (configuration === undefined ? [] : { source, configuration }));
+  return readingKeysOf(found.flatMap(({ source, configuration }) => (configuration === undefined ? [] : { source, configuration })));
 }
 
 /**
  * @param path absolute
  * @throws WardenError `usage`
  */
-export async function readGivenKeys(path: string): Promise<PresentKeys> {
+export async function readGivenKeys(path: string): Promise<ReadingKeys> {
   const hint = "give the path of the API server's EncryptionConfiguration, or of an older copy";
   const text = await readHostFile(path);
   if (text === undefined) {
@@ -60,10 +62,16 @@ export async function readGivenKeys(path: string): Promise<PresentKeys> {
     throw usageError(`--encryption-config: ${path} ${problem}`, hint);
   }
   try {
-    return { source: path, configuration: parseConfiguration(text) };
+    return readingKeysOf([{ source: path, configuration: parseConfiguration(text) }]);
   } catch (error) {
     throw usageError(`${path} is not a valid encryption configuration: ${asError(error).message}`, hint);
   }
+}
+
+/** For reading, a key counts whichever kinds it is configured for. */
+function readingKeysOf(files: readonly PresentKeys[]): ReadingKeys {
+  const providers = files.flatMap(({ configuration }) => [...configuration.values()].flat());
+  return { sources: [...new Set(files.map(({ source }) => source))], decrypt: (key, value) => decryptValue(providers, key, value) };
 }
 
 async function readServerKeys({ urls }: HostQuery, signal: AbortSignal): Promise<ServerKeys[]> {

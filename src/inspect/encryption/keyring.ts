@@ -1,8 +1,6 @@
 /** Decrypts values that an API server has encrypted, for display. Plain values exist only in memory. */
-import type { Provider } from '../../kubernetes/encryption/configuration.ts';
-import { type DecryptFault, decryptValue } from '../../kubernetes/encryption/decrypt.ts';
+import type { Decrypted, DecryptFault } from '../../kubernetes/encryption/decrypt.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
-import type { PresentKeys } from '../../platform/encryption-config.ts';
 import type { DiffSide } from '../diff.ts';
 import { encryptionOf } from '../display/kubernetes.ts';
 import { safeLine } from '../display/text.ts';
@@ -13,24 +11,29 @@ export interface Obstacle {
   readonly reason: string;
 }
 
-export class Keyring {
-  readonly #files: readonly PresentKeys[] | undefined;
-  readonly #providers: readonly Provider[];
+/** The ciphers are loaded together with the keys, so that other commands start without them. */
+export interface ReadingKeys {
+  /** The files, for messages. */
+  readonly sources: readonly string[];
+  readonly decrypt: (key: Buffer, value: Buffer) => Decrypted;
+}
 
-  /** @param files undefined if nothing may be decrypted */
-  constructor(files?: readonly PresentKeys[]) {
-    this.#files = files;
-    this.#providers = (files ?? []).flatMap(({ configuration }) => [...configuration.values()].flat());
+export class Keyring {
+  readonly #keys: ReadingKeys | undefined;
+
+  /** @param keys undefined if nothing may be decrypted */
+  constructor(keys?: ReadingKeys) {
+    this.#keys = keys;
   }
 
   /** Returns the value itself if it is not encrypted, or cannot be decrypted. */
   plainOf(key: Buffer, value: Buffer): Buffer {
-    return isEncryptedAtRest(value) ? (decryptValue(this.#providers, key, value).plain ?? value) : value;
+    return isEncryptedAtRest(value) ? (this.#keys?.decrypt(key, value).plain ?? value) : value;
   }
 
   /** Returns the same keys, with the values of {@link plainOf}. */
   decrypting(side: DiffSide): DiffSide {
-    if (this.#providers.length === 0) return side;
+    if (this.#keys === undefined) return side;
     const plainOf = this.plainOf.bind(this);
     return {
       async *keys(range, signal) {
@@ -44,11 +47,11 @@ export class Keyring {
   obstacleOf(key: Buffer, value: Buffer): Obstacle {
     const name = safeLine(encryptionOf(value) ?? '');
     if (name.startsWith('kms')) return { fault: 'kms', reason: `only the KMS plugin can decrypt ${name}` };
-    if (this.#files === undefined) return { fault: 'not-requested', reason: `${name} is decrypted only with --show-secrets` };
-    if (this.#files.length === 0)
+    if (this.#keys === undefined) return { fault: 'not-requested', reason: `${name} is decrypted only with --show-secrets` };
+    if (this.#keys.sources.length === 0)
       return { fault: 'no-configuration', reason: `this host has no readable encryption configuration for ${name}` };
-    const { fault = 'missing' } = decryptValue(this.#providers, key, value);
-    return { fault, reason: keyFaultText(fault, value, [...new Set(this.#files.map(({ source }) => source))].join(' or ')) };
+    const { fault = 'missing' } = this.#keys.decrypt(key, value);
+    return { fault, reason: keyFaultText(fault, value, this.#keys.sources.join(' or ')) };
   }
 }
 
