@@ -4,7 +4,7 @@ import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import type { Keyring } from '../encryption/keyring.ts';
 import { deletionTimeOf, readObject } from '../objects/reader.ts';
 import { changeAt } from '../revisions.ts';
-import type { KeysWithHistory, Past, ReadablePoint } from './past.ts';
+import type { Keep, KeysWithHistory, Past, ReadablePoint } from './past.ts';
 import { type Deletion, isExact, type KeyState, Timeline } from './timeline.ts';
 
 export interface KeyQuery {
@@ -108,22 +108,25 @@ class KeySearch {
   async #readBetween(after: bigint, until: bigint | undefined, signal: AbortSignal): Promise<void> {
     const { key, includesLater } = this.#query;
     const end = this.#past.opened.held.last;
-    for (const segment of await this.#past.listSegments(after, until, signal)) {
-      const deletion = this.timeline.lastDeletion();
-      if (deletion !== undefined && isExact(deletion) && deletion.by > segment.last) return;
-      if (this.#readSegments.has(segment)) continue;
+    const isSelected = (revision: bigint): boolean => includesLater || revision <= end;
+    const keep: Keep<KeyState> = ({ main, tombstone }, record) => {
+      if (!isSelected(main) || !record.key.equals(key)) return undefined;
+      return this.#stateOf({ main, createRevision: record.createRevision }, tombstone ? undefined : record.value);
+    };
+    const listed = await this.#past.listSegments(after, until, signal);
+    const unread = listed.filter((segment) => !this.#readSegments.has(segment) && !this.#isSettledAfter(segment.last));
+    for await (const { segment, changes } of this.#past.readChanges(unread, keep, signal)) {
+      const { first, last } = segment;
       this.#readSegments.add(segment);
-      const last = includesLater || segment.last < end ? segment.last : end;
-      const states = await this.#past.readChanges(
-        segment,
-        ({ main, tombstone }, record) => {
-          if (main > last || !record.key.equals(key)) return undefined;
-          return this.#stateOf({ main, createRevision: record.createRevision }, tombstone ? undefined : record.value);
-        },
-        signal,
-      );
-      if (states !== undefined) this.timeline.add({ first: segment.first, last }, states);
+      if (changes !== undefined) this.timeline.add({ first, last: isSelected(last) ? last : end }, changes);
+      if (this.#isSettledAfter(first - 1n)) return;
     }
+  }
+
+  /** Whether the changes up to this revision can no longer alter the result. */
+  #isSettledAfter(revision: bigint): boolean {
+    const deletion = this.timeline.lastDeletion();
+    return deletion !== undefined && isExact(deletion) && deletion.by > revision;
   }
 
   /** @param value undefined for a tombstone */

@@ -4,11 +4,13 @@ import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import { findRestorePath, nearestRestorable, restorableRanges, type TimeMark } from '../../changes/point-in-time.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';
+import { decodingBytesOf } from '../../changes/segments/prefetch.ts';
 import { chooseSegments, coverage, type RevisionRange } from '../../changes/segments/segments.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { RevisionMark } from '../../format/types.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import type { Revision } from '../../mvcc/revision.ts';
+import { readAhead } from '../../store/read/read-ahead.ts';
 import type { Store } from '../../store/types.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { openCopies } from '../copies.ts';
@@ -38,6 +40,9 @@ export interface ReadablePoint {
   /** Whether the revision alone selects this data among all backups. */
   readonly isUnambiguous: boolean;
 }
+
+/** Receives views into a shared buffer, and returns the part to keep. */
+export type Keep<Kept> = (revision: Revision, record: KeyValue) => Kept | undefined;
 
 /** The older backups may take half of it, so that the change log gets its turn. */
 const SEARCH_TIMEOUT_MS = 5000;
@@ -111,14 +116,23 @@ export class Past {
   }
 
   /**
-   * @param keep receives views into a shared buffer
-   * @returns undefined if the segment cannot be read
+   * Reads several segments at once, because an hour has 180 of them. Yields them in the given order, without `changes` if
+   * one cannot be read.
    */
-  async readChanges<Kept>(
-    segment: StoredSegment,
-    keep: (revision: Revision, record: KeyValue) => Kept | undefined,
+  readChanges<Kept>(
+    segments: readonly StoredSegment[],
+    keep: Keep<Kept>,
     signal: AbortSignal,
-  ): Promise<Kept[] | undefined> {
+  ): AsyncIterable<{ readonly segment: StoredSegment; readonly changes: Kept[] | undefined }> {
+    const options = { signal, bytesOf: decodingBytesOf };
+    return readAhead(
+      segments,
+      async (segment, reading) => ({ segment, changes: await this.#readSegment(segment, keep, reading) }),
+      options,
+    );
+  }
+
+  async #readSegment<Kept>(segment: StoredSegment, keep: Keep<Kept>, signal: AbortSignal): Promise<Kept[] | undefined> {
     const { changeStores: stores, identities } = this.#sources;
     const changes: Kept[] = [];
     const marks = new Set<TimeMark | undefined>();

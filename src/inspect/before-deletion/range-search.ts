@@ -1,11 +1,9 @@
 /** Searches for the last state before keys with a prefix, or objects of a kind, were deleted. */
-import type { KeyValue } from '../../mvcc/key-value.ts';
-import type { Revision } from '../../mvcc/revision.ts';
 import { type CountedChange, DeletionSearch } from '../deletions.ts';
 import { differences, noDifferences, snapshotSide } from '../diff.ts';
 import { isInRange } from '../range.ts';
 import type { KeyRange } from '../types.ts';
-import type { KeysWithHistory, Past } from './past.ts';
+import type { Keep, KeysWithHistory, Past } from './past.ts';
 import { type Deletion, isExact } from './timeline.ts';
 
 export interface RangeDeletion extends Deletion {
@@ -37,13 +35,13 @@ export async function findRangeDeletion(past: Past, ranges: readonly KeyRange[],
     const after = found?.intact.last ?? 0n;
     const until = found?.by ?? opened.held.last;
     const search = new DeletionSearch();
-    const keep = ({ main, tombstone }: Revision, { key, version }: KeyValue): CountedChange | undefined => {
+    const keep: Keep<CountedChange> = ({ main, tombstone }, { key, version }) => {
       const isCounted = (tombstone || version === 1n) && after < main && main <= until;
       return isCounted && ranges.some((range) => isInRange(key, range)) ? { main, tombstone, version } : undefined;
     };
     // With only a part of the changes, the result could be a state in the middle of the deletion.
-    for (const segment of await past.listSegments(after, until, limited)) {
-      const changes = await past.readChanges(segment, keep, limited);
+    const segments = await past.listSegments(after, until, limited);
+    for await (const { changes } of past.readChanges(segments, keep, limited)) {
       if (changes === undefined) return;
       for (const change of changes) search.add(change);
     }
