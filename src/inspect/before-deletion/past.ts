@@ -181,7 +181,11 @@ export class Past {
       const directory = await openKeyIndex(snapshot, options);
       if (directory === undefined) return this.#skip(signal);
       const held = { first: firstRevision(backup.manifest), last: BigInt(backup.manifest.revision) };
-      return await visit({ directory, held }).finally(() => directory.close());
+      try {
+        return await visit({ directory, held });
+      } finally {
+        await directory.close();
+      }
     } finally {
       await snapshot.close();
     }
