@@ -1,5 +1,7 @@
 /** Writes to standard output and standard error. */
+import { fstatSync, statSync } from 'node:fs';
 import { styleText } from 'node:util';
+import { orUndefined } from '../../util/fallback.ts';
 import { type Paint, printable } from './text.ts';
 
 /** Tests substitute their own implementation. */
@@ -17,6 +19,8 @@ export interface Output {
   rewrite(text: string): void;
   /** True if standard output is a terminal, which must not receive binary data. */
   readonly terminal: boolean;
+  /** Whether standard output is /dev/null. */
+  readonly isDiscarded?: () => boolean;
   /** The width of standard output in columns, or Infinity if it is not a terminal. */
   readonly width: number;
   /** The width of standard error in columns. */
@@ -54,12 +58,18 @@ export function terminalOutput(
     err: (text) => void stderr.write(`${text}\n`),
     rewrite: (text) => void stderr.write(`\r\u001b[K${text}`),
     terminal: stdout.isTTY,
+    isDiscarded: () => isNullDevice(stdout),
     width: widthOf(stdout),
     errWidth: widthOf(stderr),
     live,
     style: paintFor(stderr),
     paint: paintFor(stdout),
   };
+}
+
+function isNullDevice({ fd }: NodeJS.WriteStream & { readonly fd?: number }): boolean {
+  const file = fd === undefined ? undefined : orUndefined(() => fstatSync(fd));
+  return file?.isCharacterDevice() === true && file.rdev === orUndefined(() => statSync('/dev/null').rdev);
 }
 
 /** Prints a note that is not part of the result. */

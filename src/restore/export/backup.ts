@@ -7,6 +7,7 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, refused, WardenError } from '../../errors.ts';
 import { dataKey } from '../../format/object-keys.ts';
+import { storesInOrder } from '../../inspect/copies.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
 import { command } from '../../util/quote.ts';
 import type { Store } from '../../store/types.ts';
@@ -18,7 +19,12 @@ export interface ExportSink {
   write(block: Buffer): Promise<void>;
   /** Discards what was written, so that another copy can be tried. Returns false if that is impossible. */
   restart(): Promise<boolean>;
+  /** The export only tests whether a restore can read the backup, so it tries the same copies in the same order. */
+  readonly isReadCheck?: boolean;
 }
+
+/** For `export ID - > /dev/null`, which plans run before they stop etcd. */
+export const DISCARDING_SINK: ExportSink = { write: () => Promise.resolve(), restart: () => Promise.resolve(true), isReadCheck: true };
 
 export interface ExportResult {
   readonly source: string;
@@ -27,7 +33,7 @@ export interface ExportResult {
   readonly sha256: string;
 }
 
-const FATAL_ERROR_CODES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed', 'key-missing']);
+const DISK_ERROR_CODES: ReadonlySet<string> = new Set(['disk-full', 'disk-failed']);
 
 /** @throws WardenError `nothing-found` when no store has a complete copy, or the last error */
 export async function exportBackup(
@@ -40,8 +46,10 @@ export async function exportBackup(
   const { manifest, id, cluster } = backup;
   const { bytes: totalBytes, encryption } = manifest.stored;
   const key = dataKey(cluster, id, encryption);
+  const { isReadCheck = false } = sink;
+  const sources = isReadCheck ? storesInOrder(backup, { stores }).map(({ name }) => name) : sourcesOf(backup);
   let failure: Error | undefined;
-  for (const name of sourcesOf(backup)) {
+  for (const name of sources) {
     const store = stores.find((each) => each.name === name);
     if (store === undefined) continue;
     if (failure !== undefined && !(await sink.restart())) break;
@@ -54,7 +62,9 @@ export async function exportBackup(
     } catch (thrown) {
       signal.throwIfAborted();
       failure = asError(thrown);
-      if (!(failure instanceof WardenError) || FATAL_ERROR_CODES.has(failure.code)) throw failure;
+      if (!(failure instanceof WardenError) || failure.code === 'key-missing') throw failure;
+      const mayBeOutputError = !isReadCheck && DISK_ERROR_CODES.has(failure.code);
+      if (mayBeOutputError) throw failure;
       logger.warn({ id, store: name, err: failure }, 'failed to export this copy');
     }
   }

@@ -39,6 +39,7 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
 
 function fetchSteps({ source }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   const original = source.stores[0]?.address ?? source.name;
+  const otherCopies = source.stores.every(({ local }) => local) ? source.stores.slice(1).map(({ address }) => address) : [];
   return members
     .filter(({ fetch }) => fetch.length > 0)
     .map((member) =>
@@ -49,10 +50,12 @@ function fetchSteps({ source }: PlanInput, members: readonly MemberPlan[]): Plan
         where: `this host, for ${member.name}`,
         member: member.name,
         commands: member.fetch,
-        notes:
-          member.here === undefined
-            ? [`if the member is on this host, skip this step and use ${original} instead of the copy in its restore command`]
-            : [],
+        notes: [
+          member.here === undefined &&
+            `if the member is on this host, skip this step and use ${original} instead of the copy in its restore command`,
+          otherCopies.length > 0 &&
+            `if the next step finds this copy damaged, repeat this step with ${otherCopies.join(' or ')} in place of ${original}`,
+        ].filter((note) => note !== false),
       }),
     );
 }
