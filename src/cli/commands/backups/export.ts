@@ -105,8 +105,8 @@ export const definition = defineCommand({
         if (suspect !== undefined) printNote(output, `${id} is suspect: ${suspect}`);
         const { readStoredManifest } = await import('../../../backup/transfer/copy.ts');
         const holder = stores.find(({ name }) => name === sourcesOf(backup)[0]);
-        const isSigned = manifest.signature !== undefined && holder !== undefined;
-        const signed = isSigned ? await readStoredManifest(manifest, holder, context.signal) : undefined;
+        const savesSignature = path !== STDOUT && manifest.signature !== undefined && holder !== undefined;
+        const signed = savesSignature ? await readStoredManifest(manifest, holder, context.signal) : undefined;
         return save(invocation, path, { bytes: manifest.plain.bytes, suspect, signed }, (sink) =>
           exportBackup(backup, stores, sink, identities, context),
         );
@@ -131,6 +131,10 @@ async function save(
   { bytes: expectedBytes, suspect, signed, assurance = 'verified' }: SnapshotToSave,
   work: (sink: ExportSink) => Promise<ExportResult>,
 ): Promise<CommandResult> {
+  if (path === STDOUT && output.isDiscarded?.() === true) {
+    await work((await import('../../../restore/export/backup.ts')).DISCARDING_SINK);
+    return {};
+  }
   if (path === STDOUT) {
     let started = false;
     const write = (block: Buffer): Promise<void> => {
