@@ -3,6 +3,7 @@ import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
+import { readPreference } from '../../config/load/preferred-file.ts';
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
 import { printNote } from '../output/terminal.ts';
@@ -24,7 +25,9 @@ export interface CommandConfig {
  * and their environment variables are ignored. An etcd of this host is detected only if no connection is configured.
  * @throws ConfigError
  */
-export async function loadCommandConfig(request: CommandRequest): Promise<CommandConfig> {
+export async function loadCommandConfig(given: CommandRequest): Promise<CommandConfig> {
+  const preference = readPreference(loadInputOf(given));
+  const request = { ...given, options: { ...given.options, ...preference.overrides } };
   const input = loadInputOf(request);
   const configured = loadConfig(input);
   const local = await detectEtcd(request, configured);
@@ -34,7 +37,7 @@ export async function loadCommandConfig(request: CommandRequest): Promise<Comman
   const loaded = await followService(onHost, input, request);
   return {
     loaded,
-    flagWarnings: ignoredFlagWarningsOf(request),
+    flagWarnings: [...preference.warnings, ...ignoredFlagWarningsOf(request)],
     local,
     options: withConfigFlag(request.options, loaded.config.file),
     loadWithStores: () => loadWithStores(request, loaded),
