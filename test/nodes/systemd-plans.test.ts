@@ -46,7 +46,8 @@ function hostsOf({ where, member }: RestorePlan['steps'][number]): readonly Syst
 async function follow({ steps }: Pick<RestorePlan, 'steps'>): Promise<string> {
   const output: string[] = [];
   for (const step of steps) {
-    const lines = step.notes.flatMap((note) => note.split('\n').slice(1));
+    const notes = step.notes.filter((note) => !note.includes('new or reinstalled host'));
+    const lines = notes.flatMap((note) => note.split('\n').slice(1));
     if (step.name === 'prepare-hosts') for (const line of lines) await a.sh(line);
     for (const host of hostsOf(step)) {
       if (step.name === 'configure') await host.sh('cat >>/etc/default/etcd', { input: `${lines.join('\n')}\n` });
@@ -86,6 +87,21 @@ test('a plan restores the members that joined after the backup, and a host witho
   expect(await follow(plan)).not.toContain('STILL SERVES');
   await expectOneCluster('saved');
   expect(await b.sh(`stat -c %a ${IDENTITY}`)).toMatch(/^[46]00$/m);
+});
+
+test('a host with the same configuration uses it, beside one whose configuration has another store', async () => {
+  const path = '/etc/etcd-warden/config.yaml';
+  const config = await a.read(path);
+  await b.write(path, config);
+  await c.write(path, config.replace(/bucket: .*/, 'bucket: other'));
+  const plan = await planOf(ofOneMember);
+  const check = `exec 2>&1; ${plan.steps.findLast(({ name }) => name === 'prepare-hosts')!.commands[0]}`;
+  const env = { AWS_EC2_METADATA_DISABLED: 'true' };
+  expect(await b.sh(check, { env })).not.toContain('using the flags');
+  expect(await c.sh(check, { env })).toContain('it has other stores');
+  await follow(plan);
+  await expectOneCluster('saved');
+  for (const host of [b, c]) await host.sh(`rm ${path}`);
 });
 
 test("a clone's plan does not stop the original, even with its member name or on its host", async () => {

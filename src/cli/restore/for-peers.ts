@@ -32,12 +32,15 @@ export async function readPeerSource({ invocation, settings, inputs }: PlanCall,
   // A proxy from the configuration file, or with a password, is not among the flags.
   const proxyFlags = portable.stores.flatMap((store) => (store.type === 'local' || store.proxy === undefined ? [] : `${store.type}-proxy`));
   const hiddenProxies = proxyFlags.filter((flag) => !given.includes(`--${flag}`)).map(envNameOfFlag);
+  const isEncryptedFile = backup === undefined && encrypted;
+  const { config, selected } = invocation.loaded;
+  const file = shared.length > 0 || isEncryptedFile ? config.file : undefined;
   return {
     flags: [...portable.flags, ...given, ...keys.files.flatMap(({ flag, path }) => [flag, path])],
     files: [...new Set([...keys.files.map(({ path }) => path), ...caFiles])],
     variables: [...keys.variables, ...hiddenProxies],
     needsOwnLogin: portable.stores.length > 0 && !keys.hasStoreKeys,
-    config: shared.length === 0 ? undefined : invocation.loaded.config.file,
+    config: file === undefined ? undefined : { file, stores: selected.from },
     segments,
   };
 }

@@ -66,9 +66,8 @@ describe('the plan text', () => {
          would serve an empty database without any error
          note: etcd rejects a setting that is given as both a flag and an environment variable, such as
          --name and ETCD_NAME
-         note: keep listen-peer-urls and listen-client-urls. Only for a new host or address, set them to
-         the advertised URLs, with an IP address
-         note: these settings must be set; keep all other settings, such as certificates and the quota
+         note: these settings must be set; keep all other settings, such as listen URLs, certificates and
+         the quota
 
           --name=m1
           --data-dir=/var/lib/etcd
@@ -77,6 +76,12 @@ describe('the plan text', () => {
           --initial-cluster=m1=http://10.0.0.1:2380
           --initial-cluster-token=restore-11a379cb7a5eaa83b256a882
           --initial-cluster-state=existing
+
+         note: an existing host keeps its listen URLs. Only on a new or reinstalled host, or for a new
+         address, set these, and add any URL that local clients use
+
+          --listen-peer-urls=http://10.0.0.1:2380
+          --listen-client-urls=http://10.0.0.1:2379
 
           systemctl daemon-reload
 

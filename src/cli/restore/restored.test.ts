@@ -132,7 +132,9 @@ describe('the result of a restore', () => {
     const moved = { platform: 'systemd', members: ONE, into: 'beside stopped' } as const;
     expect(settingsIn(screenOf(moved))).toEqual(['ETCD_DATA_DIR', 'ETCD_INITIAL_CLUSTER_STATE']);
     const unknown = screenOf({ ...moved, host: { nextSettings: {} } });
-    expect(settingsIn(unknown)).toHaveLength(6);
+    const [forEveryHost = '', forNewHost = ''] = unknown.split('only a new or reinstalled host');
+    expect(settingsIn(forEveryHost)).toHaveLength(6);
+    expect(settingsIn(forNewHost)).toEqual(['ETCD_LISTEN_PEER_URLS', 'ETCD_LISTEN_CLIENT_URLS']);
     expect(rowsOf(unknown), unknown).toBeLessThanOrEqual(SCREEN_ROWS);
   });
 

@@ -30,6 +30,7 @@ export function planInputOf(
   // If no peer URL belongs to this host, names may resolve differently here, so it is unknown which members are local.
   const hasLocalMember = everyTarget.some(({ here }) => here);
   const hasConfiguredCredentials = context.config.file !== undefined && inputs.isDetected !== true;
+  const { peers, endpoints } = prepared.running.found;
   return {
     time: context.now().toISOString(),
     source: planSource(options, prepared, inputs),
@@ -54,6 +55,7 @@ export function planInputOf(
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
     oldMembers: prepared.summary?.members,
     replacement: prepared.replacement,
+    livePeerUrls: [...peers.map(({ url }) => url), ...endpoints.flatMap(({ peerUrls }) => peerUrls)],
     endpoints: (inputs.access?.endpoints ?? []).filter((endpoint) => !prepared.running.foreign.includes(endpoint)),
     owner: options.owner,
     acceptSuspect: options.acceptSuspect,

@@ -6,9 +6,9 @@ import {
   containerVolumeNotes,
   FORMS,
   isInContainer,
-  LISTENER_NOTE,
   manifestLine,
   manifestPairsOf,
+  newHostPairsOf,
   type Pair,
   pairsOf,
   servicePairsOf,
@@ -52,9 +52,15 @@ function serviceChanges(input: PlanInput, member: MemberPlan, current: UsedSetti
   const setThem = {
     title: `Set these${owner} in ${location}, and keep its other settings`,
     commands: changed.map(FORMS[form]),
-    notes: [...conflictNotes(changed, form, current), ...(current === undefined ? [LISTENER_NOTE] : [])],
+    notes: [...conflictNotes(changed, form, current), ...(current === undefined ? newHostNotes(input, member) : [])],
   };
   return [...volumes, setThem, ...(isInUnit ? [{ title: 'Reload the unit', commands: ['systemctl daemon-reload'] }] : [])];
+}
+
+/** The settings are in the sentence, because the result of a restore must fit one screen. */
+function newHostNotes(input: PlanInput, member: MemberPlan): string[] {
+  const settings = newHostPairsOf(input, member).map(FORMS[input.form ?? 'flag']);
+  return settings.length === 0 ? [] : [`only a new or reinstalled host needs ${settings.join(' and ')}`];
 }
 
 function manifestChanges(input: PlanInput, member: MemberPlan, current: UsedSettings | undefined, owner: string): Step[] {

@@ -1,5 +1,6 @@
 /** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
 import { dirname } from 'node:path';
+import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { setAsideCommand, swapCommand } from '../../platform/data-commands.ts';
 import { isWithin } from '../../util/mounts.ts';
@@ -21,6 +22,15 @@ export const KEYS_DIR = '/etc/etcd-warden-keys';
 /** Builds an etcd-warden command that reads the backup. Each one names the keys, so that it also works in a new shell. */
 export function sourceCommand({ fromPod }: PlanInput, ...args: readonly string[]): string {
   return `${(fromPod?.keys.length ?? 0) > 0 ? `CREDENTIALS_DIRECTORY=${KEYS_DIR} ` : ''}${command('etcd-warden', ...args)}`;
+}
+
+/** Like {@link sourceCommand}, for arguments from {@link sourceOn}. Another host uses its own configuration if that is the same. */
+export function sourceCommandOn(input: PlanInput, here: boolean, args: readonly string[]): string {
+  const config = here ? undefined : input.peers?.config;
+  if (config === undefined) return sourceCommand(input, ...args);
+  const selection = config.stores.length === 0 ? [] : [`${PREFER_STORES}=${quote(config.stores.join(','))}`];
+  // With `env`, the line works after `sudo`, and does not look like one of etcd's settings.
+  return ['env', `${PREFER_CONFIG}=${quote(config.file)}`, ...selection, sourceCommand(input, ...args)].join(' ');
 }
 
 export function needsCopyToHosts({ source }: PlanInput): boolean {

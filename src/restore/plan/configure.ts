@@ -1,9 +1,12 @@
 /** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
+import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { changeHostPath, heldPathOf } from '../../platform/static-pods.ts';
 import { variableOf } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
 import { assignment, quote } from '../../util/quote.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL } from '../build/targets.ts';
+import { listenUrls } from './members.ts';
+import { hostOf } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
 import { keepsUnseenSettings } from './docker.ts';
@@ -42,7 +45,7 @@ export function configureSteps(input: PlanInput, members: readonly MemberPlan[])
         notes: ['keep its other settings, such as certificates and the quota', ...staleWalNotes(input)],
       }),
     ];
-  if (platform !== 'kubeadm') return settingsSteps(members, serviceSettingsOf(input, members));
+  if (platform !== 'kubeadm') return settingsSteps(members, serviceSettingsOf(input));
   const volumes = volumeSteps(input, members);
   const isComplete = volumes.length > 0 && members.every(hasDefaultIdentity) && staleWalNotes(input).length === 0;
   return isComplete ? volumes : [...volumes, ...settingsSteps(members, manifestSettingsOf(input, members))];
@@ -53,6 +56,7 @@ interface SettingsForm extends Pick<PlanStep, 'why' | 'commands' | 'notes'> {
   /** Introduces the settings. */
   readonly heading: string;
   readonly pairsOf: (member: MemberPlan) => Pair[];
+  readonly newHostPairsOf?: (member: MemberPlan) => Pair[];
   readonly write: (setting: Pair) => string;
 }
 
@@ -60,10 +64,22 @@ function settingsSteps(members: readonly MemberPlan[], { why, commands, notes, h
   const common = { ...COMMON, why };
   const all = members.map((member) => ({ member, pairs: form.pairsOf(member) }));
   const lines = (title: string, pairs: readonly Pair[]): string => [title, ...pairs.map(form.write)].join('\n');
+  const newHostNotes = (member: MemberPlan): string[] => {
+    const pairs = form.newHostPairsOf?.(member) ?? [];
+    return pairs.length === 0 ? [] : [lines(NEW_HOST_NOTE, pairs)];
+  };
   const [first] = all;
   if (all.length === 1 && first !== undefined) {
     const { member, pairs } = first;
-    return [step({ ...common, where: whereOf(member), member: member.name, commands, notes: [...notes, lines(heading, pairs)] })];
+    return [
+      step({
+        ...common,
+        where: whereOf(member),
+        member: member.name,
+        commands,
+        notes: [...notes, lines(heading, pairs), ...newHostNotes(member)],
+      }),
+    ];
   }
 
   const isShared = ([name, value]: Pair): boolean =>
@@ -72,12 +88,17 @@ function settingsSteps(members: readonly MemberPlan[], { why, commands, notes, h
     step({ ...common, where: EACH_MEMBER_HOST, commands, notes: [...notes, lines(heading, (first?.pairs ?? []).filter(isShared))] }),
     ...all.map(({ member, pairs }) => {
       const own = pairs.filter((pair) => !isShared(pair));
-      return step({ ...common, where: whereOf(member), member: member.name, notes: [lines('also, for this member', own)] });
+      return step({
+        ...common,
+        where: whereOf(member),
+        member: member.name,
+        notes: [lines('also, for this member', own), ...newHostNotes(member)],
+      });
     }),
   ];
 }
 
-function serviceSettingsOf(input: PlanInput, members: readonly MemberPlan[]): SettingsForm {
+function serviceSettingsOf(input: PlanInput): SettingsForm {
   const { platform, settings, form = 'flag' } = input;
   const conflict =
     form === 'file'
@@ -88,9 +109,10 @@ function serviceSettingsOf(input: PlanInput, members: readonly MemberPlan[]): Se
   return {
     why: COMMON.why,
     commands: areInUnit ? ['systemctl daemon-reload'] : [],
-    notes: [conflict, ...newListenerNotes(input, members), ...containerVolumeNotes(input), ...staleWalNotes(input)],
-    heading: `these settings must be ${where}; keep all other settings, such as certificates and the quota`,
+    notes: [conflict, ...containerVolumeNotes(input), ...staleWalNotes(input)],
+    heading: `these settings must be ${where}; keep all other settings, such as listen URLs, certificates and the quota`,
     pairsOf: (member) => servicePairsOf(input, member),
+    newHostPairsOf: (member) => newHostPairsOf(input, member),
     write: FORMS[form],
   };
 }
@@ -106,14 +128,23 @@ export function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair
   return pairsOf(member).filter(([name]) => !unknown.includes(name));
 }
 
-/** A host that was rebuilt, or that is new, may have no listen URLs yet. */
-function newListenerNotes(input: PlanInput, members: readonly MemberPlan[]): string[] {
-  const isUnknown = (member: MemberPlan): boolean => !servicePairsOf(input, member).some(([name]) => name === 'listen-client-urls');
-  return members.some(isUnknown) ? [LISTENER_NOTE] : [];
+/** Returns the listen URLs that {@link servicePairsOf} leaves out, for a host on which etcd still listens only on localhost. */
+export function newHostPairsOf(input: PlanInput, member: MemberPlan): Pair[] {
+  const isLive = member.peerUrls.some((url) => input.livePeerUrls?.includes(url));
+  const hasContainer = input.targets.some((target) => target.member === member.name && target.container !== undefined);
+  if (isLive || hasContainer) return [];
+  const listed = new Map(servicePairsOf(input, member));
+  const advertised = { 'listen-peer-urls': member.peerUrls, 'listen-client-urls': member.clientUrls };
+  return Object.entries(advertised).flatMap(([name, urls]): Pair[] => {
+    const known = listed.get(name)?.split(',');
+    const isLoopbackOnly = known?.every((url) => /^(?:localhost$|127\.|::1$)/u.test(hostOf(url))) === true;
+    const mayBeUnreachable = known === undefined || (isLoopbackOnly && !areLocal(urls));
+    return mayBeUnreachable ? [[name, listenUrls(urls)]] : [];
+  });
 }
 
-export const LISTENER_NOTE =
-  'keep listen-peer-urls and listen-client-urls. Only for a new host or address, set them to the advertised URLs, with an IP address';
+const NEW_HOST_NOTE =
+  'an existing host keeps its listen URLs. Only on a new or reinstalled host, or for a new address, set these, and add any URL that local clients use';
 
 /** A complete command line must have listen URLs, even if they are unknown. */
 export function keptListenerNotes({ targets }: PlanInput, { name }: MemberPlan): string[] {

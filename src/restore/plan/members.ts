@@ -3,7 +3,7 @@ import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { writtenSettings } from '../../platform/settings.ts';
 import { initialClusterOf } from '../build/identity.ts';
-import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommand } from './commands.ts';
+import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommandOn } from './commands.ts';
 import { hostOf } from './shell.ts';
 import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
 import { endpointsFromContainer } from './docker.ts';
@@ -31,7 +31,7 @@ function memberPlan(input: PlanInput, member: NewMember, target: PlanTarget): Me
     dataDir,
     walDir,
     fetch: fetchCommands(input, member, target),
-    restore: sourceCommand(input, ...restoreArgv(input, locations).slice(1)),
+    restore: sourceCommandOn(input, locations.here, restoreArgv(input, locations).slice(1)),
     etcdutl: etcdutlProcedure(input, member, target),
     ...writtenSettings(settings),
   };
@@ -110,7 +110,7 @@ function urlsOf({ cluster }: PlanInput, member: string): readonly string[] {
 }
 
 /** etcd can listen only on IP addresses, not on host names. */
-function listenUrls(urls: readonly string[]): string {
+export function listenUrls(urls: readonly string[]): string {
   const addresses = urls.map((url) => {
     const host = hostOf(url);
     return /^[\d.]+$|:/u.test(host) || host === 'localhost' ? url : url.replace(`://${host}`, '://0.0.0.0');

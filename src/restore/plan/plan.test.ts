@@ -268,7 +268,35 @@ describe('the restore command for each host', () => {
   });
 });
 
+describe('the listen URLs for a new host', () => {
+  const listenersOf = (input: PlanInput, name: string): string[] =>
+    planRestore(input)
+      .steps.filter(({ member }) => member === name)
+      .flatMap(({ notes }) => notes.filter((note) => note.includes('new or reinstalled host')))
+      .flatMap((note) => note.split('\n').slice(1));
+
+  test('are in a note of their own, unless the member runs', () => {
+    const input = plannedInput({ livePeerUrls: ['https://10.0.0.3:2380'] });
+    expect(listenersOf(input, 'm2')).toEqual(['--listen-peer-urls=https://10.0.0.2:2380', '--listen-client-urls=https://10.0.0.2:2379']);
+    expect(listenersOf(input, 'm3')).toEqual([]);
+  });
+
+  test.each([
+    ['http://localhost:2379', true],
+    ['https://0.0.0.0:2379', false],
+  ])('replace the known client listener %s: %s', (url, isReplaced) => {
+    const targets = plannedInput().targets.map((target) => ({ ...target, listenClientUrls: [url] }));
+    expect(listenersOf(plannedInput({ targets }), 'm1').includes('--listen-client-urls=https://10.0.0.1:2379')).toBe(isReplaced);
+  });
+});
+
 describe('copying the backup to the other hosts', () => {
+  test('names the second directory, in case the first copy is damaged', () => {
+    const stores = [...plannedSource().stores, { name: 'nfs', address: '/mnt/etcd', local: true, objects: [] }];
+    const plan = planRestore(plannedInput({ source: plannedSource({ stores }) }));
+    expect(stepOf(plan, 'fetch').notes.join()).toContain('/mnt/etcd in place of /var/backups/etcd');
+  });
+
   test('is unnecessary if they can reach a store that holds the backup', () => {
     const stores = [...plannedSource().stores, { name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
     const plan = planRestore(plannedInput({ source: plannedSource({ stores }) }));
@@ -462,14 +490,15 @@ describe('the etcd startup configuration', () => {
     for (const form of ['flag', 'variable', 'file'] as const) {
       const lines = configured({ form }).flatMap(([, found]) => found);
       expect(new Set(lines).size).toBe(lines.length);
-      expect(lines).toHaveLength(4 + 3 * 3);
+      expect(lines).toHaveLength(4 + 3 * 5);
     }
   });
 
   test('leaves unknown listen URLs alone, and keeps the loopback address of a member that moves', () => {
     const listeners = (own: Partial<PlanTarget>): string[] => {
       const targets = plannedInput().targets.map((target) => (target.here === true ? { ...target, ...own } : target));
-      return configured({ targets }).flatMap(([, lines]) => lines.filter((line) => line.startsWith('--listen-')));
+      const livePeerUrls = plannedInput().cluster.members.flatMap(({ peerUrls }) => peerUrls);
+      return configured({ targets, livePeerUrls }).flatMap(([, lines]) => lines.filter((line) => line.startsWith('--listen-')));
     };
     expect(listeners({})).toEqual([]);
     expect(listeners({ listenClientUrls: ['https://0.0.0.0:2379'] })).toEqual(['--listen-client-urls=https://0.0.0.0:2379']);

@@ -1,6 +1,7 @@
 /** Builds the steps that prove that each host can do its part, before etcd is stopped. */
+import { PREFER_CONFIG } from '../../config/load/default-file.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { KEYS_DIR, readArgs, sourceCommand, sourceOn } from './commands.ts';
+import { KEYS_DIR, readArgs, sourceCommand, sourceCommandOn, sourceOn } from './commands.ts';
 import { command, ssh } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PeerSource, PlanInput, PlanStep } from './types.ts';
@@ -64,10 +65,10 @@ export function proveReading(input: PlanInput, members: readonly MemberPlan[]): 
 }
 
 function readCommand(input: PlanInput, here: boolean): string {
-  if (input.skipHashCheck !== true) return sourceCommand(input, ...readArgs(input, here));
+  if (input.skipHashCheck !== true) return sourceCommandOn(input, here, readArgs(input, here));
   // `export` refuses a file without a checksum.
   const { name, flags } = sourceOn(input, here);
-  return sourceCommand(input, 'keys', name, '--limit', '1', ...flags);
+  return sourceCommandOn(input, here, ['keys', name, '--limit', '1', ...flags]);
 }
 
 /** The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. */
@@ -76,10 +77,11 @@ function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, { na
   const unpack = ssh(host, 'umask 077 && tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions');
   return [
     files.length > 0 && `if ${name} lacks the key files, first run this on the host that printed the plan\n${pack} | ${unpack}`,
-    variables.length > 0 && `first export ${variables.join(', ')} there, and use the same shell for the restore`,
+    variables.length > 0 &&
+      `${config === undefined ? '' : 'unless its configuration provides them, '}first export ${variables.join(', ')} there, and use the same shell for the restore`,
     needsOwnLogin && 'that host needs its own login to the store, such as a profile or an instance role',
     config !== undefined &&
-      `if it has its own configuration, ${command('--config', config)} can replace the flags for the store and the keys, also in the restore`,
+      `if its ${config.file} has the same store and keys, that file replaces the flags. To prevent that, omit ${PREFER_CONFIG}, also in the restore`,
   ].filter((note) => note !== false);
 }
 

@@ -126,6 +126,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** The members in the restored data. */
   readonly oldMembers?: readonly StoredMember[] | undefined;
   readonly replacement?: Replacement | undefined;
+  /** The peer URLs at which an etcd runs now. Those hosts have working listen URLs. */
+  readonly livePeerUrls?: readonly string[];
   /** The members have new peer URLs, but one needs the directory or the port of the etcd that runs on this host. */
   readonly takesOverOriginal?: boolean;
   /** Set if the plan is printed on a host, and has members on other hosts. */
@@ -162,8 +164,8 @@ export interface PeerSource {
   readonly variables: readonly string[];
   /** This host has no key for the store. It may use a profile or an instance role. */
   readonly needsOwnLogin: boolean;
-  /** The configuration file that the flags stand for. */
-  readonly config: string | undefined;
+  /** The configuration file that the flags stand for, and the stores that `--from` selects in it. A host that has it uses it instead. */
+  readonly config: { readonly file: string; readonly stores: readonly string[] } | undefined;
   /** The parts of the change log that are only in directories on this host. */
   readonly segments: readonly Pick<PlanStore, 'address' | 'objects'>[];
 }

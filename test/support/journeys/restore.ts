@@ -9,7 +9,9 @@ import { requireSuccess, typeBlock, typeLine, wasInterrupted } from './typing.ts
 import type { World } from './world.ts';
 
 const DATA_DIR = '/var/lib/etcd/default';
-const RESTORE_LINE = /^etcd-warden restore .*--data-dir /;
+const RESTORE_LINE = /^(?:env \S+ )?etcd-warden restore .*--data-dir /;
+/** No host of a journey is reinstalled. */
+const NEW_HOST_NOTE = /^ +note: an existing host keeps.*\n(?:.+\n)*\n(?:.+\n)+/gm;
 
 /**
  * @param flags what a refusal has asked for
@@ -48,7 +50,7 @@ export async function restoreByPlan(world: World, attempt: Attempt): Promise<Scr
   const { hosts, terminals, backups } = world;
   const [first] = hosts;
   const plan = requireSuccess(await terminals.type(first, `etcd-warden restore ${backups[attempt.backup]} --plan`));
-  const tonight = numberedBlocksIn(plan.stdout).filter(({ title }) => !title.includes('after a few days'));
+  const tonight = numberedBlocksIn(plan.stdout.replaceAll(NEW_HOST_NOTE, '')).filter(({ title }) => !title.includes('after a few days'));
   const screens: Screen[] = [];
   for (const block of tonight)
     for (const line of block.lines) {
