@@ -1,4 +1,4 @@
-# The image has no development dependencies, and runs as a non-root user. Its only tool is a static busybox, which drills need.
+# The image has no development dependencies, and runs as a non-root user. Its only tools are a static busybox and flock.
 
 # Set these with --build-arg to use a mirror, or to pin digests (docs/install.md).
 ARG BUILD_IMAGE=docker.io/library/node:24-trixie-slim
@@ -33,6 +33,10 @@ FROM ${RUNTIME_IMAGE}
 COPY --from=tools /usr/bin/busybox /bin/sh
 COPY --from=tools /usr/bin/busybox /bin/busybox
 COPY --from=tools /usr/share/doc/busybox-static/copyright /usr/share/doc/busybox-static/copyright
+# A printed rollback runs `flock FILE true` to detect a running etcd. Debian's busybox has no flock, and flock cannot run a shell builtin.
+COPY --from=tools /usr/bin/flock /usr/bin/true /usr/bin/
+COPY --from=tools /usr/share/doc/util-linux/copyright /usr/share/doc/util-linux/copyright
+COPY --from=tools /usr/share/doc/coreutils/copyright /usr/share/doc/coreutils/copyright
 WORKDIR /app
 COPY --from=build /build/program .
 COPY --from=build /build/etcd-warden /build/tools/package/etcd-warden-sidecar /usr/local/bin/

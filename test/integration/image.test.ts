@@ -70,6 +70,12 @@ test('etcd-warden is on the PATH, in any working directory', async () => {
   expect(running.output()).toContain('no such command');
 });
 
+test('flock tells a locked database from a free one, as a printed rollback needs', async () => {
+  const running = image.start(['/bin/sh', '-c', 'flock -n /tmp/db true; echo $?; flock /tmp/db flock -n /tmp/db true; echo $?']);
+  await running.exited;
+  expect(running.output().trim()).toBe('0\n1');
+});
+
 test('a Job reports in its pod status why it failed', async () => {
   const [port] = await freePorts(1);
   const job = await startJob(`http://127.0.0.1:${port}`);

@@ -99,7 +99,7 @@ export async function buildImage({ context = CONTEXT, modules }: BuildOptions = 
       stage = { root: join(top, name), workdir: '/', user: '0:0', env: {}, lists: {} };
       mkdirSync(stage.root);
       if (base.startsWith('gcr.io/distroless/nodejs')) addNode(stage.root);
-      else if (base.startsWith('debian:')) addBusybox(stage.root);
+      else if (base.startsWith('debian:')) addTools(stage.root);
       else if (!base.startsWith('node:')) throw new Error(`the test has no replacement for the image ${base}`);
       stages.set(name, stage);
     } else if (stage === undefined) throw new Error(`${instruction} before FROM`);
@@ -153,7 +153,7 @@ async function runInstruction(
       return;
     }
     case 'RUN': {
-      // addBusybox has already done this. The test must not install packages on this host.
+      // addTools has already done this. The test must not install packages on this host.
       if (rest.endsWith(' apt-get install --yes --no-install-recommends busybox-static')) return;
       // The host's commands stand in for those of the base image. Packages may come from the npm cache.
       const PATH = [dirname(process.execPath), process.env['PATH']].join(delimiter);
@@ -203,10 +203,12 @@ function contextPath(context: string, path: string): string {
   return join(context, path);
 }
 
-/** Adds the package that the Dockerfile installs. */
-function addBusybox(root: string): void {
-  const license = join(root, 'usr/share/doc/busybox-static/copyright');
-  for (const directory of ['usr/bin', dirname(license)]) mkdirSync(resolve(root, directory), { recursive: true });
-  cpSync(program('busybox'), join(root, 'usr/bin/busybox'));
-  writeFileSync(license, '');
+/** Adds the package that the Dockerfile installs, and what it takes from Debian's base system. */
+function addTools(root: string): void {
+  for (const name of ['busybox-static', 'util-linux', 'coreutils']) {
+    mkdirSync(join(root, 'usr/share/doc', name), { recursive: true });
+    writeFileSync(join(root, 'usr/share/doc', name, 'copyright'), '');
+  }
+  for (const path of [program('busybox'), '/usr/bin/flock', '/bin/true'])
+    cpSync(path, join(root, 'usr/bin', basename(path)), { dereference: true });
 }
