@@ -9,6 +9,7 @@ import { checkTargets } from '../build/directory/check.ts';
 import type { BuilderChoice, BuildRequest } from '../build/types.ts';
 import { findEarlierRestore } from '../earlier-restores.ts';
 import { planTargets } from '../locate.ts';
+import { findDeviceVolumeRefusal } from '../own-etcd/device-volume.ts';
 import { checkRunningMembers, type RunningCheck } from '../running-members.ts';
 import type { RestoreDraft } from './draft.ts';
 import type { PlannedTarget } from './purpose.ts';
@@ -41,11 +42,13 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
   });
 
   const refusals = [refuseSuspect(draft), rules.platformRefusal, running.refusal, earlier.refusal, directoryRefusal];
+  const targets = options.purpose.kind === 'host-plan' ? everyTarget : request.targets;
+  const volumeRefusal = await findDeviceVolumeRefusal(targets, rules.directories.isStoppedFirst === true);
   return {
     builder,
     everyTarget,
     running,
-    doubt: rules.doubt,
+    doubt: rules.doubt ?? volumeRefusal,
     responding: running.found.listening === true || isBlockedByMember,
     refusals: refusals.filter((refusal) => refusal !== undefined),
     notes: [

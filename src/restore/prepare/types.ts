@@ -79,7 +79,7 @@ export interface PreparedRestore {
   /** The expected builder. It can change once the full backup has been read. */
   readonly builder: BuilderChoice;
   readonly platform: DetectedPlatform;
-  /** Set if a flag must choose the directory to replace. Only a preview can continue. */
+  /** Set if a flag must choose the directory to replace, or if etcd would not see that directory. Only a preview can continue. */
   readonly doubt: WardenError | undefined;
   /** All members of the new cluster, including those on other hosts. */
   readonly everyTarget: readonly PlannedTarget[];
