@@ -5,8 +5,12 @@ import { type Mount, mountOf, readMounts } from './mounts.ts';
 
 export const COMPOSE_TUTORIAL = 'docs/tutorial-compose.md';
 
+/** A container's UIDs then differ from the host's, so a `chown` on the host gives the files to another user. */
+export const ROOTLESS_NOTE =
+  'Under rootless Docker, UIDs differ on the host: run `busybox chown` in a container of this image with --user 0 instead';
+
 /** The Dockerfile sets this variable. Other containers may be whole hosts, whose files last. */
-function isInImage(env: NodeJS.ProcessEnv): boolean {
+export function isInImage(env: NodeJS.ProcessEnv): boolean {
   return env['ETCD_WARDEN_IN_IMAGE'] === '1';
 }
 

@@ -1,6 +1,6 @@
 /** Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes. */
 import { isErrno } from './errno.ts';
-import { isStandaloneContainer } from './container.ts';
+import { isStandaloneContainer, ROOTLESS_NOTE } from './container.ts';
 import { command } from './quote.ts';
 
 export const SUDO_HINT = 'run the command with sudo';
@@ -21,7 +21,7 @@ export function canUseSudo(env: NodeJS.ProcessEnv = process.env, uid = process.g
 /** Says how to get access to a file. Returns undefined for root, a service and a pod. */
 export function permissionHint(env: NodeJS.ProcessEnv = process.env, uid = process.geteuid?.() ?? 0): string | undefined {
   if (uid !== 0 && isStandaloneContainer(env))
-    return `this container runs as UID ${uid}: on the host, \`${command('chown', String(uid))}\` what is mounted there, or set \`user:\` (--user) to its owner. ${SHARED_FILE_NOTE}`;
+    return `this container runs as UID ${uid}: on the host, \`${command('chown', String(uid))}\` what is mounted there, or set \`user:\` (--user) to its owner. ${ROOTLESS_NOTE}. ${SHARED_FILE_NOTE}`;
   return canUseSudo(env, uid) ? SUDO_HINT : undefined;
 }
 
@@ -35,5 +35,5 @@ export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = pro
   if (!isStandaloneContainer(env)) return `run \`${command('chmod', '600', path)}\``;
   // A restore runs as root, but shares its files with the daemon.
   const owner = uid === 0 ? 'DAEMON_UID' : String(uid);
-  return `on the host, run \`${command('chown', owner)}\` and \`chmod 600\` on the file that is mounted there. ${SHARED_FILE_NOTE}`;
+  return `on the host, run \`${command('chown', owner)}\` and \`chmod 600\` on the file that is mounted there. ${ROOTLESS_NOTE}. ${SHARED_FILE_NOTE}`;
 }

@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { canUseSudo, SUDO_HINT } from '../../util/permission.ts';
 import { command } from '../../util/quote.ts';
-import { isStandaloneContainer } from '../../util/container.ts';
+import { isStandaloneContainer, ROOTLESS_NOTE } from '../../util/container.ts';
 
 export interface Denial {
   /** The file or directory that was denied. */
@@ -32,7 +32,7 @@ export async function readDenial({ syscall, path }: NodeJS.ErrnoException, store
 export function deniedHintOf(denial: Denial): string {
   const { path, uid, owner } = denial;
   if (denial.isInContainer === true)
-    return `this container runs as UID ${uid}, which may not use ${path}: mount a directory for the store and \`${command('chown', '-R', String(uid))}\` it on the host, or set \`user:\` (--user) to its owner`;
+    return `this container runs as UID ${uid}, which may not use ${path}: mount a directory for the store and \`${command('chown', '-R', String(uid))}\` it on the host, or set \`user:\` (--user) to its owner. ${ROOTLESS_NOTE}`;
   const isForeign = owner !== uid;
   if (isForeign && uid === 0) {
     const asOwner = owner === undefined ? 'as the owner of the store' : `with \`sudo -u '#${owner}'\``;

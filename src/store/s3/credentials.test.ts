@@ -17,3 +17,10 @@ test('a line break at the end of the token file for container credentials is nam
   expect(hintFor('token\n')).toBe(`remove the line break at the end of ${file}`);
   expect(hintFor('token')).toContain('EKS Pod Identity');
 });
+
+test('missing credentials point to the metadata hop limit only in a container', () => {
+  const hintIn = (env: NodeJS.ProcessEnv): string | undefined =>
+    credentialsFailure(new Error('failed'), {} as SharedSettings, env).toError('s3', 1).hint;
+  expect(hintIn({ ETCD_WARDEN_IN_IMAGE: '1' })).toContain('hop limit of 1');
+  expect(hintIn({})).not.toContain('hop limit');
+});

@@ -4,8 +4,13 @@ import { CredentialsFailure } from '../credentials-failure.ts';
 import { diagnose } from './faults.ts';
 import { sharedFiles, type SharedSettings } from './shared-settings.ts';
 import { readFailure, realFiles } from '../../config/load/file-access.ts';
+import { isInImage } from '../../util/container.ts';
 import { isErrno } from '../../util/errno.ts';
 import { orUndefined } from '../../util/fallback.ts';
+
+/** A container's network is one hop further from the metadata service than its host. */
+const HOP_LIMIT_NOTE =
+  'On EC2, a metadata hop limit of 1 hides the instance role from containers. This opens it to all of them: `aws ec2 modify-instance-metadata-options --instance-id ID --http-put-response-hop-limit 2`';
 
 export function credentialsFailure(error: unknown, shared: SharedSettings, env: NodeJS.ProcessEnv = process.env): CredentialsFailure {
   const [source, hint] = sourceOf(shared, env);
@@ -54,10 +59,9 @@ function sourceOf({ profile, section }: SharedSettings, env: NodeJS.ProcessEnv):
         ]
       : [`profile ${name}`, `add aws_access_key_id and aws_secret_access_key to the profile in ${filepath}`];
   }
-  return [
-    'the environment, the shared AWS files or an instance role',
-    'set `accessKeyIdFile` and `secretAccessKeyFile` of this store, both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; or attach a role to this host or pod',
-  ];
+  const hint =
+    'set `accessKeyIdFile` and `secretAccessKeyFile` of this store, both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; or attach a role to this host or pod';
+  return ['the environment, the shared AWS files or an instance role', isInImage(env) ? `${hint}. ${HOP_LIMIT_NOTE}` : hint];
 }
 
 /** The SDK reads this file itself, and puts all of it into a header. */
