@@ -5,7 +5,7 @@ import { readText } from '../platform/instances/files.ts';
 import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
 import { memberText } from '../util/names.ts';
 import { command } from '../util/quote.ts';
-import { bindsDiskDirectly } from './disk-units.ts';
+import { bindsDiskDirectly, DISKS_UNIT } from './disk-units.ts';
 import { DISK_DROP_INS, planRecord, type RecordPlan } from './etcd-record.ts';
 import { readState } from './files.ts';
 import { APPLY_DROP_INS } from './installed-service.ts';
@@ -26,7 +26,7 @@ export async function findRecordWarnings(signal: AbortSignal): Promise<string[]>
   const dropIns = await Promise.all(plan.files.filter(({ path }) => path !== RECORD_FILE).map(readState));
   const hasOtherWarning = problems.length > 0 || ofBinds.length > 0;
   if (!hasOtherWarning && dropIns.some((state) => state !== 'same'))
-    problems.push("the drop-in etcd-disks.conf, through which the service measures etcd's disks, is missing or stale");
+    problems.push(`${DISKS_UNIT} or the drop-in etcd-disks.conf, through which the service measures etcd's disks, is missing or stale`);
   return [...ofBinds, ...problems.map((problem) => `${problem}: run \`${RECORD_COMMAND}\``)];
 }
 

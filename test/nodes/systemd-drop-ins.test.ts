@@ -62,6 +62,15 @@ test("the daemon starts while etcd's disk fails or hangs, and measures it again 
   await host.write('/usr/local/bin/stat', '#!/bin/sh\nsetsid sleep 1000\n', '755');
   await host.sh('systemctl restart etcd-warden');
   expect(await host.succeeds(SEES_DISK)).toBe(false);
+
+  // The `timeout` of uutils waits for a process that does not die.
+  await host.sh(`rm /usr/local/bin/stat; systemctl restart etcd-warden; ${SEES_DISK}`);
+  const waits = '#!/bin/sh\ncase "$*" in "-s KILL 10 stat"* | "10 grep"*) exec sleep 1000;; esac\nexec /usr/bin/timeout "$@"\n';
+  await host.write('/usr/local/bin/timeout', waits, '755');
+  await host.sh('systemctl restart etcd-warden; systemctl is-active etcd-warden');
+  expect(await host.sh('systemctl show --value -p Result etcd-warden-disks')).toBe('timeout\n');
+  expect(await host.succeeds(SEES_DISK)).toBe(false);
+  await host.sh(`rm /usr/local/bin/timeout; systemctl restart etcd-warden; ${SEES_DISK}`);
 });
 
 test('a host of 1.6.0 keeps working, and the fixes that doctor prints remove its harms', async () => {
