@@ -24,8 +24,8 @@ beforeAll(async () => {
 });
 afterAll(() => site?.stop());
 
-async function startWithBackup(project: Project, services: Readonly<Record<string, object>>): Promise<void> {
-  await project.up(services);
+async function startWithBackup(project: Project, services: Readonly<Record<string, object>>, volume?: object): Promise<void> {
+  await project.up(services, volume);
   await project.etcdctl('put key saved');
   await project.backUp();
   await project.etcdctl('put key mistake');
@@ -40,7 +40,11 @@ test.for([
   { name: 'apisix', etcd: ETCD_BY_SCRIPT, DATA_DIR: '/bitnami/etcd/data', ETCD_UID: '1001' },
 ])('the tutorial works as printed for the etcd of $name, also after the loss of its volume', async ({ name, etcd, ...ofEtcd }) => {
   await using project = new Project(host, name);
+  // APISIX's guide starts its project with `-p`, under a name that nothing in the directory records.
+  const PROJECT = name === 'apisix' ? 'docker-apisix' : name;
+  await host.write(`${project.directory}/.env`, `COMPOSE_PROJECT_NAME=${PROJECT}\n`);
   await project.up({ etcd });
+  await project.sh('rm .env');
   const placeholders = {
     ...ofEtcd,
     CHECKOUT,
@@ -49,18 +53,19 @@ test.for([
     S3_URL: bucket.env['AWS_ENDPOINT_URL']!,
     REGION: 'us-east-1',
     BUCKET: 'backups',
-    PROJECT: name,
+    PROJECT,
     BACKUP_ID: 'latest',
   };
   const reader = { hosts: { host: [host] }, placeholders, env: { HOME: project.directory } };
   const type = async (step: number): Promise<string> => (await runStep('tutorial-compose.md', step, reader)).join('\n');
 
   await type(1);
+  expect(await project.sh('docker compose ls --all --quiet')).toBe(`${PROJECT}\n`);
   expect(await type(2)).toMatch(/"ready":true[^]*\bcomplete\b/);
   expect(await project.sh('docker compose port etcd-warden 9378')).toContain('127.0.0.1:9378');
   await type(3);
   await type(4);
-  expect(await host.sh(`ls -R ${SHARED}/s3/backups/${name}`)).toContain('.json');
+  expect(await host.sh(`ls -R ${SHARED}/s3/backups/${PROJECT}`)).toContain('.json');
   expect(await type(5)).toMatch(/restored: the member[^]*survives/);
   expect(await type(2)).toContain('"ready":true');
 
@@ -73,7 +78,11 @@ test.for([
 test('the shipped service reports that the container of etcd was removed, and recovers without a restart', async () => {
   await using project = new Project(host, 'removed');
   await project.up({ etcd: ETCD_BY_FLAGS });
-  await runStep('tutorial-compose.md', 1, { hosts: { host: [host] }, placeholders: { CHECKOUT }, env: { HOME: project.directory } });
+  await runStep('tutorial-compose.md', 1, {
+    hosts: { host: [host] },
+    placeholders: { CHECKOUT, PROJECT: 'removed' },
+    env: { HOME: project.directory },
+  });
   const readiness = (): Promise<string> => outputOf(project, 'curl -sS --max-time 10 127.0.0.1:9378/readyz');
   const startTime = (): Promise<string> => project.sh("docker inspect -f '{{.State.StartedAt}}' $(docker compose ps -q etcd-warden)");
   await expect.poll(readiness, WAIT).toContain('"ready":true');
@@ -121,14 +130,14 @@ describe('the image', () => {
     const backup = 'etcd-warden backup --endpoints etcd:2379 --to /backups';
     for (const flags of ['', '--user root --password-file /run/secrets/password']) {
       const output = await outputOf(project, `${run} ${backup} ${flags}`);
-      expect(output).toMatch(/UID 65532.*chown.*user:/);
+      expect(output).toMatch(/UID 65532.*chown.*user:.*rootless/);
       expect(output).not.toContain('sudo');
     }
     const asOther = await project.sh(`chown 1234 backups; ${run} --user 1234 ${backup} 2>&1`);
     expect(asOther.match(/--state-dir|\/\.local/g)).toEqual(['--state-dir']);
   });
 
-  test('restores without new listeners for etcd, and the printed check passes in another container', async () => {
+  test('restores without new listeners for etcd, the printed check passes in another container, and the rollback needs a stopped etcd', async () => {
     await using project = new Project(host, 'loopback');
     const etcd = { ...ETCD_BY_FLAGS, command: ETCD_BY_FLAGS.command.replace('//etcd:', '//127.0.0.1:') };
     await startWithBackup(project, { etcd });
@@ -139,6 +148,13 @@ describe('the image', () => {
     expect(output).not.toMatch(/client-urls|--owner/);
     await project.start();
     expect(await project.sh(`${warden} ${/restore --check.*/.exec(output)![0]}`)).toContain('restored: the member');
+
+    const rollBack = `${warden.replace('--rm', '--rm --entrypoint sh')} ${/sh (-ec .*)/.exec(output)![1]}`;
+    expect(await project.attempt(rollBack)).toEqual({ code: 1, output: 'nothing changed: etcd is running\n' });
+    await project.sh('docker compose stop');
+    expect(await project.attempt(rollBack)).toEqual({ code: 0, output: 'rolled back\n' });
+    await project.start();
+    expect(await project.etcdctl(GET)).toBe('mistake');
   });
 
   test("warns that a new volume does not show etcd's user, and the advice works", async () => {
@@ -181,6 +197,32 @@ describe('on the host', () => {
     expect(plan).not.toContain('neighbor');
     expect(await own.follow(plan), plan).toEqual([]);
     expect([await own.etcdctl(GET), await other.etcdctl(GET)]).toEqual(['saved', 'untouched']);
+  });
+
+  test('a volume with a device is refused, and a container restores it', async () => {
+    await using project = new Project(host, 'device');
+    const device = `${project.directory}/disk`;
+    await host.sh(`mkdir -p ${device}`);
+    await startWithBackup(
+      project,
+      { etcd: { ...ETCD_BY_FLAGS, volumes: ['data:/etcd'] } },
+      { driver_opts: { type: 'none', o: 'bind', device } },
+    );
+    const refusal = /error: .*volume device_data.*driver_opts.*tutorial-compose/;
+    expect(await outputOf(project, PLAN)).toMatch(refusal);
+
+    await project.sh('docker compose stop');
+    const mountPoint = '/var/lib/docker/volumes/device_data/_data';
+    expect(await outputOf(project, PLAN)).toMatch(/error: .*tutorial-compose/);
+    for (const line of [PLAN, PLAN.replace('--plan', '--replace')])
+      expect(await outputOf(project, `${line} --data-dir ${mountPoint}`)).toMatch(refusal);
+    expect(await host.sh(`ls -A ${mountPoint}`)).toBe('');
+
+    await project.sh(
+      `${project.inContainer('./backups:/backups', 'device_data:/etcd')} restore --latest --from /backups --data-dir /etcd --replace`,
+    );
+    await project.start();
+    expect(await project.etcdctl(GET)).toBe('saved');
   });
 
   test('the plan rebuilds three containers without quorum from the newest disk', async () => {

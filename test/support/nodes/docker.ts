@@ -128,9 +128,9 @@ export class Project {
     this.directory = `/var/srv/${name}`;
   }
 
-  /** Writes the file, and starts the services. The named volumes are `data` and `backups`. */
-  async up(services: Readonly<Record<string, object>>): Promise<void> {
-    await this.host.write(`${this.directory}/compose.yaml`, stringify({ services, volumes: { data: {}, backups: {} } }));
+  /** Writes the file, and starts the services. The named volumes are `data` and `backups`. @param data the definition of the first */
+  async up(services: Readonly<Record<string, object>>, data: object = {}): Promise<void> {
+    await this.host.write(`${this.directory}/compose.yaml`, stringify({ services, volumes: { data, backups: {} } }));
     await this.start();
   }
 
