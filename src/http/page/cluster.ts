@@ -11,7 +11,8 @@ import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageJob, PageStore } from './model.ts';
 import { timeline } from './timeline.ts';
 import { ago, exactly, formatSpan } from './times.ts';
-import { percent, capitalize } from './text.ts';
+import { percent } from './text.ts';
+import { capitalize } from '../../util/capitalize.ts';
 
 export interface ClusterRenderOptions {
   readonly nowMs: number;

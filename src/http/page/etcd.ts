@@ -4,7 +4,8 @@ import { formatBytes } from '../../util/units.ts';
 import { html, type Html, name, tableContent } from './html.ts';
 import type { PageEtcd, PageMember } from './model.ts';
 import { exactly, formatSpan } from './times.ts';
-import { percent, capitalize } from './text.ts';
+import { percent } from './text.ts';
+import { capitalize } from '../../util/capitalize.ts';
 
 export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
   const responding = members.filter(({ role }) => role !== 'unreachable').length;

@@ -3,7 +3,7 @@ import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { html, prose, type Html } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import { stepList } from './steps.ts';
-import { capitalize } from './text.ts';
+import { capitalize } from '../../util/capitalize.ts';
 
 /** @param level the heading level */
 export function findingList(findings: readonly Finding[], level: 3 | 4): Html | undefined {

@@ -1,6 +1,6 @@
 import { memberNameOf, type Step, wherePrefix } from '../../step.ts';
 import { commands, html, prose, type Html } from './html.ts';
-import { capitalize } from './text.ts';
+import { capitalize } from '../../util/capitalize.ts';
 
 export function stepList(steps: readonly Step[]): Html | undefined {
   if (steps.length === 0) return undefined;

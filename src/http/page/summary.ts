@@ -6,7 +6,7 @@ import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
 import { listText, plural } from '../../util/plural.ts';
 import type { PageCluster, PageModel } from './model.ts';
-import { capitalize } from './text.ts';
+import { capitalize } from '../../util/capitalize.ts';
 
 export interface PageSummary {
   readonly verdict: Verdict;

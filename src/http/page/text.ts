@@ -1,7 +1,3 @@
-export function capitalize(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
-}
-
 /** Rounds down, so that 100 % means full. */
 export function percent(share: number): string {
   return `${share > 0 && share < 0.01 ? '< 1' : Math.floor(share * 100)} %`;
