@@ -17,6 +17,8 @@ const SELF_CONTAINED = /\s--(?:config|check|statefulset)\b/;
 const NO_STORE = /\s--(?:cluster-only|log)\b/;
 /** These arguments make a command connect to the cluster, which it otherwise does not. */
 const ALSO_ETCD = /\s(?:--put|--put-prefix|--cluster-id|--voters|live)(?=\s|$)/;
+/** An acceptance with a reason is for the cluster at the current endpoints. A plain one often means another. */
+const ACCEPTS_THIS_CLUSTER = /^etcd-warden accept-cluster\b.*\s--reason\s/;
 /** Flag aliases, mapped to one canonical name. */
 const FLAG_ALIASES: Readonly<Record<string, string>> = { '--to': '--from' };
 
@@ -36,8 +38,9 @@ export function completeCommand(line: string, flagsFor: FlagsFor): string {
   if (commandName === undefined || SELF_CONTAINED.test(line)) return line;
   const written = line.match(/(?<=\s)--[a-z0-9-]+/g) ?? [];
   const present = new Set(written.map((flag) => FLAG_ALIASES[flag] ?? flag));
+  const alsoConnects = ALSO_ETCD.test(line) || ACCEPTS_THIS_CLUSTER.test(line);
   let isMissing = true;
-  const missing = flagsFor(NO_STORE.test(line) ? 'member' : ALSO_ETCD.test(line) ? 'status' : commandName, written).filter((arg) => {
+  const missing = flagsFor(NO_STORE.test(line) ? 'member' : alsoConnects ? 'status' : commandName, written).filter((arg) => {
     // A value follows its flag.
     if (arg.startsWith('--')) isMissing = !present.has(FLAG_ALIASES[arg] ?? arg);
     return isMissing;

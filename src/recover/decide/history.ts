@@ -33,7 +33,7 @@ export function findEmptiedQuorum(
     'other-history',
     `cluster ${clusterId} has a quorum at revision ${reported}, but the newest backup, ${stored.backupId}, ${difference}: the members ${EMPTIED}`,
     running === undefined || isSameCluster
-      ? `to go back to that backup, add ${stored.backupId}. If the running cluster is right, run \`etcd-warden accept-cluster\``
+      ? `to go back to that backup, add ${stored.backupId}. If the running cluster is right, run \`etcd-warden accept-cluster --reason data-checked\``
       : `${running.name} is still running: if it has the right data, add ${command('--endpoints', running.clientUrls.join(','))}`,
   );
 }
