@@ -43,6 +43,18 @@ describe('the recovery window', () => {
     expect(ended(2)).toBe(270n);
   });
 
+  test('leaves out an emptied cluster, which --at skips', () => {
+    const catalog = catalogWith([...steady(1), { hour: 30, revision: 50, generationId: GENERATION_TWO }]);
+    const backups = catalog.backups.with(-1, { ...catalog.backups.at(-1)!, emptiedAfter: 'earlier' });
+    const window = recoveryWindow({ ...catalog, backups }, [...hourly(0, 24), segment(31, 51, 60, GENERATION_TWO)]);
+    expect(window).toMatchObject({ last: { generationId: GENERATION_ONE, revision: 340n }, gaps: [] });
+  });
+
+  test('does not start before its oldest backup, even if the cluster was idle until then', () => {
+    const window = recoveryWindow(catalogWith([{ hour: 9, revision: 50 }]), [segment(1, 41, 50), segment(10, 51, 60)])!;
+    expect(window.first.timeMs).toBe(START + 9 * HOUR);
+  });
+
   test('does not exist without changes', () => {
     expect(recoveryWindow(catalogWith(steady(1)), [])).toBeUndefined();
   });

@@ -26,11 +26,23 @@ export interface RecoveryGap {
   readonly reason: GapReason;
 }
 
+/** A part of the window that needs `--accept-unsigned`, or another store. */
+export interface WindowLimit {
+  readonly reason: 'unsigned' | 'store';
+  readonly store?: string;
+  readonly fromMs: number;
+  /** Undefined if it extends to the end of the window. */
+  readonly untilMs: number | undefined;
+  readonly message: string;
+}
+
 export interface RecoveryWindow {
   readonly first: TimedRevision;
   readonly last: TimedRevision;
   /** Oldest first. */
   readonly gaps: readonly RecoveryGap[];
+  /** Set by `promisedWindow`. */
+  readonly limits?: readonly WindowLimit[];
 }
 
 type Listed = Pick<Catalog, 'backups' | 'generations'>;
@@ -39,9 +51,7 @@ type ListedSegment = Pick<Segment, 'generationId' | 'first' | 'last' | 'storedMs
 /** Returns undefined if no part of the change log is usable. */
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
   const all = generations.flatMap(({ id: generationId }) => {
-    const own = backups.filter(
-      (backup) => backup.generationId === generationId && !isImported(backup) && backup.supersededBy === undefined,
-    );
+    const own = backups.filter((backup) => backup.generationId === generationId && isChosenByTime(backup));
     return restorableRangesOf(
       generationId,
       own,
@@ -68,6 +78,11 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
   };
 }
 
+/** Whether `--at` may choose the backup. The others are used only by their ID. */
+export function isChosenByTime(backup: Backup): boolean {
+  return !isImported(backup) && backup.supersededBy === undefined && backup.emptiedAfter === undefined;
+}
+
 /** A range in which every point from `first` to `last` can be restored. */
 interface RestorableRange {
   readonly first: TimedRevision;
@@ -89,13 +104,15 @@ function restorableRangesOf(generationId: string, backups: readonly Backup[], se
     backups.filter(({ suspect }) => suspect === undefined),
     segments,
   );
+  // An idle cluster had its revision long before the backup, but `--at` needs a backup from before its time.
+  const oldestBackupMs = backups.find(({ doubt }) => doubt === undefined)?.timeMs ?? 0;
   return coverage(reaches).map((range: RevisionRange) => {
     const inside = reaches.filter(({ revision }) => revision >= range.first && revision <= range.last);
     const oldest = inside.reduce((least, { revision }) => (revision < least ? revision : least), range.last);
     const point = (revision: bigint, timeMs: number): TimedRevision => ({ generationId, revision, timeMs });
     return {
       first: point(range.first, clock.reachedMs(range.first)),
-      dated: point(oldest, clock.reachedMs(oldest)),
+      dated: point(oldest, Math.max(clock.reachedMs(oldest), oldestBackupMs)),
       last: point(range.last, clock.lastMs(range.last)),
       recorded: inside.some(({ recorded }) => recorded),
     };
@@ -167,15 +184,21 @@ function firstAtLeast(sorted: readonly { readonly revision: bigint }[], revision
 }
 
 /** Converts revisions to strings, for JSON output and job results. */
-export function windowJson({ first, last, gaps }: RecoveryWindow) {
+export function windowJson({ first, last, gaps, limits = [] }: RecoveryWindow) {
   return {
     first: recoveryPointJson(first),
     last: recoveryPointJson(last),
     gaps: gaps.map(({ after, before, reason }) => ({ after: recoveryPointJson(after), before: recoveryPointJson(before), reason })),
+    ...(limits.length > 0 && { limits: limits.map(limitJson) }),
   };
 }
 
 export type RecoveryWindowJson = ReturnType<typeof windowJson>;
+
+function limitJson({ reason, store, fromMs, untilMs, message }: WindowLimit) {
+  const until = untilMs === undefined ? null : new Date(untilMs).toISOString();
+  return { reason, store: store ?? null, from: new Date(fromMs).toISOString(), until, message };
+}
 
 function recoveryPointJson({ generationId, revision, timeMs }: TimedRevision) {
   return { time: new Date(timeMs).toISOString(), revision: String(revision), lineage: generationId };

@@ -88,6 +88,22 @@ test('a base backup that the bucket missed is missing, not pruned, until it is c
   expect(limitsOf((await it.read()).catalog.backups, undefined)).toEqual([]);
 });
 
+test('a store that was added before any compaction is named until it has a backup from the start of the window', async () => {
+  const it = recording({ disk: { keepLast: 1 }, bucket: { keepLast: 1 } }, 168);
+  const readLimits = async () => {
+    const { catalog, changes } = await it.read();
+    return promisedWindow(catalog, changes!, it.state.nowMs)?.limits;
+  };
+  it.advance(1, { backupTo: [it.disk], history: 100 });
+  it.advance(1, { history: 100 });
+  it.advance(1, { history: 100 });
+  expect(await readLimits()).toMatchObject([{ reason: 'store', store: 'bucket', untilMs: Date.parse(it.manifests[1]!.time) }]);
+  expect(await it.copyMissing()).toEqual(['bucket 0']);
+  await it.prune();
+  expect(await readLimits()).toEqual([]);
+  expect(await it.copyMissing()).toEqual([]);
+});
+
 test('a backup that only shortens the replay is not copied', async () => {
   const it = recording({ disk: { keepLast: 3 }, bucket: { keepDaily: 30 } }, 168);
   it.advance(1);

@@ -9,6 +9,7 @@ import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';
 import { firstRevision, isBase, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
 import { type KeptChanges, windowStart } from './retention.ts';
 import { coverage, type RevisionRange } from './segments/segments.ts';
+import { windowLimitsOf } from './window-limits.ts';
 
 /** The recorded part of one generation. */
 interface History {
@@ -50,8 +51,14 @@ function withNextBases(backups: readonly Backup[], { baseStores = [], holders = 
   return backups.map((backup) => (backup === newest ? { ...backup, nextBaseFor } : backup));
 }
 
-/** Stores with different rules reach differently far beyond `changes.keep`. That part is promised only if all have it. */
+/** Returns the window to offer to an operator, with its limits. */
 export function promisedWindow(catalog: Catalog, changes: KeptChanges, nowMs: number): RecoveryWindow | undefined {
+  const window = commonWindow(catalog, changes, nowMs);
+  return window && { ...window, limits: windowLimitsOf(window, catalog, changes) };
+}
+
+/** Stores with different rules reach differently far beyond `changes.keep`. That part is promised only if all have it. */
+function commonWindow(catalog: Catalog, changes: KeptChanges, nowMs: number): RecoveryWindow | undefined {
   const windowOf = (has: (backup: Backup) => boolean): RecoveryWindow | undefined =>
     recoveryWindow({ ...catalog, backups: catalog.backups.filter(has) }, changes.segments);
   const shapeOf = (window: RecoveryWindow | undefined): string =>
@@ -114,5 +121,12 @@ function lackingBases(catalog: Catalog, { segments, bases: all, from }: History,
   const intended = bases.filter(({ backup }) => isIntendedFor(backup, store));
   const forAll = basesToAdd(held, intended, coverage(segments), from);
   const own = coverage(segments.filter(({ stores }) => stores?.includes(store)));
-  return [...forAll, ...basesToAdd([...held, ...forAll], bases, own, from)].map(({ id }) => id);
+  const added = [...forAll, ...basesToAdd([...held, ...forAll], bases, own, from)];
+  // Until etcd compacts, a later backup has the earlier revisions too. But `--at` needs a backup from before its time.
+  const forTimes = basesToAdd([...held, ...added].map(withoutHistory), bases.map(withoutHistory), own, from);
+  return [...added, ...forTimes].map(({ id }) => id);
+}
+
+function withoutHistory(base: BaseBackup): BaseBackup {
+  return { ...base, first: base.revision };
 }

@@ -19,6 +19,7 @@ export function windowText(window: RecoveryWindow | undefined): Text {
       window.gaps.map(
         ({ after, before, reason }) => `except between ${pointInTimeText(after)} and ${pointInTimeText(before)}: ${REASONS[reason]}`,
       ),
+      window.limits?.map(({ message }) => `but ${message}`),
     ]
   );
 }

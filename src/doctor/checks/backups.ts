@@ -101,6 +101,7 @@ async function checkBackups(
       ageText(assessment.counted, nowMs),
       ...keysText(facts),
       ...notes,
+      ...(inventory.window?.limits ?? []).map(({ message }) => message),
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),

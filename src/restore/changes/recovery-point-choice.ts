@@ -1,7 +1,7 @@
 /** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
 import { isEligible } from '../../catalog/eligible.ts';
 import { findBackup, periodOf } from '../../catalog/find.ts';
-import { isImported, type Backup, type Catalog, type Trust } from '../../catalog/types.ts';
+import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import {
   findRestorePath,
   nearestRestorable,
@@ -15,7 +15,7 @@ import {
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
 import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
+import { dataTimeMs, firstRevision, isChosenByTime } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice } from '../choose-backup.ts';
@@ -232,9 +232,7 @@ async function chooseByTime(
 ): Promise<ChosenRecoveryPoint | undefined> {
   const timeMs = requestedTimeMs(time, options.now);
   // If the time of a backup is uncertain, so are the time marks of its revisions.
-  const own = known.catalog.backups.filter(
-    (backup) => !isImported(backup) && backup.doubt === undefined && backup.supersededBy === undefined && backup.emptiedAfter === undefined,
-  );
+  const own = known.catalog.backups.filter((backup) => isChosenByTime(backup) && backup.doubt === undefined);
   const generationId = own.findLast((backup) => backup.timeMs <= timeMs)?.generationId;
   if (generationId === undefined) return undefined;
   const history = historyOf(generationId);
@@ -310,9 +308,11 @@ async function readMarksNear(segments: readonly StoredSegment[], timeMs: number,
   const chain = coverage(segments).flatMap(({ first, last }) => chooseSegments(segments, first - 1n, last) ?? []);
   // A segment is stored soon after its last change, unless the store was down.
   const guess = chain.findIndex(({ storedMs }) => storedMs >= timeMs);
+  // The search may pass unsigned segments that the restore does not need. The marks that count are verified below.
+  const unverified = { ...options, trust: undefined };
   const at = await searchFrom(guess === -1 ? chain.length - 1 : guess, chain.length, async (index) => {
     const segment = chain[index]!;
-    const mark = await readFirstMark(segment, options).catch((error: unknown) => {
+    const mark = await readFirstMark(segment, unverified).catch((error: unknown) => {
       if (error instanceof WardenError && error.code === 'changes-damaged') return { timeMs: segment.storedMs };
       throw error;
     });

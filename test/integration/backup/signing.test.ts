@@ -2,7 +2,7 @@
 /** Tests signed backups end to end, with real etcd. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { listSegments, type Segment } from '../../../src/changes/segments/segments.ts';
@@ -186,6 +186,50 @@ test('unsigned changes are not added to a signed backup', async () => {
   put(await record(trustedSigner));
   const result = await runRestore(...wanted, ...trustOurs);
   expect(result.code, result.text).toBe(0);
+});
+
+test.each([
+  ['signing is turned on', undefined, undefined],
+  ['the key is rotated', newKey, untrustedSigner],
+])('after %s, the window names the part that --at refuses, and the rest restores', async (_, earlierKey, earlierSigner) => {
+  const own = temporaryDirectory('signed-later');
+  const trusting = ['--from', own, '--signing-trusted', trustedSigner.publicKey];
+  let recorded: bigint | undefined;
+  /** @returns a time after the change */
+  async function recordAfter(id: string, signer: typeof earlierSigner): Promise<string> {
+    const { revision, lineage } = JSON.parse(readFileSync(pathOf(id, join(own, 'prod')), 'utf8')) as Manifest;
+    await cluster.etcdctl(['put', 'after', id]);
+    const { key, body, last } = await recordChanges(cluster.access(), {
+      from: recorded ?? BigInt(revision),
+      lineage,
+      cluster: 'prod',
+      signer,
+    });
+    recorded = last;
+    mkdirSync(dirname(join(own, key)), { recursive: true });
+    writeFileSync(join(own, key), body);
+    // In a copied store, these times are later than all changes, so the search for a time starts at the first segment.
+    const copiedAt = new Date(Date.now() + 600_000);
+    utimesSync(join(own, key), copiedAt, copiedAt);
+    return new Date().toISOString();
+  }
+  const readLimits = async (flags: string[]) =>
+    (await warden('list', '--json', ...flags)).json<{ window: { limits?: { from: string; until: string }[] } }>().window.limits;
+  const exportAt = (time: string) => warden('export', 'latest', join(temporaryDirectory('export'), 'at.db'), '--at', time, ...trusting);
+
+  const unsignedAt = await recordAfter(await backup(earlierKey, cluster, '--to', own), earlierSigner);
+  expect(await warden('sign', '--yes', '--from', own, '--signing-key-file', oldKey)).toMatchObject({ code: 0 });
+  expect(await readLimits(['--from', own])).toBeUndefined();
+  expect(await readLimits(trusting)).toMatchObject([{ reason: 'unsigned', until: null }]);
+
+  const signedAt = await recordAfter(await backup(oldKey, cluster, '--to', own), trustedSigner);
+  const [limit] = (await readLimits(trusting))!;
+  const times = [limit!.from, unsignedAt, limit!.until, signedAt];
+  expect(times).toEqual(times.toSorted());
+  expect(await exportAt(unsignedAt)).toMatchObject({ code: 14 });
+  expect(await exportAt(signedAt)).toMatchObject({ code: 0 });
+  for (const command of ['status', 'doctor'])
+    expect((await warden(command, '--endpoints', cluster.endpoints[0]!, ...trusting)).text).toContain('--accept-unsigned');
 });
 
 test('a daemon passes the key to its jobs, which sign backups and the change log', async () => {
