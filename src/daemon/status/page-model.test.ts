@@ -102,6 +102,13 @@ describe('the status page model', () => {
     );
   });
 
+  test('names the limits of the recovery window', () => {
+    const point = { time: '2026-11-22T09:00:00Z', revision: '7', lineage: 'a' };
+    const limits = [{ reason: 'store' as const, store: 'offsite', from: point.time, until: null, message: 'offsite lacks it' }];
+    const inventory = inventoryResult(NOW, { window: { first: point, last: point, gaps: [], limits } });
+    expect(renderPage(model([clusterStatus(NOW, { inventory })]))).toContain('but offsite lacks it');
+  });
+
   test('sorts the members by name', () => {
     const view = clusterViewOf([memberView(10n), memberView(2n), memberView(1n, { is: 'down' })]);
     const members = view.members.slice(0, 2).map(({ status }) => ({ status: status!, quota: { bytes: 1, source: 'status' as const } }));

@@ -90,14 +90,15 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   };
 }
 
-/** Returns the point-in-time recovery window since the last gap. */
+/** Returns the point-in-time recovery window since the last gap, and its limits. */
 function recoveryWindowOf({ inventory, recording }: ClusterStatus): PageCluster['backups']['recoveryWindow'] {
   const { window } = inventory ?? {};
   if (window === undefined) return undefined;
   const sinceMs = Date.parse((window.gaps.at(-1)?.before ?? window.first).time);
-  if (inventory?.changeLogBreak !== undefined) return { sinceMs, untilMs: Date.parse(window.last.time) };
+  const limits = window.limits?.map(({ message }) => message);
+  if (inventory?.changeLogBreak !== undefined) return { sinceMs, limits, untilMs: Date.parse(window.last.time) };
   // The recorder may have stored more changes since the last inventory.
-  return { sinceMs, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
+  return { sinceMs, limits, untilMs: Math.max(Date.parse(window.last.time), recording?.report?.storedMs ?? 0) };
 }
 
 function needsOf(newest: BackupInventory['newest']): readonly string[] {

@@ -96,12 +96,13 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
   const exposed = protection === 'exposed';
   const faulty = [partial > 0 && `${partial} partial`, damaged > 0 && `${damaged} damaged`].filter((text) => text !== false);
   const never = 'never';
+  const windowLimits = (recoveryWindow?.limits ?? []).map((limit) => `; but ${limit.replaceAll('`', '')}`).join('');
   return html`<section>
     <h4>Backups</h4>
     <dl class="facts">
       ${fact('Newest', at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
       ${oldestMs !== undefined && fact('Backup history', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
-      ${recoveryWindow !== undefined && fact('Point-in-time recovery', html`from ${exactly(recoveryWindow.sinceMs)}`, html`until ${ago(recoveryWindow.untilMs, nowMs)}`)}
+      ${recoveryWindow !== undefined && fact('Point-in-time recovery', html`from ${exactly(recoveryWindow.sinceMs)}`, html`until ${ago(recoveryWindow.untilMs, nowMs)}${windowLimits}`)}
       ${nextMs !== undefined && fact('Next', at(nextMs, nowMs), maxAgeMs === undefined ? undefined : `too old after ${formatSpan(maxAgeMs)}`)}
       ${cluster.watched && maxAgeMs !== undefined && fact('Too old after', formatSpan(maxAgeMs))}
       ${fact('Confirmed by a member', at(provedMs, nowMs) ?? never, provedMs === undefined ? undefined : exactly(provedMs))}

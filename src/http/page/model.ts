@@ -52,7 +52,9 @@ export interface PageCluster {
     /** The API server encryption keys that the newest backup needs, as sentences. */
     readonly needs?: readonly string[];
     /** The point-in-time recovery window that the change log covers. */
-    readonly recoveryWindow?: { readonly sinceMs: number; readonly untilMs: number } | undefined;
+    readonly recoveryWindow?:
+      | { readonly sinceMs: number; readonly untilMs: number; readonly limits?: readonly string[] | undefined }
+      | undefined;
     readonly complete: number;
     readonly partial: number;
     readonly damaged: number;
