@@ -7,20 +7,17 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept/generation.ts';
-import { describeDataLoss } from '../catalog/generations/emptied.ts';
-import { howToRecover } from '../catalog/generations/mismatch.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/generations/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
-import { command } from '../util/quote.ts';
 import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';
 import type { PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';
-import type { Text } from './output/text.ts';
+import { labelled, type Text } from './output/text.ts';
 import { withCatalog } from './selection.ts';
 import { signedFactContext } from '../catalog/signing/settings.ts';
 
@@ -48,11 +45,13 @@ export function acceptGeneration(
     }
 
     const ofRunning = plan.kind === 'running' ? { accepted: isAccepted(generation), next: plan.next } : {};
-    const result = await acceptWith(invocation, { ...json, ...ofRunning, loss: plan.loss }, async (fields) => {
+    const warnings = plan.kind === 'stored' ? plan.warnings : [];
+    const planned = { ...json, ...ofRunning, loss: plan.loss, ...(warnings.length > 0 && { warnings }) };
+    const result = await acceptWith(invocation, planned, async (fields) => {
       const outcomes = await writeGenerationFact(stores, cluster, plan.fact, signedFactContext(invocation.context, cluster));
       return factResult(fields, summaryOf(plan, generation), outcomes);
     });
-    return { ...result, text: [result.text, emptiedText(plan)] };
+    return { ...result, text: [result.text, labelled('warning', warnings)] };
   });
 }
 
@@ -68,17 +67,6 @@ function summaryOf(plan: Exclude<AcceptancePlan, { kind: 'nothing' | 'pending' }
   if (isAccepted(generation) && plan.uncertainIds.length > 0)
     return `${plan.uncertainIds.join(', ')}: accepted as the same cluster as before; older backups are no longer kept as a precaution`;
   return `${nameOf(generation)} is accepted; the newest verified backup of each earlier generation is kept until you release it`;
-}
-
-function emptiedText(plan: AcceptancePlan): Text {
-  if (plan.kind !== 'stored' || plan.dataLoss === undefined) return [];
-  const { emptied, lastWithData } = plan.dataLoss;
-  return [
-    `warning: with this acceptance, \`latest\` lacks many keys: ${describeDataLoss(plan.dataLoss)}`,
-    'if you have restored the data since, check the endpoints, and run `etcd-warden backup --accept-cluster` now',
-    `otherwise see which keys are missing: \`${command('etcd-warden', 'diff', lastWithData.id, emptied.id)}\``,
-    `only if you need those keys, go back, which gives up all later writes: ${howToRecover(lastWithData.id)}`,
-  ];
 }
 
 function alreadyAcceptedText(generation: Generation, probeFailure: Error | undefined): Text {

@@ -177,6 +177,32 @@ test('a restored cluster is accepted with one command', () => {
   ]);
 });
 
+describe('while the newest backup is emptied', () => {
+  const emptied = { cluster: 'prod', emptiedId: 'EMPTY', lastGoodId: 'GOOD', mayBeExpiredLeases: false };
+  const unaccepted: Finding = { code: 'generation-unaccepted', measured: 'gone', emptied };
+  const commandsOf = (findings: Finding[]): string =>
+    nextSteps(advise(findings, FACTS))
+      .flatMap(({ commands }) => commands)
+      .join('\n');
+
+  test('the way back precedes every backup and acceptance, even if the backups are too old', () => {
+    expect(commandsOf([{ code: 'too-old', measured: 'old' }, unaccepted])).toMatch(
+      /^etcd-warden (recover|restore) GOOD .*\netcd-warden backup --accept-cluster .*\netcd-warden accept-cluster /,
+    );
+  });
+
+  test('there is one way back, which includes the change log', () => {
+    const newerData = { backupId: 'GOOD', revision: '9', args: ['GOOD', '--revision', '9'] };
+    const leftBehind: Finding = { code: 'writes-left-behind', subject: 'EMPTY', measured: 'lacks', emptied };
+    const commands = commandsOf([{ ...leftBehind, subject: 'GOOD', newerData }, leftBehind, unaccepted]);
+    expect(commands.match(/(GOOD|EMPTY)( --revision 9)?/g)).toEqual(['GOOD --revision 9']);
+  });
+
+  test('a comparison comes first if only leases may have expired', () => {
+    expect(commandsOf([{ ...unaccepted, emptied: { ...emptied, mayBeExpiredLeases: true } }])).toMatch(/^etcd-warden diff GOOD EMPTY/);
+  });
+});
+
 describe('a member that is down', () => {
   const view = clusterViewOf([memberView(1n), memberView(2n), down(3n)]);
 

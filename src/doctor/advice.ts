@@ -11,8 +11,9 @@ import type { Step } from '../step.ts';
 import { withCommands } from './advice/commands.ts';
 import { dataSteps, writeSteps } from './advice/data.ts';
 import { disputeSteps } from './advice/dispute.ts';
+import { acceptSteps, leftBehindSteps } from './advice/history.ts';
 import { absenceSteps, learnerSteps, quorumSteps, foreignMemberSteps, unreachableSteps } from './advice/members.ts';
-import { leftBehindSteps, suspectSteps } from './advice/recover.ts';
+import { suspectSteps } from './advice/recover.ts';
 import { diskSteps, spaceSteps } from './advice/space.ts';
 import type { Adviser, AdviceFacts } from './advice/types.ts';
 import { withPodAdvice } from './advice/volumes.ts';
@@ -21,17 +22,6 @@ import type { Finding } from './types.ts';
 
 const backupSteps: Adviser = ({ measured }, { warden }) => [
   { title: 'take a backup', why: measured, commands: [warden('backup')], answer: '"complete"' },
-];
-
-const acceptSteps: Adviser = (_, { warden }) => [
-  {
-    title: 'if you restored or rebuilt this cluster: accept it',
-    commands: [warden('accept-cluster')],
-    answer: '"is accepted"',
-    notes: ['that gives up any write that only the earlier backups have. `etcd-warden doctor` shows them, and how to get them back'],
-    decision: true,
-  },
-  { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
 ];
 
 /** Findings that are not listed here provide their own steps. */
@@ -121,14 +111,25 @@ export function nextSteps(findings: readonly Finding[]): Step[] {
   const twoClusters = findings.filter(({ code }) => FINDINGS[code].urgent === true);
   const codes = findings.some(isOutage) ? [...OUTAGE_CODES] : URGENT.flat();
   const causes = findings.filter(({ role }) => role === 'cause');
-  // Its steps include the acceptance, after the way back.
-  const isBehind = findings.some(({ code }) => code === 'writes-left-behind');
-  const open = findings.filter(({ code }) => !isBehind || code !== 'generation-unaccepted');
-  const others = codes.flatMap((code) => open.filter((finding) => finding.code === code && finding.role === undefined));
+  const open = findings.filter((finding) => finding.role === undefined && !isCovered(finding, findings));
+  const others = codes.flatMap((code) => open.filter((finding) => urgencyOf(finding) === code));
   const first = twoClusters.length > 0 ? twoClusters : [...causes, ...others];
   const urgent = first.flatMap(stepsOf);
   const steps = urgent.length > 0 ? urgent : findings.flatMap(({ steps: own = [], ...finding }) => withReason(own, finding));
   return [...new Map(steps.map((step) => [JSON.stringify([step.title, step.where, step.commands]), step])).values()];
+}
+
+/** Whether the steps of another finding include those of this one, after the way back to the newest data. */
+function isCovered({ code, emptied, newerData }: Finding, findings: readonly Finding[]): boolean {
+  const leftBehind = findings.filter((finding) => finding.code === 'writes-left-behind');
+  const hasWayBack = leftBehind.some((finding) => finding.newerData !== undefined);
+  if (code === 'writes-left-behind') return emptied !== undefined && newerData === undefined && hasWayBack;
+  return code === 'generation-unaccepted' && leftBehind.length > 0;
+}
+
+/** The way back from an emptied cluster precedes the advice to take a backup. */
+function urgencyOf({ code, emptied }: Finding): FindingCode {
+  return emptied === undefined ? code : 'writes-left-behind';
 }
 
 /** A finding without steps gets its remedy as a manual step. */

@@ -1,4 +1,5 @@
 /** The doctor's results. They are plain JSON, because a daemon job returns them. */
+import type { EmptiedCluster } from '../catalog/generations/emptied-advice.ts';
 import type { NewestPoint } from '../changes/newest-point.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
@@ -39,8 +40,10 @@ export interface Finding {
   /** Set by `remedyWithNote`. Not part of the JSON output. */
   readonly remedyParts?: RemedyParts;
   readonly steps?: readonly Step[];
-  /** The stored data that has writes which the cluster lacks. Not part of the JSON output. */
-  readonly newerData?: NewestPoint;
+  /** The stored data that has writes which the cluster lacks, unless it is emptied. Not part of the JSON output. */
+  readonly newerData?: NewestPoint | undefined;
+  /** Set while the newest backup is of an emptied cluster. Not part of the JSON output. */
+  readonly emptied?: EmptiedCluster | undefined;
   /** Which host took which backup, if `newerData` may come from a copied VM. */
   readonly backupHosts?: string | undefined;
   /** The facts of `cluster-disputed`. Not part of the JSON output. */

@@ -1,4 +1,6 @@
 /** Asks whose backups these are, before anything is removed. src/catalog/generations/evidence.ts decides. */
+import { newestDataLossOf } from '../../catalog/generations/emptied.ts';
+import { howToRecover } from '../../catalog/generations/mismatch.ts';
 import { isOwnerInDoubt, unidentifiedOwnerOf } from '../../catalog/generations/owner.ts';
 import { currentGeneration } from '../../catalog/generations/states.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
@@ -86,7 +88,8 @@ async function identifyAmongClones(catalog: Catalog, probed: ProbedCluster | und
 }
 
 /** @throws WardenError `refused` if all backups evidently have another owner, or the running cluster may be a clone */
-export function refuseStranger({ catalog: { owner, cluster }, unconfirmed }: CheckedClearance, context: JobContext): void {
+export function refuseStranger({ catalog, unconfirmed }: CheckedClearance, context: JobContext): void {
+  const { owner, cluster } = catalog;
   if (unconfirmed !== undefined) throw unconfirmed;
   if (owner.kind !== 'stranger') return;
   // The endpoints may come from ETCDCTL_ENDPOINTS or a file, where the operator does not see them.
@@ -95,9 +98,11 @@ export function refuseStranger({ catalog: { owner, cluster }, unconfirmed }: Che
   const variable = owner.evidence === 'endpoints' ? settings?.endpointsVariable : undefined;
   const detail = owner.evidence === 'refusal' ? `, or delete ${refusalsPath(context, cluster)}` : ` instead of ${endpoints}`;
   const opening = variable === undefined ? 'if' : `${variableAdvice(variable)}. If`;
+  const lastGoodId = newestDataLossOf(catalog)?.lastWithData.id;
+  const wayBack = lastGoodId === undefined ? '`etcd-warden doctor` shows how to get it back' : howToRecover(lastGoodId);
   // Accepting comes last, because it would hand the other cluster's backups to these rules.
   const advice = [
-    `${opening} this cluster has lost its data, \`etcd-warden doctor\` shows how to get it back`,
+    `${opening} this cluster has lost its data, ${wayBack}`,
     'If it is a different cluster, give it a name of its own, with --cluster or under `clusters` in the configuration file',
     `To prune for the other cluster, use its endpoints${detail}`,
     'Only if this cluster was rebuilt or restored to replace it, add --accept-cluster to its backup',

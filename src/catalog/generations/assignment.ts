@@ -5,13 +5,13 @@
  */
 import { newGenerationId, type RandomBytes } from '../../format/ids.ts';
 import type { HistoryRelation } from '../../format/types.ts';
-import { newestAcceptedBackup } from '../eligible.ts';
 import type { Comparison } from '../history/fingerprints.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { type Announcement, pendingAnnouncementOf } from './announcements.ts';
 import { detectGeneration, mayJustLag } from './continuity.ts';
+import { newestDataLossOf } from './emptied.ts';
 import type { FactOf, NewFact } from './facts.ts';
-import { howToRecover, howToRuleOutCopy } from './mismatch.ts';
+import { backupToGoBackTo, howToRecover, howToRuleOutCopy } from './mismatch.ts';
 import { generationFor } from './owner.ts';
 import { OtherClusterError } from './refusal.ts';
 import { generationsOutlivedBy, isAccepted, isClone } from './states.ts';
@@ -150,13 +150,15 @@ function describeOrigin(fact: Announcement | FactOf<'succession'>): string {
 }
 
 function mismatchError(catalog: Catalog, cluster: string, clusterId: string, reason: string): OtherClusterError {
-  const accepted = newestAcceptedBackup(catalog);
-  const check = howToRuleOutCopy(accepted, clusterId);
+  const lastWithData = newestDataLossOf(catalog)?.lastWithData;
+  const accepted = lastWithData ?? backupToGoBackTo(catalog);
+  const check = lastWithData === undefined ? howToRuleOutCopy(accepted, clusterId) : undefined;
   const first = check === undefined ? '' : `first ${check}. Then, `;
   const wayBack = accepted === undefined ? '' : `if the cluster has lost its data, ${howToRecover(accepted.id)}; `;
+  const condition = lastWithData === undefined ? 'if you restored or rebuilt the cluster' : 'only after you have restored its data';
   return new OtherClusterError(
     'history',
     `cluster ${cluster} does not match its earlier backups: ${reason}`,
-    `${first}${wayBack}if you restored or rebuilt the cluster, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
+    `${first}${wayBack}${condition}, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
   );
 }

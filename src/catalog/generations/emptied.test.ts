@@ -50,8 +50,8 @@ test('the disk of an emptied cluster is not taken for a survivor, even if it has
 test('a cluster that has kept its revisions is compared first, because its leases may just have expired', async () => {
   const { store, earlier, later, find } = storeWith({ keyCount: 40, revision: '1000009000' });
   const catalog = await readCatalog([store], 'prod', { signal });
-  const advice = expect.stringMatching(`diff ${earlier.id} ${later.id}.*leases.*accept-cluster.*gives up all later writes.*${earlier.id}`);
-  expect(mismatchOf(catalog, catalog.generations.at(-1)!)).toEqual({
+  const advice = expect.stringMatching(`diff ${earlier.id} ${later.id}.*leases.*gives up all later writes.*${earlier.id}.*accept-cluster`);
+  expect(mismatchOf(catalog, catalog.generations.at(-1)!)).toMatchObject({
     kind: 'emptied',
     message: expect.not.stringContaining('GONE'),
     remedy: advice,

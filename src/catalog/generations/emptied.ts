@@ -5,8 +5,8 @@
 import { refused } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 import { count } from '../../util/plural.ts';
-import { command } from '../../util/quote.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
+import { type EmptiedCluster, howToResolveEmptied } from './emptied-advice.ts';
 
 /** Clients refill an empty cluster in part: a Kubernetes API server creates hundreds of objects when it starts. */
 const MAX_REFILLED_SHARE = 0.9;
@@ -28,7 +28,9 @@ export function withEmptiedMarked(backups: readonly Backup[], confirmed: Readonl
   });
 }
 
-function hasLostData(later: Manifest, earlier: Manifest): boolean {
+export type DataSize = Pick<Manifest, 'empty' | 'keyCount' | 'revision'>;
+
+export function hasLostData(later: DataSize, earlier: DataSize): boolean {
   if (earlier.empty === true) return false;
   if (later.empty === true) return true;
   if (later.keyCount === undefined || earlier.keyCount === undefined) return false;
@@ -36,7 +38,7 @@ function hasLostData(later: Manifest, earlier: Manifest): boolean {
   return share < (hasRestartedRevisions(later, earlier) ? MAX_REFILLED_SHARE : 0.5);
 }
 
-function hasRestartedRevisions(later: Manifest, earlier: Manifest): boolean {
+function hasRestartedRevisions(later: DataSize, earlier: DataSize): boolean {
   return BigInt(later.revision) * 2n < BigInt(earlier.revision);
 }
 
@@ -45,32 +47,31 @@ function isRestorable({ supersededBy, behind, copies }: Backup): boolean {
 }
 
 export interface DataLoss {
+  readonly cluster: string;
   readonly emptied: Backup;
   readonly lastWithData: Backup;
 }
 
 /** @returns undefined unless this backup is of an emptied cluster */
-export function dataLossOf({ backups }: Pick<Catalog, 'backups'>, emptied: Backup | undefined): DataLoss | undefined {
+export function dataLossOf({ cluster, backups }: Pick<Catalog, 'backups' | 'cluster'>, emptied: Backup | undefined): DataLoss | undefined {
   const lastWithData = backups.find(({ id }) => id === emptied?.emptiedAfter);
-  return emptied && lastWithData && { emptied, lastWithData };
+  return emptied && lastWithData && { cluster, emptied, lastWithData };
 }
 
-/** A cluster that has kept its revisions may have been restored, and have lost only keys whose leases expired since. */
-export function mayBeExpiredLeases({ emptied, lastWithData }: DataLoss): boolean {
-  return emptied.manifest.empty !== true && !hasRestartedRevisions(emptied.manifest, lastWithData.manifest);
+/** @returns undefined unless the newest backup is of an emptied cluster */
+export function newestDataLossOf(catalog: Pick<Catalog, 'backups' | 'cluster'>): DataLoss | undefined {
+  const newest = catalog.backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined);
+  return dataLossOf(catalog, newest);
 }
 
-/**
- * Going back would undo good writes if only leases have expired, so the comparison comes first.
- * @param goBack how to use the earlier backup
- */
-export function howToRuleOutExpiry({ emptied, lastWithData }: DataLoss, acceptCommand: string, goBack: string): string {
-  const diff = command('etcd-warden', 'diff', lastWithData.id, emptied.id);
-  return [
-    `see which keys are missing: \`${diff}\``,
-    `If they are only keys whose leases have expired, such as Kubernetes Events after a restore, or you deleted them, run \`${acceptCommand}\``,
-    `Otherwise go back, which gives up all later writes: ${goBack}`,
-  ].join('. ');
+/** An acceptance removes the mark `emptiedAfter`. A backup without any client's write still brings nothing back. */
+export function isEmptyAfterData({ backups }: Pick<Catalog, 'backups'>, { manifest, asOfMs }: Backup): boolean {
+  return manifest.empty === true && backups.some((other) => other.asOfMs < asOfMs && other.manifest.empty !== true);
+}
+
+export function emptiedClusterOf({ cluster, emptied, lastWithData }: DataLoss): EmptiedCluster {
+  const mayBeExpiredLeases = emptied.manifest.empty !== true && !hasRestartedRevisions(emptied.manifest, lastWithData.manifest);
+  return { cluster, emptiedId: emptied.id, lastGoodId: lastWithData.id, mayBeExpiredLeases };
 }
 
 export function describeDataLoss({ emptied, lastWithData }: DataLoss): string {
@@ -93,16 +94,11 @@ export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluste
   if (loss === undefined) return;
   // A member that kept its data is still the newest source, even if the others have started empty.
   if (survivor !== undefined && !mayBeEmptied(survivor, loss)) return;
-  const accept = command('etcd-warden', 'accept-cluster', '--cluster', catalog.cluster);
-  const goBack = `rerun the command with ${loss.lastWithData.id} instead of --latest or latest`;
-  if (mayBeExpiredLeases(loss))
-    throw refused(
-      `the latest backup is of a cluster that may have lost its data: ${describeDataLoss(loss)}`,
-      howToRuleOutExpiry(loss, accept, goBack),
-    );
+  const emptied = emptiedClusterOf(loss);
+  const what = emptied.mayBeExpiredLeases ? 'is of a cluster that may have lost its data' : 'was taken after the cluster had lost its data';
   throw refused(
-    `the latest backup was taken after the cluster had lost its data: ${describeDataLoss(loss)}`,
-    `to get the data back, ${goBack}. If you emptied the cluster on purpose, run \`${accept}\``,
+    `the latest backup ${what}: ${describeDataLoss(loss)}`,
+    howToResolveEmptied(emptied, `rerun the command with ${emptied.lastGoodId} instead of --latest or latest`),
   );
 }
 

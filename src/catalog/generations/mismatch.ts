@@ -1,8 +1,10 @@
 /** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. */
 import { newestAcceptedBackup } from '../eligible.ts';
+import { capitalize } from '../../util/capitalize.ts';
 import { command } from '../../util/quote.ts';
 import type { Backup, Catalog } from '../types.ts';
-import { dataLossOf, describeDataLoss, howToRuleOutExpiry, mayBeExpiredLeases } from './emptied.ts';
+import { type EmptiedCluster, howToResolveEmptied } from './emptied-advice.ts';
+import { type DataLoss, dataLossOf, describeDataLoss, emptiedClusterOf, isEmptyAfterData } from './emptied.ts';
 import { describeHosts, hostTextOf } from './hosts.ts';
 import type { Generation } from './types.ts';
 import { clusterText } from '../../util/names.ts';
@@ -11,6 +13,8 @@ export interface Mismatch {
   readonly kind: 'clone' | 'emptied' | 'unaccepted';
   readonly message: string;
   readonly remedy: string;
+  /** Set for the kind `emptied`. */
+  readonly emptied?: EmptiedCluster;
 }
 
 /** A command that accepts the cluster completes the sentence. */
@@ -53,21 +57,10 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
 
   const newest = catalog.backups.findLast((backup) => backup.generationId === generation.id);
   const loss = dataLossOf(catalog, newest);
-  if (loss !== undefined && mayBeExpiredLeases(loss))
-    return {
-      kind: 'emptied',
-      message: `the cluster has lost most of its keys: ${describeDataLoss(loss)}`,
-      remedy: `First ${howToRuleOutExpiry(loss, 'etcd-warden accept-cluster', howToRecover(loss.lastWithData.id))}`,
-    };
-  if (loss !== undefined)
-    return {
-      kind: 'emptied',
-      message: `THE DATA OF THE CLUSTER IS GONE: ${describeDataLoss(loss)}`,
-      remedy: `To get it back, ${howToRecover(loss.lastWithData.id)}. Only if you emptied the cluster on purpose, run \`etcd-warden accept-cluster\``,
-    };
+  if (loss !== undefined) return emptiedMismatchOf(loss);
   if (generation.state !== 'unaccepted') return undefined;
 
-  const accepted = newestAcceptedBackup(catalog);
+  const accepted = backupToGoBackTo(catalog);
   const check = howToRuleOutCopy(accepted, generation.clusterId);
   const first = check === undefined ? '' : `First ${check}. `;
   const wayBack = accepted === undefined ? '' : `To go back to the earlier data, ${howToRecover(accepted.id)}. `;
@@ -76,6 +69,18 @@ export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch |
     message: 'the endpoints belong to a different cluster than the earlier backups, or its history was rolled back',
     remedy: `${first}${wayBack}Give a copy of the cluster a name of its own, with --cluster. If the change is intended, run \`etcd-warden accept-cluster\``,
   };
+}
+
+export function emptiedMismatchOf(loss: DataLoss): Mismatch {
+  const emptied = emptiedClusterOf(loss);
+  const headline = emptied.mayBeExpiredLeases ? 'the cluster has lost most of its keys' : 'THE DATA OF THE CLUSTER IS GONE';
+  const remedy = capitalize(howToResolveEmptied(emptied, howToRecover(emptied.lastGoodId)));
+  return { kind: 'emptied', message: `${headline}: ${describeDataLoss(loss)}`, remedy, emptied };
+}
+
+export function backupToGoBackTo(catalog: Catalog): Backup | undefined {
+  const accepted = newestAcceptedBackup(catalog);
+  return accepted === undefined || isEmptyAfterData(catalog, accepted) ? undefined : accepted;
 }
 
 export function howToRecover(backupId: string): string {

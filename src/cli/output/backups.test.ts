@@ -115,7 +115,7 @@ describe('catalog notes', () => {
     const emptied = backup({ id: 'b2', emptiedAfter: 'b1', generationId: 'def', manifest: { ...sampleManifest(), empty: true } });
     const backups = [backup({ id: 'b1' }), emptied];
     expect(catalogNotes({ ...empty, generations, backups })[0]).toMatch(
-      /`etcd-warden recover b1`.*on purpose: `etcd-warden accept-cluster/,
+      /`etcd-warden recover b1`.*Only after .*backup --accept-cluster.*on purpose, run `etcd-warden accept-cluster/,
     );
     expect(catalogNotes({ ...empty, generations, backups: [...backups, backup({ id: 'b3' })] })[0]).not.toContain('recover');
   });

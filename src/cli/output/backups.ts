@@ -2,9 +2,9 @@
 import type { Generation } from '../../catalog/generations/types.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
-import { howToRecover } from '../../catalog/generations/mismatch.ts';
+import { emptiedMismatchOf } from '../../catalog/generations/mismatch.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
-import { dataLossOf, describeDataLoss, howToRuleOutExpiry, mayBeExpiredLeases } from '../../catalog/generations/emptied.ts';
+import { describeDataLoss, newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
 import { hasLapse, isEncrypted, isSigned } from '../../catalog/safeguards.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
@@ -185,16 +185,6 @@ function uncertaintyJson(doubt: TimeUncertainty): Record<'after' | 'before', str
   return { after: text(doubt.afterMs), before: text(doubt.beforeMs) };
 }
 
-/** Only for the generation of the newest backup: going back would give up the writes of a later one. */
-function dataLossText(catalog: Catalog, generationId: string, acceptCommand: string): string | undefined {
-  const newest = catalog.backups.findLast((backup) => !isImported(backup));
-  const loss = dataLossOf(catalog, newest);
-  if (loss?.emptied.generationId !== generationId) return undefined;
-  const goBack = howToRecover(loss.lastWithData.id);
-  if (mayBeExpiredLeases(loss)) return `${describeDataLoss(loss)}. First ${howToRuleOutExpiry(loss, acceptCommand, goBack)}`;
-  return `${describeDataLoss(loss)}. To get the data back, ${goBack}. Only if you emptied the cluster on purpose: \`${acceptCommand}\``;
-}
-
 function supersededNotes(backups: readonly Backup[]): string[] {
   const superseded = backups.filter(({ supersededBy, clone }) => supersededBy !== undefined && clone !== true);
   const byCluster = Map.groupBy(superseded, ({ manifest }) => manifest.clusterId);
@@ -210,7 +200,9 @@ function supersededNotes(backups: readonly Backup[]): string[] {
 export function catalogNotes(catalog: Catalog): string[] {
   const { cluster, backups, generations, discontinuities, anomalies, unreachable } = catalog;
   const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
-  const accept = `if this is the right cluster: \`${acceptCommand}\``;
+  const loss = newestDataLossOf(catalog);
+  // An acceptance is always for the newest generation, so only the note on that one may suggest it if it is emptied.
+  const accept = loss === undefined ? `; if this is the right cluster: \`${acceptCommand}\`` : '';
   const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
@@ -224,7 +216,8 @@ export function catalogNotes(catalog: Catalog): string[] {
       .flatMap(({ id: generationId, state, clusterId, firstId }, index) => {
         if (state !== 'unaccepted') return [];
         const note = `generation ${index + 1} (${generationId}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed`;
-        return `${note}; ${dataLossText(catalog, generationId, acceptCommand) ?? accept}`;
+        if (loss?.emptied.generationId !== generationId) return `${note}${accept}`;
+        return `${note}; ${describeDataLoss(loss)}. ${emptiedMismatchOf(loss).remedy}`;
       }),
     ...generations
       .filter(isClone)
@@ -238,7 +231,7 @@ export function catalogNotes(catalog: Catalog): string[] {
       .map(({ id }) =>
         newerData.get(id) !== undefined
           ? `${id} has a lower revision than the earlier backup ${newerData.get(id)}, so it is used only by its ID. To let retention remove it once the cluster works again: \`${acceptCommand}\``
-          : `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept; ${accept}`,
+          : `${id} may come from a different cluster than the earlier backups, so the newest verified backup before it is kept${accept}`,
       ),
     ...backups.flatMap((backup) => uncertainTimeText(backup) ?? []),
   ];

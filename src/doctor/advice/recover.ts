@@ -1,5 +1,4 @@
 /** Advice for a cluster that only a restore can bring back. */
-import type { NewestPoint } from '../../changes/newest-point.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
@@ -60,7 +59,7 @@ function isUnderDocker({ host, docker }: AdviceFacts): boolean {
   return host.platform === 'docker' || (host.platform === 'plain' && host.inside !== undefined);
 }
 
-function composeNotes(facts: AdviceFacts, source: readonly string[] = ['--latest']): string[] {
+export function composeNotes(facts: AdviceFacts, source: readonly string[] = ['--latest']): string[] {
   const restore = command('restore', ...source, '--data-dir', 'DATA_DIR', '--replace');
   return isUnderDocker(facts)
     ? [`under Docker Compose, stop etcd, and run \`${restore}\` in a container that has its volume: ${COMPOSE_TUTORIAL}`]
@@ -159,49 +158,7 @@ export const suspectSteps: Adviser = ({ steps = [] }, facts) => [
   ...onlyVoterSteps('only if the next backup is suspect too', 'its database is then damaged, and no other member has the data', facts),
 ];
 
-/** The way back to the newest data precedes the acceptance, which gives it up. */
-export const leftBehindSteps: Adviser = ({ newerData, backupHosts }, facts) => {
-  if (newerData === undefined) return [];
-  const { backupId, args } = newerData;
-  const diffCommands = diffCommandsOf(newerData, facts);
-  const mayBeFromCopy = backupHosts !== undefined;
-  const compareNotes = mayBeFromCopy ? [] : [`to compare first, or to find the keys for \`get --put\`:\n${diffCommands.join('\n')}`];
-  return [
-    ...(mayBeFromCopy ? [ruleOutCopyStep(backupId, backupHosts, diffCommands)] : []),
-    {
-      title: `if this cluster was rolled back or emptied by accident: go back to backup ${backupId}`,
-      ...goBackCommandOf(args, facts),
-      notes: [...composeNotes(facts, args), ...compareNotes],
-      decision: true,
-    },
-    {
-      title: 'only if you give those writes up: accept the cluster',
-      commands: [facts.warden('accept-cluster')],
-      answer: '"is accepted"',
-      decision: true,
-    },
-    { title: 'otherwise: correct the endpoints or the store', commands: [], decision: true },
-  ];
-};
-
-function ruleOutCopyStep(backupId: string, backupHosts: string, diffCommands: readonly string[]): Step {
-  return {
-    title: `make sure that backup ${backupId} is not from a copy of this cluster, such as a copied VM`,
-    commands: diffCommands,
-    answer: 'the keys that differ; `get --put` restores single ones',
-    notes: [backupHosts, 'if it is from a copy, do not go back to it: give the copy a name of its own, and accept this cluster'],
-    decision: true,
-  };
-}
-
-/** `diff` has no `--revision`, so a point in the change log is exported first. */
-function diffCommandsOf({ backupId, args }: NewestPoint, { warden }: AdviceFacts): string[] {
-  const [, ...pointFlags] = args;
-  if (pointFlags.length === 0) return [warden('diff', backupId, 'live')];
-  return [warden('export', backupId, 'newer.db', ...pointFlags), warden('diff', './newer.db', 'live')];
-}
-
-function goBackCommandOf(source: readonly string[], { host, warden }: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
+export function goBackCommandOf(source: readonly string[], { host, warden }: AdviceFacts): Pick<Step, 'where' | 'commands' | 'answer'> {
   const answer = 'what the running cluster would lose, then a question';
   if (host?.platform === 'statefulset' && host.unit !== undefined) {
     const { where, commands } = recoverPodsStep(host.unit, '');

@@ -127,3 +127,9 @@ test('a listing that fails in etcd-warden itself is not blamed on the stores', (
   };
   expect([...neverListed, ...listedEarlier]).toMatchObject([cause, cause]);
 });
+
+test('a new generation that no listing has seen yet may be emptied, so no acceptance is advised', () => {
+  expect(evaluate({ unaccepted: { lineage: 'b', clusterId: '' } })).toMatchObject([
+    { code: 'generation-unaccepted', isFinal: true, steps: [{ commands: ['etcd-warden doctor'] }] },
+  ]);
+});

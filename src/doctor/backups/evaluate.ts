@@ -15,6 +15,15 @@ const CLOCK_SKEW_MS = 5 * 60_000;
 /** The maximum number of IDs in a finding. `list` shows all of them. */
 const MAX_SHOWN_IDS = 3;
 const JOB_FAULT_REMEDY = remedyWithNote("Fix the reported cause: the daemon's log has the details.", 'The stores may be intact.');
+const FOREIGN_REMEDY = remedyWithNote(
+  'If you restored or rebuilt the cluster, run `etcd-warden accept-cluster`.',
+  'Otherwise correct the endpoints or the store.',
+);
+/** Until the daemon has listed the stores after a backup, it does not know whether that backup is emptied. */
+const UNLISTED_GENERATION: Partial<Finding> = {
+  isFinal: true,
+  steps: [{ title: 'find out whether the cluster has lost its data, before you accept it', commands: ['etcd-warden doctor'] }],
+};
 
 export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
   const { newest, inventory, disagreement, unaccepted, foreign } = facts;
@@ -55,22 +64,21 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       code: 'generation-unaccepted',
       measured: mismatch.message,
       remedy: `${mismatch.remedy}.`,
+      emptied: mismatch.emptied,
       ...(mismatch.kind === 'clone' && { isFinal: true }),
     });
   else if (unaccepted !== undefined)
     findings.push({
       code: 'generation-unaccepted',
       measured:
-        'new backups are kept apart from the earlier ones, because the endpoints point to a different cluster or its history was rolled back; see `etcd-warden accept-cluster`',
+        'new backups are kept apart from the earlier ones, because the endpoints point to a different cluster or its history was rolled back',
+      ...(mismatch === undefined && UNLISTED_GENERATION),
     });
   if (foreign !== undefined)
     findings.push({
       code: 'generation-unaccepted',
       measured: `the stored backups do not belong to this cluster: ${foreign}`,
-      ...remedyWithNote(
-        'If you restored or rebuilt the cluster, run `etcd-warden accept-cluster`.',
-        'Otherwise correct the endpoints or the store.',
-      ),
+      ...(mismatch?.kind === 'emptied' ? { remedy: `${mismatch.remedy}.`, emptied: mismatch.emptied } : FOREIGN_REMEDY),
     });
   return [...findings, ...evaluateProof(facts, nowMs), ...evaluateSignatures(inventory), ...evaluateAttempts(facts)];
 }

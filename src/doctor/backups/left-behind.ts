@@ -1,8 +1,9 @@
 /** Finds writes that the stores have and the running cluster lacks, as after a rollback of all its VMs. */
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { isAnnounced } from '../../catalog/generations/announcements.ts';
-import { dataLossOf } from '../../catalog/generations/emptied.ts';
+import { isEmptyAfterData, newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
+import { emptiedMismatchOf } from '../../catalog/generations/mismatch.ts';
 import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.ts';
 import { unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -22,6 +23,9 @@ import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
 /** To replay an old revision, etcd reads all later ones. `status` and the daemon run too often for a long replay. */
 const MAX_ROUTINE_REVISIONS = 20_000n;
+
+const EMPTIED_BACKUP_REMEDY =
+  'Do not go back to this backup: its cluster had lost its data. Copy any key that you need with `get --put`. Once the data is restored, run `etcd-warden backup --accept-cluster`.';
 
 type Subject = Pick<CheckContext, 'cluster' | 'view' | 'access' | 'succession' | 'context'>;
 
@@ -51,9 +55,7 @@ export async function findWritesLeftBehind(
       const needsProof = isOwn(backup, catalog, view) || unseenBackupsOf(catalog).includes(backup);
       if (lacking.certainty === 'unknown' && needsProof) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
-      const newerData = newestPointAfter(backup, stored.segments);
-      const backupHosts = mayBeFromCopy(backup, catalog, view) ? describeHosts(catalog, backup.manifest.clusterId) : undefined;
-      return [{ code: 'writes-left-behind', subject: backup.id, measured, newerData, backupHosts }];
+      return [{ code: 'writes-left-behind', subject: backup.id, measured, ...adviceFactsOf(backup, stored, view) }];
     });
   });
 }
@@ -87,10 +89,23 @@ export async function checkForRollback(checkContext: CheckContext): Promise<Chec
   return [];
 }
 
-/** A copied VM has the cluster ID of its original. So has an emptied cluster, but it has no data that a recovery could destroy. */
-function mayBeFromCopy({ manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {
-  const isEmptied = dataLossOf(catalog, catalog.backups.at(-1)) !== undefined;
-  return manifest.clusterId === hex(view.clusterId) && !isEmptied;
+/** An emptied backup may have writes of its own, but is never the way back. */
+function adviceFactsOf(backup: Backup, { catalog, segments }: StoredData, view: ClusterView): Partial<Finding> {
+  const { clusterId, revision } = backup.manifest;
+  const newest = newestPointAfter(backup, segments);
+  const hasNoClientWrite = isEmptyAfterData(catalog, backup) && newest.revision === revision;
+  const isEmptied = backup.emptiedAfter !== undefined || hasNoClientWrite;
+  const newerData = isEmptied ? undefined : newest;
+
+  const loss = newestDataLossOf(catalog);
+  if (loss !== undefined) {
+    const { remedy, emptied } = emptiedMismatchOf(loss);
+    return { newerData, remedy: `${remedy}.`, emptied };
+  }
+  if (isEmptied) return { remedy: EMPTIED_BACKUP_REMEDY };
+  // A copied VM has the cluster ID of its original.
+  const mayBeFromCopy = clusterId === hex(view.clusterId);
+  return { newerData, backupHosts: mayBeFromCopy ? describeHosts(catalog, clusterId) : undefined };
 }
 
 function isOwn({ generationId, manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {

@@ -3,7 +3,7 @@ import type { NewFact } from '../../catalog/generations/facts.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { nothingFound } from '../../catalog/find.ts';
 import { hasReplacedAcceptedData, isAnnounced } from '../../catalog/generations/announcements.ts';
-import { type DataLoss, dataLossOf } from '../../catalog/generations/emptied.ts';
+import { dataLossOf } from '../../catalog/generations/emptied.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
 import { highestBackupId, unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
@@ -22,6 +22,7 @@ import { withStores } from '../../store/stores.ts';
 import { clusterText } from '../../util/names.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
 import { checkPendingAcceptance, readDataToAccept } from './accepted-data.ts';
+import { acceptanceWarningOf, refuseReplacedCluster } from './emptied.ts';
 import { detectNewHistory, type NewHistory } from './new-history.ts';
 import { type ProbedCluster, probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
 
@@ -47,8 +48,7 @@ interface StoredPlan extends Recording {
   readonly kind: 'stored';
   /** The backups that may not continue the ones before them. */
   readonly uncertainIds: readonly string[];
-  /** Its newest backup is of an emptied cluster. Another tool may have restored that since, under the same ID. */
-  readonly dataLoss: DataLoss | undefined;
+  readonly warnings: readonly string[];
 }
 
 export type AcceptancePlan =
@@ -60,7 +60,7 @@ export type AcceptancePlan =
 
 type Probe =
   /** `next` is the history that the next backup will start, unless a restore or a recovery has announced it. */
-  | ({ readonly kind: 'running'; readonly next: NewHistory | undefined } & ProbedCluster)
+  | ({ readonly kind: 'running'; readonly next: NewHistory | undefined; readonly keyPrefix: string } & ProbedCluster)
   | { readonly kind: 'unknown'; readonly failure?: Error };
 
 /** @throws WardenError `nothing-found` without a backup */
@@ -79,6 +79,7 @@ export function areBackupsAccepted(catalog: Catalog): boolean {
   return isAccepted(newestGenerationOf(catalog)) && catalog.discontinuities.every(({ accepted }) => accepted);
 }
 
+/** @throws WardenError `refused` for an emptied generation whose cluster has been replaced since */
 export async function planAcceptance(request: AcceptanceRequest, context: JobContext): Promise<AcceptancePlan> {
   const { catalog } = request;
   const areAccepted = areBackupsAccepted(catalog);
@@ -130,7 +131,8 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
   try {
     const probed = await probeCluster(access, { signal, logger: context.logger });
     const view = await confirmQuorum(access, probed, signal);
-    return { kind: 'running', view, access, next: await detectNewHistory(catalog, access, view, { signal, now }) };
+    const next = await detectNewHistory(catalog, access, view, { signal, now });
+    return { kind: 'running', view, access, next, keyPrefix: settings.keyPrefix };
   } catch (error) {
     context.signal.throwIfAborted();
     return { kind: 'unknown', failure: asError(error) };
@@ -161,6 +163,10 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
   const { id: generationId, clusterId } = newestGenerationOf(catalog);
   const newest = catalog.backups.findLast((backup) => backup.generationId === generationId);
   if (newest === undefined) throw noBackupError(catalog);
+  const dataLoss = dataLossOf(catalog, newest);
+  if (dataLoss !== undefined && probe.kind === 'running') await refuseReplacedCluster(dataLoss, probe, context.signal);
+  const warnings = dataLoss === undefined ? [] : [acceptanceWarningOf(dataLoss), ...uncheckedWarningsOf(probe)];
+
   const uncertainIds = catalog.discontinuities.filter(({ accepted }) => !accepted).map(({ id }) => id);
   // A running cluster has far more records to compare than a manifest.
   const loss =
@@ -168,7 +174,12 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
       ? await readLoss(request, probe, context)
       : await withStoredData(request, context, (stored) => readGenerationLoss(stored, newest, context.signal));
   const fact = { kind: 'acceptance', generationId, clusterId, backup: newest.id, reason } as const;
-  return { kind: 'stored', uncertainIds, dataLoss: dataLossOf(catalog, newest), fact, loss };
+  return { kind: 'stored', uncertainIds, warnings, fact, loss };
+}
+
+function uncheckedWarningsOf(probe: Probe): string[] {
+  if (probe.kind === 'running') return [];
+  return [`could not check whether the cluster has been restored since: ${probe.failure?.message ?? 'no endpoints are configured'}`];
 }
 
 /** A cluster that was rolled back to a state after its newest backup still continues that backup. */

@@ -232,15 +232,18 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     unready: true,
     title: "the cluster's history does not continue from its earlier backups",
-    why: 'The endpoints point to a different cluster, or the cluster was restored. etcd-warden prunes no old backups until you accept the change.',
-    ...actWithNote('If you expected the change, run `etcd-warden accept-cluster`.', 'Otherwise correct the endpoints.'),
+    why: 'The endpoints point to a different cluster, or the cluster was restored or emptied. etcd-warden prunes no old backups until you accept the change.',
+    ...actWithNote(
+      'If the newest backup is emptied, run `etcd-warden recover LAST_GOOD_ID`; `etcd-warden status` names that backup.',
+      'For any other change that you expected, run `etcd-warden accept-cluster`. Otherwise correct the endpoints.',
+    ),
   },
   'writes-left-behind': {
     verdict: 'bad',
     title: 'the stores have writes that the cluster may have lost',
     why: 'The members were rolled back, emptied or restored from older data, and clients work with that state. Unless the cluster was emptied, its next backup becomes `latest`, although an earlier one has those writes.',
     ...actWithNote(
-      'Run `etcd-warden doctor`, which names the backup. Unless a copied VM took it, go back to it, or copy its keys with `get --put`.',
+      'Run `etcd-warden doctor`, which names the backup. Unless it is emptied, or a copied VM took it, go back to it, or copy its keys with `get --put`.',
       'To give those writes up, run `etcd-warden accept-cluster`.',
     ),
   },

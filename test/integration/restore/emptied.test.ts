@@ -1,8 +1,6 @@
 // @programs etcd-3.6
-import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { startCluster } from '../../support/etcd/cluster.ts';
 import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { runWarden } from '../../support/run-warden.ts';
@@ -50,45 +48,5 @@ test.each(variants([1], [40]))(
     const after = await start('restored');
     expect((await runInProcess(['backup', ...target(after)])).code).toBe(0);
     expect((await runInProcess(['get', 'latest', 'k1', '--from', store])).stdout).toContain('v1');
-  },
-);
-
-/** @returns the arguments of the command that the warning prints */
-async function acceptEmptyBackup(flags: readonly string[]): Promise<string[]> {
-  const warning = /`latest` lacks many keys.*none from a client.*earlier backup (\S+) of .*diff \1.*recover \1/s;
-  expect((await runInProcess(['accept-cluster', '--dry-run', ...flags])).stdout).toMatch(warning);
-  const { stdout } = await runInProcess(['accept-cluster', ...flags]);
-  expect(stdout).toMatch(warning);
-  return /`etcd-warden (backup [^`]+)` now/.exec(stdout)![1]!.split(' ');
-}
-
-test.each([{ isEmptyAccepted: false }, { isEmptyAccepted: true }])(
-  'if the data returns under the same cluster ID, the advised backup makes it the latest (%j)',
-  async ({ isEmptyAccepted }) => {
-    await using cluster = await startCluster({ minor: '3.6' });
-    const member = cluster.members[0]!;
-    const directory = temporaryDirectory('emptied');
-    const store = join(directory, 'store');
-    const source = ['--endpoints', member.endpoint, '--state-dir', join(directory, 'state')];
-    const saved = `${member.dataDir}.saved`;
-    await cluster.fill({ keys: 40, valueBytes: 10 });
-    await cluster.etcdctl(['put', 'order', 'precious']);
-    expect((await runInProcess(['backup', ...source, '--to', store])).code).toBe(0);
-
-    await member.kill('SIGTERM');
-    renameSync(member.dataDir, saved);
-    await member.restart();
-    expect((await runWarden(['run', '--once', ...source, '--to', store])).code).toBe(14);
-
-    await member.kill('SIGTERM');
-    rmSync(member.dataDir, { recursive: true });
-    renameSync(saved, member.dataDir);
-    await member.restart();
-    const args = isEmptyAccepted
-      ? await acceptEmptyBackup([...source, '--from', store])
-      : ['backup', '--accept-cluster', ...source, '--to', store];
-    const { code, stderr } = await runInProcess(args);
-    expect(code, stderr).toBe(0);
-    expect((await runInProcess(['get', 'latest', 'order', '--from', store])).stdout).toContain('precious');
   },
 );

@@ -20,7 +20,7 @@ export interface PrintedStep {
 type ManualAction = (world: World, step: PrintedStep, match: RegExpExecArray) => Promise<void>;
 
 /** Matches conditional advice that the operator knows does not apply. */
-const NOT_APPLICABLE = /^(?:only if|or |make sure that backup \S+ is not from a copy)/;
+const NOT_APPLICABLE = /^(?:only if|only after another tool|or |make sure that backup \S+ is not from a copy)/;
 
 /** Matches an etcd flag or the equivalent environment variable. */
 const SETTING = /^(?:--[a-z-]+=|ETCD_)/;
