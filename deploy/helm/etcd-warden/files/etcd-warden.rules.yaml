@@ -164,7 +164,7 @@ groups:
           severity: warning
         annotations:
           summary: The history of cluster {{ $labels.cluster }} does not continue from its earlier backups
-          description: The cluster's history does not continue from its earlier backups. The endpoints point to a different cluster, or the cluster was restored. etcd-warden prunes no old backups until you accept the change.
+          description: The cluster's history does not continue from its earlier backups. The endpoints point to a different cluster, or the cluster was restored or emptied. etcd-warden prunes no old backups until you accept the change.
           runbook: docs/alerts.md#etcdwardengenerationunaccepted
       - alert: EtcdWardenDiskFull
         expr: max by (cluster) (etcd_warden_disk_full and on (cluster, instance) etcd_warden_leader == 1) == 1
