@@ -45,7 +45,7 @@ describe('the recovery window', () => {
 
   test('leaves out an emptied cluster, which --at skips', () => {
     const catalog = catalogWith([...steady(1), { hour: 30, revision: 50, generationId: GENERATION_TWO }]);
-    const backups = catalog.backups.with(-1, { ...catalog.backups.at(-1)!, emptiedAfter: 'earlier' });
+    const backups = catalog.backups.map((each) => (each.generationId === GENERATION_TWO ? { ...each, emptiedAfter: 'earlier' } : each));
     const window = recoveryWindow({ ...catalog, backups }, [...hourly(0, 24), segment(31, 51, 60, GENERATION_TWO)]);
     expect(window).toMatchObject({ last: { generationId: GENERATION_ONE, revision: 340n }, gaps: [] });
   });
