@@ -1,5 +1,4 @@
 /** Writes the metrics file of `backup --metrics-file`. The alerts in deploy/prometheus use these metrics. */
-import { readFile } from 'node:fs/promises';
 import type { BackupResult } from '../backup/backup.ts';
 import { storeWarningsOf } from '../backup/inventory/limits.ts';
 import { AGE_WITHOUT_SCHEDULE_MS } from '../config/load/build-cluster.ts';
@@ -9,6 +8,7 @@ import { asError, WardenError } from '../errors.ts';
 import { replaceFile } from '../store/local/small-file.ts';
 import { createMetrics } from '../telemetry/metrics.ts';
 import { version } from '../version.ts';
+import { readPreviousReport, writeReport } from './report-file.ts';
 
 /** Counters are omitted, because they would reset on every run. */
 const EXPORTED_METRICS =
@@ -26,7 +26,7 @@ export async function writeBackupMetrics(
   result: BackupResult | Error,
   { nowMs, maxAgeMs }: { readonly nowMs: number; readonly maxAgeMs: number | undefined },
 ): Promise<void> {
-  const previous = samplesOf(await readFile(path, 'utf8').catch(() => ''), cluster);
+  const previous = samplesOf(await readPreviousReport(path), cluster);
   const metrics = createMetrics();
   metrics.set('etcd_warden_build_info', { version, node: process.versions.node }, 1);
   metrics.set('etcd_warden_leader', { cluster }, 1);
@@ -51,9 +51,10 @@ export async function writeBackupMetrics(
   const families = (await metrics.text())
     .split(/^(?=# HELP )/m)
     .filter((family) => EXPORTED_METRICS.test(family.split(' ')[2] ?? '') && /^[^#\s]/m.test(family));
+  const text = families.map((family) => `${family.trimEnd()}\n`).join('');
   try {
     // The textfile collector runs as a different user.
-    await replaceFile(path, families.map((family) => `${family.trimEnd()}\n`).join(''), { synced: true, mode: 0o644 });
+    await writeReport(path, Buffer.from(text), () => replaceFile(path, text, { synced: true, mode: 0o644 }));
   } catch (error) {
     throw new WardenError('disk-failed', `cannot write the metrics to ${path}: ${asError(error).message}`);
   }
@@ -64,7 +65,7 @@ export async function writeBackupMetrics(
  * @param likelyCluster the label for a new file
  */
 export async function writeEarlyFailureMetrics(path: string, likelyCluster: string, error: Error): Promise<void> {
-  const previous = await readFile(path, 'utf8').catch(() => '');
+  const previous = await readPreviousReport(path);
   const name = /^etcd_warden_leader\{cluster="([\w-]+)"/m.exec(previous)?.[1] ?? likelyCluster;
   const backup = { isAgeKnown: false, maxAgeMs: AGE_WITHOUT_SCHEDULE_MS };
   await writeBackupMetrics(path, { name, backup }, error, { nowMs: Date.now(), maxAgeMs: undefined });

@@ -29,6 +29,7 @@ import { retentionFor } from './retention.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { checkExistingStores, findUnnamedBackups } from './stores.ts';
+import { refuseSpecialFile } from '../store/local/special-file.ts';
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';
 
@@ -53,6 +54,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const { signal, logger, progress } = context;
   const given = (flag: string): unknown => request.flags[flag] ?? (env[`ETCD_WARDEN_${flag.toUpperCase()}`] || undefined);
   const path = resolve((given('config') as string | undefined) ?? DEFAULT_FILE);
+  await refuseSpecialFile(path, 'the service reads its configuration from a file; --dry-run prints the configuration');
   if (mergeGiven(OPTIONS.cluster, { env, flags: request.flags }).has('backup.enabled'))
     throw usageError(
       'init sets up backups, so it does not accept --no-backups or ETCD_WARDEN_BACKUPS',

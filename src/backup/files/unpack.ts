@@ -3,7 +3,7 @@
  * before the first file is written: it must not escape the directory or overwrite anything.
  */
 import { constants } from 'node:fs';
-import { chmod, lchown, lstat, lutimes, mkdir, open, realpath, rename, symlink, unlink } from 'node:fs/promises';
+import { chmod, lchown, lstat, lutimes, mkdir, open, readlink, realpath, rename, symlink, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import type { TarEntry } from '../../archive/tar.ts';
@@ -12,6 +12,7 @@ import { succeeds } from '../../util/waiting.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 import { shortList } from '../../util/plural.ts';
 import { READ_LIMITS } from './read.ts';
+import { refuseSpecialFile } from '../../store/local/special-file.ts';
 
 export type FileEntry = TarEntry & { readonly content: Buffer };
 
@@ -98,7 +99,7 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
   const kinds = new Map<string, TarEntry['type']>();
   const present: string[] = [];
   let bytes = 0;
-  for await (const { name, type, content } of entries) {
+  for await (const { name, type, content, target } of entries) {
     bytes += content.length;
     // A small compressed archive can expand enough to fill the disk.
     if (bytes > READ_LIMITS.bytes || kinds.size > 2 * READ_LIMITS.entries)
@@ -124,6 +125,9 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
         `${join(root, name)} is ${found === 'folder' ? 'a' : 'not a'} directory, unlike in the backup`,
         'specify an empty directory',
       );
+    // An earlier export may have created this link, such as that of a masked unit to /dev/null.
+    const isSameLink = found === 'link' && (await readlink(join(root, name))) === target;
+    if (!isSameLink) await refuseSpecialFile(join(root, name), 'nothing was written; specify an empty directory');
     present.push(join(root, name));
   }
   if (force || present.length === 0) return;

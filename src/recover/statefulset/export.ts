@@ -39,7 +39,7 @@ export function abandonedDataOf(journal: PodJournal, pods: readonly PodState[], 
 export async function exportFromVolume(session: Session, { volume, file, dataDir, walDir }: ExportRequest): Promise<Exported> {
   const { helpers, progress } = session;
   const pod = await findReadablePod(session, volume);
-  const target = await createExportFile(file, { force: false, expectedBytes: 0 });
+  const target = await createExportFile(file, { expectedBytes: 0, signal: session.signal });
   try {
     progress({ step: 'look', message: `starting a helper pod, which reads ${pod.claim}` });
     const helper = await helpers.open(pod.member, pod);

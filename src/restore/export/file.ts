@@ -1,6 +1,6 @@
 /**
  * The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
- * and checked. If the export stops before that, `<path>` is unchanged.
+ * and checked. If the export stops before that, `<path>` is unchanged. A device or a FIFO is written directly.
  */
 import { constants } from 'node:fs';
 import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/promises';
@@ -11,8 +11,11 @@ import { syncDirectory } from '../../store/local/directories.ts';
 import { readFreeBytes } from '../../store/local/free-space.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 import type { ExportSink } from './backup.ts';
+import { openSpecialFile, type SpecialFile } from '../../store/local/special-file.ts';
 
 export interface ExportFile extends ExportSink {
+  /** A device or a FIFO: its reader already has what was written, and no file belongs next to it. */
+  readonly isStream: boolean;
   /**
    * Gives the file its final name.
    * @throws WardenError `refused` when another file has taken that name in the meantime
@@ -21,19 +24,49 @@ export interface ExportFile extends ExportSink {
   close(): Promise<void>;
 }
 
+interface ExportFileOptions {
+  /** Replace an existing file. Undefined if the command has no --force. */
+  readonly force?: boolean;
+  readonly expectedBytes: number;
+  readonly signal?: AbortSignal;
+}
+
+/** The reader may be an `ssh` that prompts for a password. */
+const STALLED_READER_TIMEOUT_MS = 5 * 60_000;
+
 const LINK_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
 
 /**
  * @throws WardenError `refused` when the file exists and `force` is false, `usage` for a directory,
  *   `disk-full`, `disk-failed`
  */
-export async function createExportFile(
-  path: string,
-  { force, expectedBytes }: { readonly force: boolean; readonly expectedBytes: number },
-): Promise<ExportFile> {
+export async function createExportFile(path: string, options: ExportFileOptions): Promise<ExportFile> {
+  const special = await openSpecialFile(path, { signal: options.signal, timeoutMs: STALLED_READER_TIMEOUT_MS });
+  if (special === undefined) return createRegularFile(path, options);
+  if (!special.isTerminal) return streamTo(special);
+  await special.close();
+  throw usageError(`refusing to write a binary snapshot to the terminal ${path}`, 'specify a file, such as ./snapshot.db');
+}
+
+/** After a failure, another copy can be tried only if nothing was written yet. */
+export function streamTo(target: Pick<SpecialFile, 'write' | 'close'>): ExportFile {
+  let started = false;
+  return {
+    isStream: true,
+    write(block) {
+      started = true;
+      return target.write(block);
+    },
+    restart: () => Promise.resolve(!started),
+    commit: () => Promise.resolve(),
+    close: () => target.close(),
+  };
+}
+
+async function createRegularFile(path: string, { force, expectedBytes }: ExportFileOptions): Promise<ExportFile> {
   const present = await lstat(path).catch(() => undefined);
   if (present?.isDirectory() === true) throw usageError(`${path} is a directory`, `specify a file, such as ${path}/snapshot.db`);
-  if (present !== undefined && !force) throw fileExistsError(path);
+  if (present !== undefined && !force) throw fileExistsError(path, force);
   await checkFreeSpace(dirname(path), expectedBytes);
   const part = `${path}.part`;
   let handle: FileHandle | undefined = await create(part);
@@ -49,6 +82,7 @@ export async function createExportFile(
   }
 
   return {
+    isStream: false,
     async write(block) {
       for (let at = 0; at < block.length;) {
         const { bytesWritten } = await guard('write', (file) => file.write(block, at, block.length - at, written));
@@ -98,20 +132,20 @@ async function checkFreeSpace(directory: string, expectedBytes: number): Promise
 }
 
 /** A hard link fails if another file has taken the name in the meantime. A rename would replace that file. */
-async function publish(part: string, path: string, force: boolean): Promise<void> {
+async function publish(part: string, path: string, force: boolean | undefined): Promise<void> {
   try {
     if (force) return await rename(part, path);
     await link(part, path);
     await unlink(part);
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code ?? '';
-    if (code === 'EEXIST' && !force) throw fileExistsError(path);
+    if (code === 'EEXIST' && !force) throw fileExistsError(path, force);
     if (force || !LINK_UNSUPPORTED_CODES.has(code)) throw await diskError(error, 'rename', part, 0);
-    if ((await lstat(path).catch(() => undefined)) !== undefined) throw fileExistsError(path);
+    if ((await lstat(path).catch(() => undefined)) !== undefined) throw fileExistsError(path, force);
     await rename(part, path);
   }
 }
 
-function fileExistsError(path: string): WardenError {
-  return refused(`${path} exists`, 'specify a different file, or overwrite it with --force');
+function fileExistsError(path: string, force: boolean | undefined): WardenError {
+  return refused(`${path} exists`, `specify a different file${force === undefined ? '' : ', or overwrite it with --force'}`);
 }

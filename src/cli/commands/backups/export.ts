@@ -35,7 +35,7 @@ type ExportInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
   description:
-    'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-`, the snapshot goes to standard output.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup --backup-files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
+    'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-` or /dev/stdout, the snapshot goes to standard output. A character device, or a FIFO that has a reader, is written to directly.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup --backup-files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
   exitCodes: {
     12: 'the key for encrypted backups is missing or wrong',
     13: 'no intact copy exists; discard anything written to standard output',
@@ -52,9 +52,10 @@ export const definition = defineCommand({
   uses: ['stores'],
   async run(invocation) {
     const { json, output, context, loaded } = invocation;
-    const [reference = '', path = ''] = invocation.arguments;
+    const [reference = '', file = ''] = invocation.arguments;
+    const path = await resolveOutput(file);
     const directory = invocation.options.files;
-    if (directory !== undefined) return saveFiles(invocation, reference, directory);
+    if (directory !== undefined) return saveFiles(invocation, reference, await resolveOutput(directory));
     if (invocation.options.keepSetuid === true) throw usageError('--keep-setuid works only with --files');
     if (path === '')
       throw usageError(
@@ -116,6 +117,12 @@ export const definition = defineCommand({
   },
 });
 
+/** Returns `-` for every name of standard output, such as /dev/stdout. */
+async function resolveOutput(path: string): Promise<string> {
+  const { readSpecialKind } = await import('../../../store/local/special-file.ts');
+  return (await readSpecialKind(path)) === 'standard output' ? STDOUT : path;
+}
+
 interface SnapshotToSave {
   readonly bytes: number;
   readonly suspect: string | undefined;
@@ -126,7 +133,7 @@ interface SnapshotToSave {
 }
 
 async function save(
-  { output, options }: ExportInvocation,
+  { output, options, context: { signal } }: ExportInvocation,
   path: string,
   { bytes: expectedBytes, suspect, signed, assurance = 'verified' }: SnapshotToSave,
   work: (sink: ExportSink) => Promise<ExportResult>,
@@ -135,29 +142,16 @@ async function save(
     await work((await import('../../../restore/export/backup.ts')).DISCARDING_SINK);
     return {};
   }
-  if (path === STDOUT) {
-    let started = false;
-    const write = (block: Buffer): Promise<void> => {
-      started = true;
-      return output.write(block);
-    };
-    try {
-      // After a failure, another copy can be tried only if nothing was written yet.
-      await work({ write, restart: () => Promise.resolve(!started) });
-      return {};
-    } catch (error) {
-      if (started) output.err('do not use the output: the snapshot is incomplete or damaged');
-      throw error;
-    }
-  }
-  const { createExportFile } = await import('../../../restore/export/file.ts');
+  const { createExportFile, streamTo } = await import('../../../restore/export/file.ts');
   const force = options.force === true;
-  const manifestPath = signed === undefined ? undefined : `${path}.manifest.json`;
-  const file = await createExportFile(path, { force, expectedBytes });
+  const stdout = { write: (block: Buffer) => output.write(block), close: () => Promise.resolve() };
+  const file = path === STDOUT ? streamTo(stdout) : await createExportFile(path, { force, expectedBytes, signal });
+  const manifestPath = signed === undefined || file.isStream ? undefined : `${path}.manifest.json`;
   try {
     const exported = await work(file);
+    if (path === STDOUT) return {};
     if (signed !== undefined && manifestPath !== undefined) {
-      const manifest = await createExportFile(manifestPath, { force, expectedBytes: signed.length });
+      const manifest = await createExportFile(manifestPath, { force, expectedBytes: signed.length, signal });
       try {
         await manifest.write(signed);
         await manifest.commit();
@@ -175,6 +169,10 @@ async function save(
         manifestPath !== undefined && `the signature is in ${manifestPath}`,
       ],
     };
+  } catch (error) {
+    const hasReachedReader = file.isStream && !(await file.restart());
+    if (hasReachedReader) output.err('do not use the output: the snapshot is incomplete or damaged');
+    throw error;
   } finally {
     await file.close();
   }

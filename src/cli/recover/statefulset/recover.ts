@@ -9,13 +9,13 @@ import type { RecoverInvocation } from '../flags.ts';
 import { exportSetAside } from './export.ts';
 import { rebuild, resume } from './rebuild.ts';
 import { repair } from './repair.ts';
-import { exportRequestOf, sessionRequestOf } from './request.ts';
+import { readExportRequest, sessionRequestOf } from './request.ts';
 import { type SetCall, subjectOf } from './screen.ts';
 import { undo } from './undo.ts';
 
 export async function recoverStatefulSet(invocation: RecoverInvocation): Promise<CommandResult> {
   const context = { ...invocation.context, progress: stepProgressOf(invocation) };
-  const toExport = exportRequestOf(invocation);
+  const toExport = await readExportRequest(invocation);
   try {
     return await withSession(sessionRequestOf(invocation), context, async (session) => {
       if (toExport !== undefined) return exportSetAside(session, toExport);

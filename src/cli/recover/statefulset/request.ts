@@ -13,6 +13,7 @@ import { jobInputOf, membersFor } from '../../restore/statefulset.ts';
 import { configuredStores, settingsForFile } from '../../selection.ts';
 import { asRestore, namedSourceOf, SOURCE_OPTIONS } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
+import { readSpecialKind } from '../../../store/local/special-file.ts';
 
 type Option = keyof RecoverInvocation['options'];
 
@@ -64,12 +65,16 @@ export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest 
 }
 
 /** @throws WardenError `usage` */
-export function exportRequestOf({ options, arguments: args }: Pick<RecoverInvocation, 'options' | 'arguments'>): ExportRequest | undefined {
+export async function readExportRequest({
+  options,
+  arguments: args,
+}: Pick<RecoverInvocation, 'options' | 'arguments'>): Promise<ExportRequest | undefined> {
   const file = options.export;
   if (file === undefined) return undefined;
   const misplaced = args[0] ?? firstGiven(options, NOT_FOR_EXPORT);
   if (misplaced !== undefined) throw usageError(`--export does not work with ${misplaced}`, 'it only saves data that was moved aside');
-  if (file === '' || file === '-') throw usageError('--export needs the name of a file', 'for example: --export old.db');
+  const isStdout = (await readSpecialKind(file)) === 'standard output';
+  if (file === '' || isStdout) throw usageError('--export needs the name of a file', 'for example: --export old.db');
   const [, volume, dataDir] = /^([^:]+):(\/.*?)\/*$/.exec(options.fromDataDir?.trim() ?? '') ?? [];
   if (volume === undefined || dataDir === undefined)
     throw usageError('--export also needs --from-data-dir PVC:PATH', 'a recovery prints where the old data is in this form');
