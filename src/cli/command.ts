@@ -35,6 +35,10 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   readonly uses?: readonly Use[];
   /** Whether this invocation connects to the default cluster. Default: if the command uses `etcd`. */
   connects?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** Whether this invocation creates its stores if they are missing. */
+  createsStores?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** The paths that this invocation writes, besides those of the configuration. */
+  outputs?(args: readonly string[], options: ParsedFlags<Own>): OutputPaths;
   /** Maintenance flags override the configuration file. */
   readonly maintenanceFlags?: true;
   /** `--endpoints` overrides the file that `--config` names. */
@@ -56,6 +60,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   /** The command gets an empty configuration, and reads the flags and the environment itself. */
   readonly loadsOwnConfig?: true;
 }
+
+export type OutputPaths = Readonly<Partial<Record<'files' | 'directories', readonly (string | undefined)[]>>>;
 
 /** Infers the type of `options` in `run` and `connects` from the command's flags. */
 export function defineCommand<const Own extends Flags = []>(definition: CommandDefinition<Own>): CommandDefinition {

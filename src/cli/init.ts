@@ -48,7 +48,7 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
     json: { ...planJson(plan), dryRun, loss, backup, probes, warnings: [...plan.warnings, ...warnings, ...problems] },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],
-      backup && backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }, []),
+      backup && backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }),
       labelled('warning', [...(ask === undefined ? plan.warnings : []), ...warnings]),
       '',
       'Keep these outside the cluster. A restore after the loss of this host needs them:',

@@ -117,6 +117,7 @@ export function readDraft(path: string, flags: Flags, env: Environment): { reado
     flags: { ...flags, config: undefined, backupFiles: undefined },
     env: { ...env, ETCD_WARDEN_CONFIG: undefined, ETCD_WARDEN_BACKUP_FILES: undefined, STATE_DIRECTORY: undefined },
     files,
+    createsStores: true,
   });
   const cluster = Object.values(given.config.clusters)[0]!;
   const draft = new Draft(path, cluster.name);

@@ -26,3 +26,17 @@ export function waitLogger(print: (message: string) => void): Logger {
   };
   return logger;
 }
+
+/** Also passes the path of each new store, which is logged as `createdStore`, to `onCreated`. */
+export function observeCreatedStores(logger: Logger, onCreated: (path: string) => void): Logger {
+  return {
+    debug: (fields, message) => logger.debug(fields, message),
+    info(fields, message) {
+      if (typeof fields['createdStore'] === 'string') onCreated(fields['createdStore']);
+      logger.info(fields, message);
+    },
+    warn: (fields, message) => logger.warn(fields, message),
+    error: (fields, message) => logger.error(fields, message),
+    child: (fields) => observeCreatedStores(logger.child(fields), onCreated),
+  };
+}

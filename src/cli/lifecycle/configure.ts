@@ -9,6 +9,7 @@ import type { LocalEtcd } from '../local-etcd.ts';
 import { printNote } from '../output/terminal.ts';
 import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
+import { checkOutputPaths } from './output-paths.ts';
 
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
@@ -37,7 +38,7 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const loaded = await followService(onHost, input, request);
   return {
     loaded,
-    flagWarnings: [...preference.warnings, ...ignoredFlagWarningsOf(request)],
+    flagWarnings: [...preference.warnings, ...ignoredFlagWarningsOf(request), ...checkOutputPaths(request)],
     local,
     options: withConfigFlag(request.options, loaded.config.file),
     loadWithStores: () => loadWithStores(request, loaded),
@@ -57,9 +58,11 @@ async function followService(loaded: LoadedConfig, input: LoadInput, { definitio
   return { ...loaded, warnings: [...loaded.warnings, ...stale.map(({ message }) => message)] };
 }
 
-function loadInputOf({ definition, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {
+function loadInputOf({ definition, args, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {
   const needs = {
     copy: definition.name === 'copy',
+    createsStores: definition.createsStores?.(args, options) === true,
+    prunes: options['prune'] === true || options['once'] === true,
     followsSchedule: isDaemon && options['once'] !== true,
     maintenanceFlags: definition.maintenanceFlags === true,
     endpointsFlag: definition.endpointsFlag === true,

@@ -2,7 +2,7 @@
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { FlagsFor } from '../../doctor/advice/commands.ts';
 import { asError } from '../../errors.ts';
-import { type Logger, silentLogger, waitLogger } from '../../telemetry/logger.ts';
+import { type Logger, observeCreatedStores, silentLogger, waitLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { describeFailure, printFailure } from '../output/failure.ts';
 import { jsonText } from '../output/json.ts';
@@ -25,6 +25,8 @@ export class Reporter {
   readonly progress: ProgressLine;
   readonly #request: CommandRequest;
   readonly #config: CommandConfig;
+  /** One line for each store that the command has created. Its path may be a mistake. */
+  readonly #created = new Set<string>();
 
   static async open(request: CommandRequest, config: CommandConfig): Promise<Reporter> {
     const logger = await loadLogger(request, config.loaded);
@@ -36,7 +38,9 @@ export class Reporter {
     this.#request = request;
     this.#config = config;
     const hasLog = logger !== silentLogger;
-    this.logger = hasLog ? logger : waitLogger((message) => printNote(this.commandOutput(), message, 'warning'));
+    const commandLogger = hasLog ? logger : waitLogger((message) => printNote(this.commandOutput(), message, 'warning'));
+    const onCreated = (path: string): void => void this.#created.add(`created the store directory ${path}`);
+    this.logger = request.isDaemon ? logger : observeCreatedStores(commandLogger, onCreated);
     this.suggestions = suggestions;
     // A log already reports the progress, and its lines would break the live line.
     const quiet = request.options['quiet'] === true || hasLog;
@@ -76,7 +80,8 @@ export class Reporter {
     const { output, json } = this.#request;
     this.progress.end();
     if (json && document !== undefined) output.out(jsonText(document));
-    if (!json && text !== undefined) output.out(render(text, output.width, this.suggestions.addFlags, output.paint).trimEnd());
+    if (json || text === undefined) this.#noteCreatedStores();
+    else output.out(render([text, [...this.#created]], output.width, this.suggestions.addFlags, output.paint).trimEnd());
     if (exitCode !== 0) this.#explainUnusedLocalEtcd();
     return exitCode;
   }
@@ -92,6 +97,7 @@ export class Reporter {
     } else {
       printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
     }
+    this.#noteCreatedStores();
     if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
     return failure.exitCode;
   }
@@ -117,6 +123,10 @@ export class Reporter {
       const resume = this.progress.pause();
       return prompt(question).finally(resume);
     };
+  }
+
+  #noteCreatedStores(): void {
+    for (const line of this.#created) printNote(this.#request.output, line);
   }
 
   #explainUnusedLocalEtcd(): void {

@@ -27,6 +27,7 @@ import { unexpandedValuesOf, withUnexpanded } from './unexpanded.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
 import { permissionHint } from '../../util/permission.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
+import { checkStoreSlips } from './store-slips.ts';
 
 export interface LoadInput {
   /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */
@@ -38,6 +39,10 @@ export interface LoadInput {
   readonly uid?: number;
   /** Set for the `copy` command, in which `--from` and `--to` differ. */
   readonly copy?: boolean;
+  /** The command creates its stores if they are missing. */
+  readonly createsStores?: boolean;
+  /** The command takes one backup, and then prunes. */
+  readonly prunes?: boolean;
   /** Accept the flags of {@link MAINTENANCE_FLAGS} with a configuration file. */
   readonly maintenanceFlags?: boolean;
   /** Accept `--endpoints` with a file that `--config` names. */
@@ -92,6 +97,7 @@ interface LoadContext {
   readonly now: Date;
   readonly uid: number;
   readonly copy: boolean;
+  readonly prunes: boolean;
   readonly uses: readonly Use[];
   readonly followsSchedule: boolean;
   readonly problems: ConfigProblem[];
@@ -141,6 +147,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   };
 
   crossCheck(loading, file, config, cluster);
+  checkStoreSlips(loading, input.createsStores === true ? destinationsOf(selection) : []);
   if (loading.problems.length > 0) throw configErrorOf(loading, file);
 
   return {
@@ -172,6 +179,7 @@ function createContext(input: LoadInput): LoadContext {
     now: input.now ?? new Date(),
     uid: input.uid ?? process.getuid?.() ?? 0,
     copy: input.copy === true,
+    prunes: input.prunes === true,
     uses: input.uses ?? ['etcd', 'stores', 'daemon'],
     followsSchedule: input.followsSchedule === true,
     problems: [],
@@ -292,6 +300,10 @@ function selectStores(loading: LoadContext, content: FileContent | undefined): S
   return { stores, from, to: from, override };
 }
 
+function destinationsOf({ to, stores }: StoreSelection): readonly string[] {
+  return to.length > 0 ? to : Object.keys(stores);
+}
+
 function loadStores(loading: LoadContext, content: FileContent | undefined): Record<string, StoreConfig> {
   const stores: Record<string, StoreConfig> = {};
   for (const [name, { scope, given }] of content?.stores ?? []) {
@@ -312,7 +324,7 @@ function loadStore(loading: LoadContext, name: string, scope: StoreConfig['type'
 /** Returns the name of a selected store. A store that is not configured is added to `stores`. */
 function findOrAddStore(
   loading: LoadContext,
-  { address, origin }: StoreChoice,
+  { address, text, origin }: StoreChoice,
   stores: Record<string, StoreConfig>,
   content: FileContent | undefined,
 ): string {
@@ -322,6 +334,7 @@ function findOrAddStore(
   const name = nameFor(address, { ...stores, ...Object.fromEntries(content?.stores ?? []) });
   const { kind, ...location } = address;
   const file = new Map<string, GivenValue>(Object.entries({ type: kind, ...location }).map(([path, value]) => [path, { value, origin }]));
+  if (kind === 'local') file.set('path', { value: text, origin });
   const given = kind === 'local' ? file : mergeGiven(OPTIONS[kind], { file, env: loading.env, flags: loading.flags });
   stores[name] = loadStore(loading, name, kind, given, true);
   return name;

@@ -11,6 +11,8 @@ import type { StoreConfig } from '../types.ts';
 
 export interface StoreChoice {
   readonly address: StoreAddress;
+  /** The address as it was typed. */
+  readonly text: string;
   readonly origin: Origin;
 }
 
@@ -67,8 +69,8 @@ function readChoice(
     problems.push({ path, origin, value: JSON.stringify(maskText(text)), expected: address.expected, suggestion: address.suggestion });
     return undefined;
   }
-  if (address.kind !== 'name' || configured?.includes(address.name) === true) return { address, origin };
-  if (configured === undefined) return { address: { kind: 'local', path: resolve(cwd, text) }, origin };
+  if (address.kind !== 'name' || configured?.includes(address.name) === true) return { address, text, origin };
+  if (configured === undefined) return { address: { kind: 'local', path: resolve(cwd, text) }, text, origin };
   problems.push({
     path,
     origin,

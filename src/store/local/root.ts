@@ -21,8 +21,11 @@ export interface Root {
   forWriting(): Promise<string>;
 }
 
-/** @param confirm throws if the directory is not the one that held the backups before */
-export function startRoot(path: string, confirm: (root: string | undefined) => Promise<void>): Root {
+/**
+ * @param confirm throws if the directory is not the one that held the backups before
+ * @param onCreated is called once the missing directory has been created
+ */
+export function startRoot(path: string, confirm: (root: string | undefined) => Promise<void>, onCreated: () => void): Root {
   let seen = false;
   let durable = false;
   const resolveNow = singleFlight(() => resolveRoot(path));
@@ -47,6 +50,7 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
       const resolved = await forListing();
       await makeDirectory(join(resolved ?? path, TEMPORARY_DIRECTORY));
       seen = true;
+      if (resolved === undefined) onCreated();
       const root = resolved ?? (await resolveRoot(path)) ?? path;
       if (!durable) await syncAncestors(root);
       durable = true;

@@ -28,17 +28,20 @@ import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-di
 import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
 import { identifyDirectory } from './identity.ts';
+import type { Logger } from '../../telemetry/logger.ts';
 
 export interface LocalStoreTools extends DiskReaders {
   /** Holds the record of the store's backups: see store-state.ts. */
   readonly stateDir: string;
+  readonly logger?: Logger;
 }
 
 export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools): Store {
   const path = resolve(config.path);
   const stateFile = tools === undefined ? undefined : openStoreState(tools.stateDir, path);
   const presence = stateFile === undefined ? undefined : startPresence(path, stateFile, tools);
-  const root = startRoot(path, async (at) => presence?.confirm(at));
+  const logCreation = (): void => tools?.logger?.info({ createdStore: path }, 'created the directory of a new store');
+  const root = startRoot(path, async (at) => presence?.confirm(at), logCreation);
   let notes: readonly StoreNote[] = [];
   registerDisk(path);
 

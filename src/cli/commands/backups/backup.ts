@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import { isHeartbeatDue } from '../../../backup/heartbeat-rule.ts';
@@ -68,6 +67,8 @@ export const definition = defineCommand({
   endpointsFlag: true,
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
+  createsStores: () => true,
+  outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
   ignoresFlags: (_, { prune }) =>
     prune === true ? undefined : { flags: [...RETENTION_FLAGS, 'max-removals'], when: 'on old backups without --prune' },
   async run(invocation) {
@@ -94,10 +95,6 @@ export const definition = defineCommand({
       const { notifyAboutBackup } = await import('../../backup-notifications.ts');
       await notifyAboutBackup(cluster, outcome, { prune: invocation.options.prune === true }, invocation);
     };
-    const newStores = cluster.backup.stores.filter((name) => {
-      const store = loaded.config.stores[name];
-      return store?.type === 'local' && !existsSync(store.path);
-    });
     const fail = async (error: unknown): Promise<never> => {
       const { aborted, reason } = context.signal;
       await reportFailure(asError(aborted ? reason : error));
@@ -125,7 +122,7 @@ export const definition = defineCommand({
       if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
     }
     await notify(taken);
-    return backupCommandResult({ ...result, loss }, prune, newStores, invocation);
+    return backupCommandResult({ ...result, loss }, prune, invocation);
   },
 });
 
@@ -164,25 +161,23 @@ export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, pr
   return result.outcome === 'partial' || unpruned === true ? 3 : 0;
 }
 
-/** @param newStores stores whose directory did not exist, which may indicate a mistyped path */
 function backupCommandResult(
   result: BackupResult & { readonly loss: LossAccount | undefined },
   prune: PruneResult | Error | undefined,
-  newStores: readonly string[],
   { options }: BackupInvocation,
 ): CommandResult {
   return {
     exitCode: exitCodeOf(result, prune),
     json: { ...result, prune: prune instanceof Error ? { error: errorDetails(prune) } : prune },
     text: [
-      backupText(result, newStores),
+      backupText(result),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
       options.prune === true && prune === undefined && '  not pruned, because the new backup is not on every store',
     ],
   };
 }
 
-export function backupText(result: BackupResult, newStores: readonly string[]): Text {
+export function backupText(result: BackupResult): Text {
   const { id, cluster, outcome, revision, member, role, plainBytes, storedBytes, durationMs, newGeneration, suspect, kubernetes, takenBy } =
     result;
   // Missing keys are reported as warnings.
@@ -194,7 +189,7 @@ export function backupText(result: BackupResult, newStores: readonly string[]): 
         `revision ${revision} from ${memberText(member)} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
         proofText(result),
         result.stores.map(({ store, outcome: stored, error }) => [
-          `${store}: ${stored === 'stored' ? `stored and confirmed${newStores.includes(store) ? ' (directory created)' : ''}` : `FAILED: ${error?.message}`}`,
+          `${store}: ${stored === 'stored' ? 'stored and confirmed' : `FAILED: ${error?.message}`}`,
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
         result.files !== undefined &&

@@ -25,6 +25,7 @@ export const definition = defineCommand({
   shows: ['from', 'to'],
   uses: ['stores'],
   hasSideEffects: true,
+  createsStores: () => true,
   async run(invocation) {
     const { arguments: args, options, context, loaded, output } = invocation;
     const [id] = args;

@@ -27,6 +27,7 @@ export const definition = defineCommand({
   uses: ['stores'],
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
+  createsStores: () => true,
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;
     const [{ parseTimeOption }, { importSnapshot }] = await Promise.all([

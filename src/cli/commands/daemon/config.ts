@@ -26,6 +26,7 @@ export const definition = defineCommand({
   shows: 'all',
   choices: ['check', 'print', 'docs'],
   options: FLAGS,
+  createsStores: (_, { connect }) => connect === true,
   ignoresConfig: ([action]) => action === 'docs',
   async run(invocation) {
     const { arguments: args, loaded, options } = invocation;

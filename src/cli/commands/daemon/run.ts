@@ -59,6 +59,8 @@ export const definition = defineCommand({
   ],
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
+  createsStores: () => true,
+  outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
   connects: () => true,
   ignoresFlags: (_, { once }) => (once === true ? { flags: SHARED_WITH_DAEMON, when: 'with --once' } : undefined),
   async run(invocation) {
@@ -85,7 +87,7 @@ export const definition = defineCommand({
     };
     let { fileDigest } = loaded;
     const reload = async (): Promise<typeof loaded.config> => {
-      const reloaded = loadConfig({ flags: options, env: process.env, local: loaded.local, followsSchedule: true });
+      const reloaded = loadConfig({ flags: options, env: process.env, local: loaded.local, followsSchedule: true, createsStores: true });
       fileDigest = reloaded.fileDigest;
       for (const warning of reloaded.warnings) logger.warn({}, warning);
       explainRetention(reloaded.config);

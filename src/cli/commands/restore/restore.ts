@@ -52,6 +52,7 @@ export const definition = defineCommand({
   // The certificates of this host's etcd must not go to the endpoints that --check names.
   connects: (_, { check }) => typeof check !== 'string',
   hasSideEffects: true,
+  outputs: (_, { dataDir, walDir, check, plan, preview }) => ((check ?? plan ?? preview) ? {} : { directories: [dataDir, walDir] }),
   stopsOnHangup: true,
   ignoresFlags: (_, { check }) => (check === undefined ? undefined : { flags: NOT_FOR_CHECK, when: 'with --check' }),
   async run(invocation) {

@@ -1,0 +1,66 @@
+/** Finds stores and directories that are valid, but would not be what the user meant. A directory that exists is always meant. */
+import { DAY_MS } from '../../util/units.ts';
+import { misreadingOf, misreadWarningOf, showMisread } from '../formats/misread-path.ts';
+import { STORE_ADDRESSES } from '../formats/store-address.ts';
+import type { FileAccess } from './file-access.ts';
+import { type ConfigProblem, describeOrigin } from './problems.ts';
+import type { Entry } from './schema.ts';
+
+interface LoadContext {
+  readonly prunes: boolean;
+  readonly files: FileAccess;
+  readonly now: Date;
+  readonly entries: readonly Entry[];
+  readonly problems: ConfigProblem[];
+  readonly warnings: string[];
+}
+
+const FILE_EXTENSION = /[^/]\.(?:db|snap|snapshot|bak|gz|tgz|tar|zip|zst|xz|bz2|age)$/i;
+
+/** @param written the names of the stores that the command creates if they are missing */
+export function checkStoreSlips(loading: LoadContext, written: readonly string[]): void {
+  const locations = new Set(written.flatMap((name) => [`stores.${name}.path`, `stores.${name}.prefix`]));
+  for (const entry of loading.entries) {
+    const isWritten = locations.has(entry.path);
+    if (entry.option.format === 'folder') checkMisreading(loading, entry, isWritten);
+    if (isWritten && entry.origin.kind !== 'file') checkChangingName(loading, entry);
+  }
+}
+
+function checkMisreading({ files, problems, warnings }: LoadContext, { path, given, value, origin }: Entry, isWritten: boolean): void {
+  if (typeof given !== 'string' || typeof value !== 'string') return;
+  const misreading = misreadingOf(given);
+  if (misreading === undefined || files.stat(value) !== undefined) return;
+  if (!isWritten) {
+    warnings.push(`${describeOrigin(origin)}: ${misreadWarningOf(given, value, misreading)}`);
+    return;
+  }
+  problems.push({
+    path: origin.kind === 'file' ? path : '',
+    origin,
+    value: showMisread(given),
+    expected: STORE_ADDRESSES,
+    suggestion: `that looks like ${misreading.looksLike}; ${misreading.storeAdvice} (for a local directory of this name, put ./ before it)`,
+  });
+}
+
+/** A cron line for `etcdctl snapshot save` names a new file each time. */
+function checkChangingName({ prunes, files, now, warnings }: LoadContext, { option, value, origin }: Entry): void {
+  if (typeof value !== 'string') return;
+  const isFileName = FILE_EXTENSION.test(value);
+  const isDated = prunes && hasCurrentDate(value, now);
+  if (!isFileName && !isDated) return;
+  const isDirectory = option.path === 'path';
+  if (isDirectory && files.stat(value) !== undefined) return;
+  const kind = isDirectory ? 'directory' : 'prefix';
+  warnings.push(
+    `${describeOrigin(origin)}: ${showMisread(value)} ${isFileName ? 'looks like a file name' : "contains today's date"}, but a store is a ${kind} for many backups. Each new name makes a new store, so nothing is pruned: give the same ${kind} every time`,
+  );
+}
+
+/** The local date may be a day before or after that of UTC. */
+function hasCurrentDate(text: string, now: Date): boolean {
+  const digitsOf = (date: string): string => date.replaceAll(/[-_./]/g, '');
+  const dates = [-DAY_MS, 0, DAY_MS].map((offset) => new Date(now.getTime() + offset).toISOString().slice(0, 10));
+  return dates.some((date) => digitsOf(text).includes(digitsOf(date)));
+}
