@@ -144,7 +144,7 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
     const { encryption } = backup.manifest.stored;
     if (encryption === 'age' && identities === undefined)
       throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this host cannot restore it`, {
-        hint: 'set encryption.identity, or run the drill on the host that has the identity',
+        hint: 'add --identity-file, set encryption.identity, or run the drill on the host that has the identity',
       });
     const parent = directoryOf(settings, context);
     if (!settings.drill.sharedDisk) await refuseSharedDisk(parent, settings, clusterIdsOf(catalog));
@@ -238,7 +238,7 @@ async function refuseSharedDisk(
   if (shared === undefined) return;
   throw refused(
     `${parent} is on the same disk as the etcd data directory ${shared}`,
-    'set drill.folder to a directory on a different disk, or allow the shared disk with drill.sharedDisk (--shared-disk)',
+    'set drill.folder (--drill-folder) to a directory on a different disk, or allow the shared disk with drill.sharedDisk (--drill-shared-disk)',
   );
 }
 

@@ -93,7 +93,7 @@ export async function createHeader(
 }
 
 export const MISSING_IDENTITY_HINT =
-  'set encryption.identityFile of the cluster to a file with the AGE-SECRET-KEY-1 line of a recipient. With --from or --endpoints, which ignore the default configuration file, add --identity-file instead. init keeps its identity in /etc/credstore/etcd-warden.age-identity, which only root can read';
+  'add --identity-file with a file that has the AGE-SECRET-KEY-1 line of a recipient, or set encryption.identityFile of the cluster. init keeps its identity in /etc/credstore/etcd-warden.age-identity, which only root can read';
 
 /**
  * Decrypts a header with the first matching identity.

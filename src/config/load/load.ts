@@ -86,6 +86,11 @@ export const UNNAMED_CLUSTER = 'default';
 /** Flags that override the file in the maintenance commands: the right values for an emergency differ from those of the daemon. */
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
 
+/** Flags that concern only one run. They override the file for every cluster, and change nothing about where data or credentials go. */
+export const ONE_RUN_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) =>
+  ['encryption.identityFile', 'kubernetes.encryptionConfig', 'proof.enabled', 'drill.folder', 'drill.sharedDisk'].includes(path),
+);
+
 /** State that the loading steps share. */
 interface LoadContext {
   readonly flags: Flags;
@@ -172,7 +177,7 @@ function overridableOptionsOf({ maintenanceFlags, endpointsFlag, flags }: LoadIn
 function createContext(input: LoadInput): LoadContext {
   return {
     flags: input.flags ?? {},
-    overridableOptions: overridableOptionsOf(input),
+    overridableOptions: [...ONE_RUN_FLAGS, ...overridableOptionsOf(input)],
     env: input.env ?? process.env,
     cwd: input.cwd ?? process.cwd(),
     files: input.files ?? realFiles,
@@ -267,7 +272,8 @@ function loadDaemon(loading: LoadContext, content: FileContent | undefined): Ret
 
 /** Loads the settings for all clusters that are known only from the stores. */
 function loadWatched(loading: LoadContext, content: FileContent | undefined, stores: readonly string[]): ClusterConfig {
-  const given = watchedGiven(content?.daemon.given ?? new Map());
+  const file = watchedGiven(content?.daemon.given ?? new Map());
+  const given = mergeGiven(ONE_RUN_FLAGS, { file, env: {}, flags: loading.flags });
   const section = openSection(loading, 'cluster', 'watched', given, { use: 'stores', fileless: false, stores, prefix: WATCHED });
   return { ...buildCluster('watched', section), endpoints: [] };
 }
@@ -354,8 +360,9 @@ function loadClusters(
     const given = new Map(section.given);
     if (selection.override !== undefined) given.set('backup.stores', selection.override);
     const isSelected = name === selectedName || sections.size === 1;
-    if (!fileless && isSelected) {
-      const overrides = mergeGiven(loading.overridableOptions, { env: {}, flags: loading.flags });
+    if (!fileless) {
+      // Without --cluster, the stores decide later whose backups a command reads.
+      const overrides = mergeGiven(isSelected ? loading.overridableOptions : ONE_RUN_FLAGS, { env: {}, flags: loading.flags });
       for (const [path, value] of overrides) given.set(path, value);
     }
     const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
