@@ -79,6 +79,7 @@ export async function withCatalog(
     // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exemptedBackup(invocation) : invocation.arguments;
     const { stores, cluster } = backupSource;
+    if (signed && except.length === 0) invocation.warnOfUncheckedSignatures?.(cluster);
     const options = { except, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
     const load = (): Promise<Catalog> => loadCatalog(stores, cluster, invocation.context, options);
     const searchesHidden = hidden && stores.some(({ versions }) => versions !== undefined);

@@ -10,6 +10,8 @@ import { printNote } from '../output/terminal.ts';
 import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 import { checkOutputPaths } from './output-paths.ts';
+import { loadNamedStores } from '../../config/load/host-store-names.ts';
+import { findUncheckedSignatureWarning, findUnprotectedBackupWarning } from '../../installed/lost-protection.ts';
 
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
@@ -19,7 +21,11 @@ export interface CommandConfig {
   readonly options: Options;
   /** Loads the configuration again with its stores, so that a command that works without them can look for a recovery. */
   readonly loadWithStores: () => LoadedConfig | undefined;
+  readonly findSignatureWarning: (cluster: string) => string | undefined;
 }
+
+/** `recover` ends with a backup. */
+const STORE_NEW_BACKUPS: ReadonlySet<string> = new Set(['backup', 'run', 'import', 'recover']);
 
 /**
  * Flags override environment variables, which override the file. With a file, most cluster and store flags are errors,
@@ -30,18 +36,29 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const preference = readPreference(loadInputOf(given));
   const request = { ...given, options: { ...given.options, ...preference.overrides } };
   const input = loadInputOf(request);
-  const configured = loadConfig(input);
+  const named = loadNamedStores(input);
+  const configured = named.loaded ?? loadConfig(input);
   const local = await detectEtcd(request, configured);
   const connected = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
   const takesBackups = request.isDaemon || request.definition.name === 'backup';
   const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
   const loaded = await followService(onHost, input, request);
+  const unprotected = STORE_NEW_BACKUPS.has(request.definition.name) ? await findUnprotectedBackupWarning(loaded, input) : undefined;
+  // A reload and the suggested commands must use the file too, whatever their directory and environment.
+  const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };
   return {
     loaded,
-    flagWarnings: [...preference.warnings, ...ignoredFlagWarningsOf(request), ...checkOutputPaths(request)],
+    flagWarnings: [
+      ...preference.warnings,
+      ...named.warnings,
+      ...(unprotected === undefined ? [] : [unprotected]),
+      ...ignoredFlagWarningsOf(request),
+      ...checkOutputPaths(request),
+    ],
     local,
-    options: withConfigFlag(request.options, loaded.config.file),
-    loadWithStores: () => loadWithStores(request, loaded),
+    options: withConfigFlag(options, loaded.config.file),
+    loadWithStores: () => loadWithStores({ ...request, options }, loaded),
+    findSignatureWarning: (cluster) => findUncheckedSignatureWarning(loaded, cluster, input),
   };
 }
 

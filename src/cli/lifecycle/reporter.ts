@@ -27,10 +27,11 @@ export class Reporter {
   readonly #config: CommandConfig;
   /** One line for each store that the command has created. Its path may be a mistake. */
   readonly #created = new Set<string>();
+  readonly #warned = new Set<string>();
 
   static async open(request: CommandRequest, config: CommandConfig): Promise<Reporter> {
     const logger = await loadLogger(request, config.loaded);
-    const suggestions = await loadSuggestions(request, config.loaded);
+    const suggestions = await loadSuggestions({ ...request, options: config.options }, config.loaded);
     return new Reporter(request, config, logger, suggestions);
   }
 
@@ -47,13 +48,19 @@ export class Reporter {
     this.progress = progressLine(request.output, { quiet });
   }
 
+  /** Prints a warning once. */
+  warn(warning: string | undefined): void {
+    if (warning === undefined || this.#warned.has(warning)) return;
+    this.#warned.add(warning);
+    const { output, isDaemon } = this.#request;
+    if (isDaemon) this.logger.warn({}, warning);
+    else printNote({ ...output, err: (text) => this.progress.note(text) }, warning, 'warning');
+  }
+
   reportConfigNotes(): void {
     const { output, isDaemon, argWarnings = [] } = this.#request;
     const { loaded, flagWarnings, local } = this.#config;
-    for (const warning of [...argWarnings, ...loaded.warnings, ...flagWarnings]) {
-      if (isDaemon) this.logger.warn({}, warning);
-      else printNote(output, warning, 'warning');
-    }
+    for (const warning of [...argWarnings, ...loaded.warnings, ...flagWarnings]) this.warn(warning);
     if (local.found === undefined) return;
     if (isDaemon) this.logger.info({}, local.found.note);
     else printNote(output, local.found.note);

@@ -63,7 +63,7 @@ export function chooseFile({ flags, env, cwd, files, problems, warnings }: LoadC
   }
 }
 
-function namedFile(flags: Flags, env: Environment): { path: string; origin: Origin } | undefined {
+export function namedFile(flags: Flags, env: Environment): { path: string; origin: Origin } | undefined {
   if (typeof flags['config'] === 'string') return { path: flags['config'], origin: { kind: 'flag', name: 'config' } };
   const name = envNameOfFlag('config');
   const variable = env[name];

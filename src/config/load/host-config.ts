@@ -37,7 +37,7 @@ export function findHostFile(loaded: LoadedConfig, input: LoadInput): string | u
 }
 
 /** @returns the only cluster of the ignored default file that uses one of the selected stores */
-function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
+export function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
   if (config.file !== undefined || selected.from.length === 0) return undefined;
   const host = loadDefaultFile(input);
   if (host === undefined) return undefined;
@@ -49,7 +49,7 @@ function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): 
 }
 
 /** Flags must keep working while the file is invalid. */
-function loadDefaultFile({ files = realFiles, env = process.env }: LoadInput): Config | undefined {
+export function loadDefaultFile({ files = realFiles, env = process.env }: LoadInput): Config | undefined {
   if (files.stat(DEFAULT_FILE) === undefined) return undefined;
   try {
     return loadConfig({ env, files, uses: [] }).config;

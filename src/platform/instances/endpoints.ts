@@ -79,7 +79,7 @@ async function readNetwork(pid: string, root: string): Promise<Network> {
   return { id: file?.ino, addresses: new Set(addresses.map(hostOf)) };
 }
 
-async function resolveAddresses(host: string): Promise<readonly string[]> {
+export async function resolveAddresses(host: string): Promise<readonly string[]> {
   if (/^\[|^[\d.]+$/.test(host)) return [host];
   if (host === 'localhost') return ['127.0.0.1', '[::1]'];
   const found = await raceTimeout(DNS_LOOKUP_TIMEOUT_MS, undefined, () => lookup(host, { all: true })).catch(() => undefined);
