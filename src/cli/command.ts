@@ -35,6 +35,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   readonly uses?: readonly Use[];
   /** Whether this invocation connects to the default cluster. Default: if the command uses `etcd`. */
   connects?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** Whether this invocation changes the configured etcd, or is the dry run of such a change. */
+  changesEtcd?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Whether this invocation creates its stores if they are missing. */
   createsStores?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The paths that this invocation writes, besides those of the configuration. */

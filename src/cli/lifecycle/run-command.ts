@@ -39,6 +39,8 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
   const stop = stopOnSignals((name) => reporter.reportSignal(name));
   if (definition.stopsOnHangup === true) stop.includeHangup();
   try {
+    if (definition.changesEtcd?.(request.args, request.options) === true)
+      await (await import('./target.ts')).reportTarget(request, config.loaded, reporter, stop.signal);
     reporter.reportWaiting();
     const result = await definition.run(invocationOf(request, config, reporter, stop.signal));
     return reporter.reportResult(result);

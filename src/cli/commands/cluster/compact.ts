@@ -18,6 +18,7 @@ export const definition = defineCommand({
   uses: ['etcd'],
   maintenanceFlags: true,
   hasSideEffects: true,
+  changesEtcd: () => true,
   async run(invocation) {
     const text = invocation.options.keep;
     const keep = parseHistory(text);

@@ -27,6 +27,7 @@ export const definition = defineCommand({
   uses: ['etcd'],
   maintenanceFlags: true,
   hasSideEffects: true,
+  changesEtcd: () => true,
   async run(invocation) {
     const { options } = invocation;
     const members = (options.member ?? []).flatMap((names) => names.split(',')).filter(Boolean);

@@ -15,6 +15,7 @@ export const definition = defineCommand({
   uses: ['etcd'],
   maintenanceFlags: true,
   hasSideEffects: true,
+  changesEtcd: () => true,
   async run(invocation) {
     const { runManualMaintenance } = await import('../../maintenance/manual-maintenance.ts');
     return runManualMaintenance(invocation, { kind: 'disarm', yes: true });

@@ -15,6 +15,7 @@ export const definition = defineCommand({
   uses: ['etcd'],
   maintenanceFlags: true,
   hasSideEffects: true,
+  changesEtcd: () => true,
   outputs: (_, { terminationMessage }) => ({ files: [terminationMessage] }),
   async run(invocation) {
     return (await import('../../maintenance/scheduled-maintenance.ts')).runScheduledMaintenance(invocation);

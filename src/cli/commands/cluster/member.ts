@@ -54,6 +54,7 @@ export const definition = defineCommand({
   uses: ['etcd'],
   maintenanceFlags: true,
   hasSideEffects: true,
+  changesEtcd: ([action]) => action !== 'list',
   async run(invocation) {
     const { arguments: args, options } = invocation;
     const [action = '', name] = args;

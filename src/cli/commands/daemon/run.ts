@@ -59,6 +59,7 @@ export const definition = defineCommand({
   ],
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
+  changesEtcd: () => true,
   createsStores: () => true,
   outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
   connects: () => true,

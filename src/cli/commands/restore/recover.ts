@@ -30,6 +30,7 @@ export const definition = defineCommand({
   // It finds the connection itself, for the member that it works on.
   connects: () => false,
   hasSideEffects: true,
+  changesEtcd: (_, { statefulset }) => statefulset === undefined,
   createsStores: () => true,
   outputs: (_, options) => ({ files: [options.export] }),
   run: async (invocation) => (await import('../../recover/recover.ts')).recover(invocation),
