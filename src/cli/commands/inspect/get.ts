@@ -25,5 +25,6 @@ export const definition = defineCommand({
   shows: ['identity-file', 'signing-trusted'],
   uses: ['stores'],
   connects: ([source], { put, putPrefix }) => source === 'live' || put === true || putPrefix === true,
+  changesEtcd: (_, { put, putPrefix }) => put === true || putPrefix === true,
   run: async (invocation) => (await import('../../inspect/get.ts')).get(invocation),
 });
