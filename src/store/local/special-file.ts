@@ -8,6 +8,7 @@ import { backoffMs } from '../../util/backoff.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort, wait } from '../../util/waiting.ts';
+import { formatDuration } from '../../util/units.ts';
 
 const STANDARD_STREAMS = ['standard input', 'standard output', 'standard error'] as const;
 
@@ -85,10 +86,11 @@ export async function openSpecialFile(path: string, { signal, timeoutMs }: Write
   if (kind === undefined) return undefined;
   if (UNWRITABLE.has(kind)) throw refused(`${path} is ${kind}`, 'nothing was written to it; specify a regular file');
   const target = await openTarget(path, kind);
+  const stalled = (): Error => new Error(`its reader has stalled for ${formatDuration(timeoutMs)}`);
   return {
     ...target,
     write: (block) =>
-      withTimeout(timeoutMs, signal, (limited) => target.write(block, limited)).catch((error: unknown) => {
+      withTimeout(timeoutMs, signal, (limited) => target.write(block, limited), stalled).catch((error: unknown) => {
         signal?.throwIfAborted();
         throw writeError(path, kind, error);
       }),
