@@ -5,12 +5,13 @@ import { usageError } from '../errors.ts';
 import { SHORT_FLAGS } from './flags.ts';
 import { RENAMED_FLAGS } from './foreign-syntax.ts';
 import { type GivenFlag, repetitionWarningsOf } from './repeated-flags.ts';
+import { checkUnquotedTimes } from './unquoted-time.ts';
 
 export interface AdaptedArgs {
   readonly args: readonly string[];
   /** Flags that were explicitly set to their default. They override environment variables, but commander ignores them. */
   readonly switched: Readonly<Record<string, boolean | string>>;
-  /** About flags that take one value, but were given several. */
+  /** About flags that take one value, but were given several, and about times without quotes. */
   readonly warnings?: readonly string[];
 }
 
@@ -23,9 +24,11 @@ export function adaptArgs(args: readonly string[], program: Command): AdaptedArg
   const switched: Record<string, boolean | string> = {};
   const givenFlags: GivenFlag[] = [];
   const rest = args.toSpliced(at, 1);
+  const timeWarnings = checkUnquotedTimes(rest);
+  const warnings = (): string[] => [...repetitionWarningsOf(givenFlags), ...timeWarnings];
   for (let index = 0; index < rest.length; index += 1) {
     const arg = rest[index]!;
-    if (arg === '--') return { args: [...adapted, ...rest.slice(index)], switched, warnings: repetitionWarningsOf(givenFlags) };
+    if (arg === '--') return { args: [...adapted, ...rest.slice(index)], switched, warnings: warnings() };
     const { name, value } = parseFlag(arg);
     const option = name === undefined ? undefined : optionOf(command, name);
     if (option === undefined) adapted.push(arg);
@@ -50,7 +53,7 @@ export function adaptArgs(args: readonly string[], program: Command): AdaptedArg
       else switched[option.attributeName()] = wanted ? 'true' : false;
     }
   }
-  return { args: adapted, switched, warnings: repetitionWarningsOf(givenFlags) };
+  return { args: adapted, switched, warnings: warnings() };
 }
 
 /** Returns the index of the command: the first argument, or the first one after flags and their values. */

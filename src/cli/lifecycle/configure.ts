@@ -12,6 +12,7 @@ import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts
 import { checkOutputPaths } from './output-paths.ts';
 import { loadNamedStores } from '../../config/load/host-store-names.ts';
 import { findUncheckedSignatureWarning, findUnprotectedBackupWarning } from '../../installed/lost-protection.ts';
+import { emptyValueWarningsOf } from './empty-values.ts';
 
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
@@ -53,6 +54,7 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
       ...named.warnings,
       ...(unprotected === undefined ? [] : [unprotected]),
       ...ignoredFlagWarningsOf(request),
+      ...emptyValueWarningsOf(request),
       ...checkOutputPaths(request),
     ],
     local,

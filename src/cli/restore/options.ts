@@ -33,6 +33,7 @@ export function parseRestoreOptions(given: RestoreArgs, cluster: ClusterConfig |
     store: options.store,
     members: {
       initialCluster: options.initialCluster?.join(',') || settings?.initialCluster,
+      ...(options.initialCluster?.join(',') === '' && { isFlagEmpty: true }),
       members: [...(options.member ?? []), ...(options.name ?? [])],
       advertised: options.initialAdvertisePeerUrls,
     },

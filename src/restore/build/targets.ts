@@ -11,6 +11,8 @@ import type { BuildTarget } from './types.ts';
 
 export interface MemberOptions {
   readonly initialCluster: string | undefined;
+  /** `--initial-cluster` was given without a value, as from an unset environment variable. */
+  readonly isFlagEmpty?: true;
   /** The values of `--member`. May be `all`, and may be empty if the cluster has only one member. */
   readonly members: readonly string[];
   /** `--initial-advertise-peer-urls` of the restored member. */
@@ -48,8 +50,22 @@ export function requireNamedMembers({ initialCluster, members }: MemberOptions, 
   if (initialCluster !== undefined || voters < 2 || !members.includes('all')) return;
   throw usageError(
     `--member all needs --initial-cluster: the backup is from a cluster of ${voters} members, and their new addresses are unknown`,
-    `to keep the previous addresses, use: ${command('--initial-cluster', previousInitialCluster(oldMembers) ?? 'm1=http://10.0.0.1:2380,m2=...')}`,
+    previousAddressesHint(oldMembers),
   );
+}
+
+/** Each host of a runbook would otherwise restore a healthy cluster of its own. */
+export function refuseEmptyInitialCluster({ initialCluster, isFlagEmpty }: MemberOptions, oldMembers: readonly MemberAddresses[]): void {
+  const voters = votersIn(oldMembers).length;
+  if (isFlagEmpty !== true || initialCluster !== undefined || voters < 2) return;
+  throw usageError(
+    `--initial-cluster is empty, but the backup is from a cluster of ${voters} members: each host would become a separate cluster`,
+    `check whether the environment variable is set. For a cluster of one member, omit the flag; ${previousAddressesHint(oldMembers)}`,
+  );
+}
+
+function previousAddressesHint(oldMembers: readonly MemberAddresses[]): string {
+  return `to keep the previous addresses, use: ${command('--initial-cluster', previousInitialCluster(oldMembers) ?? 'm1=http://10.0.0.1:2380,m2=...')}`;
 }
 
 /** Sorts by name, with m2 before m10. */

@@ -5,6 +5,7 @@ import {
   DEFAULT_NAME,
   membersFromBackup,
   previousInitialCluster,
+  refuseEmptyInitialCluster,
   requireNamedMembers,
   type ResolvedMembers,
   resolveMembers,
@@ -33,6 +34,7 @@ export async function chooseMembers(
   const { purpose, members } = options;
   if (!isPlan(purpose)) requireNamedMembers(members, opened.summary?.members ?? []);
   const isExplicit = !isPlan(purpose) || members.initialCluster !== undefined || members.advertised !== undefined;
+  if (isExplicit) refuseEmptyInitialCluster(members, opened.summary?.members ?? []);
   const given = { ...resolveMembers(members), origin: 'options' } as const;
   const old = await findOldClusters({ options, opened, listed: isExplicit ? votersOf(given) : undefined }, inputs, signal);
   const chosen = isExplicit ? given : (defaultMembersOf(options, old) ?? given);

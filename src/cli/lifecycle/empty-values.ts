@@ -1,0 +1,23 @@
+/** Warns about an empty value that turns a protection off. It usually comes from an environment variable that is not set. */
+import { camelCase } from '../../config/options/flags.ts';
+import { actsOnFlag } from '../flag-scope.ts';
+import type { CommandRequest } from './request.ts';
+
+const MEANINGS: Readonly<Record<string, string>> = {
+  recipients: 'no encryption',
+  'signing-trusted': 'that signatures are not checked',
+  'backup-files': 'that no host files are stored',
+};
+
+export function emptyValueWarningsOf({ definition, options }: Pick<CommandRequest, 'definition' | 'options'>): string[] {
+  return Object.entries(MEANINGS).flatMap(([flag, meaning]) => {
+    const values = options[camelCase(flag)];
+    if (!Array.isArray(values) || !actsOnFlag(definition.name, flag)) return [];
+    const empty = values.filter((value) => /^[\s,]*$/.test(String(value)));
+    if (empty.length === 0) return [];
+    // `init` has other ways to get a key and the files, and says itself what the backups lack.
+    const turnsOff = empty.length === values.length && definition.loadsOwnConfig !== true;
+    const effect = turnsOff ? `is empty, which means ${meaning}` : 'has an empty value, which is ignored';
+    return [`--${flag} ${effect}: check whether its environment variable is set`];
+  });
+}
