@@ -10,16 +10,20 @@ import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { forgetBackup } from '../inventory/last-listing.ts';
 import { copyBackWarningsOf, type DeletionRequest, findTarget, planDeletion } from './delete-rules.ts';
 
-type StoreRemoval = Removal & { readonly store: string };
+interface StoreRemoval extends Omit<Removal, 'outcome'> {
+  readonly store: string;
+  readonly outcome: Removal['outcome'] | 'planned';
+}
 
 interface DeleteOptions extends DeletionRequest {
   /** All stores of the cluster. */
   readonly stores: readonly Store[];
   readonly settings: ClusterConfig | undefined;
+  readonly dryRun?: boolean;
 }
 
 export async function deleteBackup(
-  { stores, settings, ...request }: DeleteOptions,
+  { stores, settings, dryRun = false, ...request }: DeleteOptions,
   context: JobContext,
 ): Promise<{ id: string; removals: StoreRemoval[]; warnings: string[] }> {
   const { catalog } = request;
@@ -27,6 +31,11 @@ export async function deleteBackup(
   const changes = await readClusterChanges(stores, catalog, context);
   const deletions = planDeletion({ backup, holders }, catalog, changes, context.now().getTime());
   const { id } = backup;
+  if (dryRun) {
+    const names = deletions.map(({ store }) => store.name);
+    const warnings = copyBackWarningsOf(backup, catalog, new Set(names), settings?.retention);
+    return { id, removals: names.map((store) => ({ store, outcome: 'planned', kept: [] })), warnings };
+  }
   const clearance = clearanceByOperator(catalog, id);
 
   const removals: StoreRemoval[] = [];

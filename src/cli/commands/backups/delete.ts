@@ -6,16 +6,20 @@ export const definition = defineCommand({
   description: 'Deletes one backup. Like `prune`, this command refuses to delete held backups and the last verified backup of a store.',
   exitCodes: { 3: 'a store does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
   examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
-  options: [['--store <name>', 'delete the backup only from this store']],
+  options: [
+    ['--store <name>', 'delete the backup only from this store'],
+    ['--dry-run', 'show which backup would be deleted, and from which stores'],
+  ],
   uses: ['stores'],
   hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog, settings }) => {
       const from = storesNamed(invocation, stores);
+      const dryRun = invocation.options.dryRun === true;
       const { deleteBackup } = await import('../../../backup/cleanup/delete.ts');
       const { id, removals, warnings } = await deleteBackup(
-        { id: invocation.arguments[0]!, from, stores, catalog, settings },
+        { id: invocation.arguments[0]!, from, stores, catalog, settings, dryRun },
         invocation.context,
       );
       for (const warning of warnings) printNote(invocation.output, warning, 'warning');
@@ -25,8 +29,9 @@ export const definition = defineCommand({
       });
       return {
         exitCode: results.some(({ outcome }) => outcome === 'kept' || outcome === 'spared') ? 3 : 0,
-        json: { id, results },
+        json: { id, dryRun, results },
         text: results.map(({ store, outcome, reason, kept: [first] }) => {
+          if (outcome === 'planned') return `${id} on ${store}: would be removed`;
           if (reason !== undefined) return `${id} on ${store}: ${outcome}: ${reason}`;
           const until = first === undefined ? '' : ` until ${first.until ?? 'the store allows the deletion'}: ${first.reason}`;
           return `${id} on ${store}: ${outcome}${until}`;

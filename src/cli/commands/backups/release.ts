@@ -1,8 +1,11 @@
-import { findBackup } from '../../../catalog/find.ts';
+import { absenceText, findBackup } from '../../../catalog/find.ts';
 import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { signedFactContext } from '../../../catalog/signing/settings.ts';
+import type { Catalog } from '../../../catalog/types.ts';
+import { shortList } from '../../../util/plural.ts';
+import { printNote } from '../../output/terminal.ts';
 
 export const definition = defineCommand({
   description:
@@ -23,6 +26,20 @@ export const definition = defineCommand({
         signedFactContext(invocation.context, catalog.cluster),
       );
       const generation = releasedGeneration === undefined ? '' : `, and so is its generation ${releasedGeneration}`;
-      return factResult({ id, held: false, releasedGeneration: releasedGeneration ?? null }, `${id} is released${generation}`, outcomes);
+      const wasHeld = backup.held !== undefined;
+      const hadEffect = wasHeld || releasedGeneration !== undefined;
+      if (!hadEffect) printNote(invocation.output, notHeldWarningOf(id, catalog), 'warning');
+      const text = hadEffect ? `${id} is released${generation}` : absenceText(catalog, `${id} was not held`);
+      return factResult({ id, held: false, wasHeld, releasedGeneration: releasedGeneration ?? null }, text, outcomes);
     }),
 });
+
+const MAX_LISTED_HOLDS = 20;
+
+function notHeldWarningOf(id: string, catalog: Catalog): string {
+  const holds = catalog.backups.filter(({ held }) => held !== undefined).toReversed();
+  if (holds.length === 0) return absenceText(catalog, `${id} has no hold, and neither has any other backup`);
+  const listed = holds.map((backup) => (backup.held === '' ? backup.id : `${backup.id} (${JSON.stringify(backup.held)})`));
+  const release = `etcd-warden release ${holds.length === 1 ? holds[0]!.id : 'ID'}`;
+  return `${absenceText(catalog, `${id} has no hold`)}. Still held: ${shortList(listed, MAX_LISTED_HOLDS)}. To end a hold, run \`${release}\``;
+}
