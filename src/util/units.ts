@@ -68,8 +68,9 @@ export function readingsOfPeriod(text: string): { readonly count: number; readon
   return count === undefined ? undefined : { count: Number(count), minutes: `${text}in`, months: `${count}mo${days}` };
 }
 
-/** Corrects spellings such as `6M`, `1Y` and `6 months`. */
+/** Corrects spellings such as `6M`, `1Y` and `6 months`. A number alone means days, as in `find -mtime`. */
 export function suggestPeriod(text: string): string | undefined {
+  if (/^\d+(?:\.\d+)?$/.test(text.trim())) return `${text.trim()}d`;
   const spelled = text
     .replaceAll(/\s/g, '')
     .replace(/(?<=\d)M(?![a-z])/, 'mo')

@@ -62,7 +62,7 @@ export interface Format {
   /** Converts the final value back for `config print`. */
   print?(value: unknown): unknown;
   /** Describes both readings of a text that other tools read differently. */
-  ambiguity?(text: string): string | undefined;
+  ambiguity?(text: string, option: Option): string | undefined;
 }
 
 const MEMBERS = ['leader', 'follower', 'learner'];
@@ -116,16 +116,19 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
     print: (value) => formatHistory(value as HistoryLimit),
   },
   duration: {
-    ...unitFormat('a duration such as 30s, 5m, 6h or 1d12h', parseDuration, suggestDuration),
+    ...unitFormat('a duration such as 30s, 5m, 6h or 1d12h', parseDuration, durationCandidatesOf),
     print: (value) => formatDuration(value as number),
   },
   period: {
     ...unitFormat('a period such as 12h, 7d, 6mo or 1y', parsePeriod, suggestPeriod),
     print: (value) => formatDuration(value as number),
-    ambiguity(text) {
-      const { count, minutes, months } = readingsOfPeriod(text) ?? {};
-      if (count === undefined) return undefined;
-      return `${count}m means ${count} ${plural(count, 'minute')}, not ${count} ${plural(count, 'month')} as in restic; write ${months} for months, or ${minutes} for minutes`;
+    ambiguity(text, option) {
+      const readings = readingsOfPeriod(text);
+      if (readings === undefined) return undefined;
+      const { count, minutes, months } = readings;
+      const allowed = Object.entries({ months, minutes }).filter(([, spelling]) => isInRange(spelling, option, parsePeriod));
+      const advice = allowed.length === 0 ? '' : `; write ${allowed.map(([unit, spelling]) => `${spelling} for ${unit}`).join(', or ')}`;
+      return `${count}m means ${count} ${plural(count, 'minute')}, not ${count} ${plural(count, 'month')} as in restic${advice}`;
     },
   },
   size: {
@@ -271,12 +274,45 @@ function numberFormat(expected: string, pattern: RegExp): Format {
   };
 }
 
-function unitFormat(expected: string, parse: (text: string) => number | undefined, suggest: (text: string) => string | undefined): Format {
+type UnitParser = (text: string) => number | undefined;
+
+/** Nobody counts this many hours or days. */
+const SURELY_SECONDS = 1000;
+
+/** A number alone gets the unit in which the option is usually given, or else another one that is in its range. */
+function durationCandidatesOf(text: string, option: Option): readonly string[] | string | undefined {
+  const number = text.trim();
+  if (!/^\d+$/.test(number)) return suggestDuration(text);
+  const usualUnit = /[hd]$/.exec(String(option.default ?? option.example ?? '1h'))?.[0];
+  const firstUnit = usualUnit === undefined || Number(number) >= SURELY_SECONDS ? 's' : usualUnit;
+  return [firstUnit, 's', 'm', 'h', 'd'].map((unit) => number + unit);
+}
+
+function isInRange(text: string, { min, max }: Option, parse: UnitParser): boolean {
+  if (min === undefined && max === undefined) return true;
+  const value = parse(text);
+  if (value === undefined) return false;
+  return (min === undefined || value >= parse(min)!) && (max === undefined || value <= parse(max)!);
+}
+
+/** @param suggest returns corrections, the likeliest first. Only one that the option accepts is shown. */
+function unitFormat(
+  expected: string,
+  parse: UnitParser,
+  suggest: (text: string, option: Option) => readonly string[] | string | undefined,
+): Format {
   return {
     expected,
     coerce: (text) => parse(text) ?? text,
-    check(value, { min, max }) {
-      if (typeof value !== 'number') throw new BadValue(expected, typeof value === 'string' ? didYouMean(suggest(value)) : undefined);
+    check(value, option) {
+      const { min, max } = option;
+      if (typeof value !== 'number') {
+        const candidates = typeof value === 'string' ? [suggest(value, option) ?? []].flat() : [];
+        const allowed = candidates.filter((text) => isInRange(text, option, parse));
+        const isOutOfRange = candidates.length > 0 && allowed.length === 0;
+        const limits = [min && `at least ${min}`, max && `at most ${max}`].filter(Boolean);
+        throw new BadValue([expected, ...(isOutOfRange ? limits : [])].join(', '), didYouMean(allowed[0]));
+      }
       if (min !== undefined && value < parse(min)!) throw new BadValue(`${expected}, at least ${min}`);
       if (max !== undefined && value > parse(max)!) throw new BadValue(`${expected}, at most ${max}`);
       return value;

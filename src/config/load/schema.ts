@@ -70,7 +70,7 @@ export function resolveSection(
     if (option.required === true && from === undefined) {
       problems.push({ path, origin, expected: FORMATS[option.format].expected, suggestion: 'this option is required' });
     }
-    const readings = typeof from?.value === 'string' ? FORMATS[option.format].ambiguity?.(from.value) : undefined;
+    const readings = typeof from?.value === 'string' ? FORMATS[option.format].ambiguity?.(from.value, option) : undefined;
     const name = origin.kind === 'environment' ? origin.name : describePath(path, origin);
     const ambiguous = readings === undefined ? {} : { ambiguity: `${name}: ${readings}` };
     const leaf: Leaf = {
