@@ -18,6 +18,8 @@ export interface ConfigProblem {
   readonly suggestion?: string | undefined;
   /** The file that this user may not read. */
   readonly deniedFile?: string | undefined;
+  /** The file belongs to another program, so it must not be corrected. */
+  readonly isForeignFile?: true | undefined;
 }
 
 /** Describes a file that could not be read. */
@@ -38,7 +40,7 @@ export class ConfigError extends WardenError {
     const { message, hint } = denial ?? describeProblems(problems, isUsage, file);
     super(isUsage ? 'usage' : 'config-invalid', message, { hint });
     this.name = 'ConfigError';
-    this.problems = problems.map((problem) => ({ ...problem, deniedFile: undefined }));
+    this.problems = problems.map((problem) => ({ ...problem, deniedFile: undefined, isForeignFile: undefined }));
   }
 }
 
@@ -55,6 +57,12 @@ function describeDenial(problems: readonly ConfigProblem[], hint: string): Error
 }
 
 function describeProblems(problems: readonly ConfigProblem[], isUsage: boolean, file: string | undefined): ErrorText {
+  const foreign = problems.find(({ isForeignFile }) => isForeignFile);
+  if (foreign !== undefined)
+    return {
+      message: describeProblem(foreign),
+      hint: 'leave that file as it is. Without a configuration file, etcd-warden finds the etcd of this host, or takes --endpoints; `etcd-warden init` writes one',
+    };
   const subject = isUsage ? 'the command line' : 'the configuration';
   const lines = problems.map(describeProblem);
   const message =

@@ -9,6 +9,7 @@ import type { ConfigProblem } from './problems.ts';
 import type { GivenValue } from './schema.ts';
 import { expectedInYaml } from '../../util/yaml-errors.ts';
 import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
+import { foreignFileOf } from './foreign-file.ts';
 
 const require = createRequire(import.meta.url);
 
@@ -25,7 +26,7 @@ export interface FileSection {
 }
 
 export interface FileContent {
-  /** False if the file is not valid YAML. The other fields are then meaningless. */
+  /** False if the file is not valid YAML, or belongs to another program. The other fields are then meaningless. */
   readonly readable: boolean;
   readonly daemon: FileSection;
   readonly clusters: ReadonlyMap<string, FileSection>;
@@ -36,7 +37,13 @@ export function readYaml(text: string, path: string, problems: ConfigProblem[]):
   const { LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, uniqueKeys: true, strict: true, version: '1.2' });
-  return new FileReader(path, lines, document, problems).read(text);
+  const keys = yaml().isMap(document.contents) ? document.contents.items.map(({ key }) => keyText(key)) : [];
+  const foreign = foreignFileOf(keys, text);
+  if (foreign === undefined) return new FileReader(path, lines, document, problems).read(text);
+
+  const origin: Origin = { kind: 'file', path, line: 0 };
+  problems.push({ path: '', origin, cause: `this is ${foreign}`, expected: 'a configuration file of etcd-warden', isForeignFile: true });
+  return { readable: false, daemon: { scope: 'daemon', given: new Map(), origin }, clusters: new Map(), stores: new Map() };
 }
 
 /** Keys that contain sections instead of an option. */
