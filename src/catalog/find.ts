@@ -46,13 +46,25 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
   if (exact !== undefined) return exact;
   if (matches.length === 0) {
     requireSigned(catalog, reference);
-    const suggestion = closest(reference, ['latest']) === undefined ? '' : '; did you mean latest?';
+    const meant = closest(reference, ['latest']) ?? similarIdsOf(backups, reference);
+    const suggestion = meant === '' ? '' : `; did you mean ${meant}?`;
     throw nothingFound(catalog, `no backup ID of ${clusterText(cluster)} starts with ${JSON.stringify(reference)}${suggestion}`);
   }
   const ids = matches.map(({ id }) => id);
   throw new WardenError('ambiguous', `${matches.length} backup IDs of ${clusterText(cluster)} start with ${JSON.stringify(reference)}`, {
     hint: `specify one of ${shortList(ids, MAX_LISTED_CANDIDATES)}`,
   });
+}
+
+/** A shorter text is part of too many IDs. */
+const MIN_PART_LENGTH = 4;
+
+/** Lists the backups for a part of an ID, such as its suffix, and for a name that contains an ID, such as that of a stored file. */
+function similarIdsOf(backups: readonly Backup[], reference: string): string {
+  const text = reference.trim().toLowerCase();
+  if (text.length < MIN_PART_LENGTH) return '';
+  const ids = backups.map(({ id }) => id).filter((id) => id.toLowerCase().includes(text) || text.includes(id.toLowerCase()));
+  return shortList(ids, MAX_LISTED_CANDIDATES);
 }
 
 /**

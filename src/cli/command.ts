@@ -59,6 +59,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
     args: readonly string[],
     options: ParsedFlags<Own>,
   ): { readonly flags: readonly string[]; readonly when: string } | undefined;
+  /** Warns about a call that works, but probably follows the habit of another tool. */
+  habitWarning?(args: readonly string[], options: ParsedFlags<Own>): string | undefined;
   /** The command gets an empty configuration, and reads the flags and the environment itself. */
   readonly loadsOwnConfig?: true;
 }

@@ -4,6 +4,7 @@
  * users.
  */
 import { COMMANDS } from './commands.ts';
+import { command } from '../util/quote.ts';
 
 /** These etcdctl flags are accepted as aliases. */
 export const RENAMED_FLAGS: Readonly<Record<string, string>> = { 'command-timeout': 'request-timeout' };
@@ -17,6 +18,10 @@ const STORE = 'use --to s3://BUCKET/PREFIX';
 const REPOSITORY = 'use --to or --from with a path, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azure://CONTAINER/PREFIX';
 const IN_PODS =
   'to restore etcd in pods, run `etcd-warden recover --statefulset NAMESPACE/NAME`, with a backup ID or --latest to go back in time. `list` takes --statefulset or --cronjob';
+const KEYS_BY_PREFIX = 'use `etcd-warden keys ID PREFIX`';
+const PREFIX_ARGUMENT = 'omit this flag: the key argument is already a prefix';
+const YAML_OR_JSON = 'use --yaml for Kubernetes objects, or --json for scripts';
+const REVISION = 'use --revision';
 const S3_KEYS =
   'use --s3-access-key-id-file and --s3-secret-access-key-file, or the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY';
 
@@ -34,10 +39,21 @@ const FLAG_ADVICE: Readonly<Record<string, string>> = {
   statefulset: IN_PODS,
   cronjob: IN_PODS,
   // Flags of kubectl.
-  o: 'use --yaml for Kubernetes objects, or --json for scripts',
-  output: 'use --yaml for Kubernetes objects, or --json for scripts',
+  o: JSON_INSTEAD,
+  output: JSON_INSTEAD,
+  yaml: 'use --json; `etcd-warden get ID KIND/NAME --yaml` prints a Kubernetes object',
   hex: JSON_INSTEAD,
   debug: 'use --log-level debug',
+  verbose: 'use --log-level debug',
+  v: 'use --log-level debug for more output, or `etcd-warden --version`',
+  prefix: `a prefix is part of the store's address, as in s3://BUCKET/PREFIX; for keys, ${KEYS_BY_PREFIX}`,
+  'keys-only': KEYS_BY_PREFIX,
+  rev: 'use `etcd-warden get ID KEY --revision REVISION`',
+  // Flags of the AWS CLI.
+  'endpoint-url': 'use --s3-endpoint',
+  region: 'use --s3-region',
+  profile: 'use --s3-profile',
+  'ca-bundle': 'use --s3-cacert',
   'keepalive-time': UNNEEDED,
   'keepalive-timeout': UNNEEDED,
   'max-recv-bytes': UNNEEDED,
@@ -68,11 +84,33 @@ const FLAG_ADVICE: Readonly<Record<string, string>> = {
   r: REPOSITORY,
   repo: REPOSITORY,
   'repository-file': REPOSITORY,
-  prune: 'use `etcd-warden prune`, which applies the --keep flags and deletes the data in one step',
+  prune: 'use `etcd-warden prune`, which applies the retention rules and deletes the data in one step',
   'read-data': 'use `etcd-warden verify --level content`',
   tag: 'use `backup --label`',
   'keep-tag': 'use `etcd-warden hold ID` to keep a backup',
   target: 'use `restore --data-dir PATH`',
+};
+
+/** Advice that holds only for one command. It takes precedence. */
+const COMMAND_FLAG_ADVICE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  get: {
+    o: YAML_OR_JSON,
+    output: YAML_OR_JSON,
+    rev: REVISION,
+    prefix: `to list the keys, ${KEYS_BY_PREFIX}; to write them back to the cluster, use --put-prefix`,
+    'print-value-only': 'use --raw',
+  },
+  keys: { rev: REVISION, prefix: PREFIX_ARGUMENT, 'keys-only': 'omit this flag: `keys` prints no values' },
+  diff: { prefix: PREFIX_ARGUMENT },
+  changes: { prefix: PREFIX_ARGUMENT, rev: 'use --since with a time or a duration' },
+  export: { rev: REVISION, o: 'use `etcd-warden export ID FILE`', output: 'use `etcd-warden export ID FILE`' },
+  restore: {
+    rev: REVISION,
+    prefix: 'use --only PREFIX, which drops all other keys; `etcd-warden get ID PREFIX --put-prefix` writes keys to a running cluster',
+  },
+  recover: { rev: REVISION },
+  compact: { rev: 'use --keep with the number of revisions to keep' },
+  maintain: { keep: 'use --keep-history' },
 };
 
 /** Maps commands and subcommands of other tools to their etcd-warden equivalent. */
@@ -97,17 +135,42 @@ const COMMAND_EQUIVALENTS: Readonly<Record<string, string>> = {
   'check perf': 'etcd-warden doctor',
   // Commands of restic.
   snapshots: 'etcd-warden list --from STORE',
-  forget: 'etcd-warden prune --from STORE --dry-run with --keep flags, or etcd-warden delete ID',
+  forget: 'etcd-warden prune --from STORE --dry-run with rules such as --keep-last, or etcd-warden delete ID',
   check: 'etcd-warden verify --all --from STORE',
   ls: 'etcd-warden keys latest --from STORE',
   dump: 'etcd-warden get latest KEY --from STORE',
 };
 
 /** @param flag the flag, including its dashes */
-export function adviceForFlag(flag: string): string | undefined {
+export function adviceForFlag(flag: string, commandName = ''): string | undefined {
   const name = flag.replace(/^--?(?:etcd-)?/, '');
-  return Object.hasOwn(FLAG_ADVICE, name) ? FLAG_ADVICE[name] : undefined;
+  const advice = { ...FLAG_ADVICE, ...COMMAND_FLAG_ADVICE[commandName] };
+  return Object.hasOwn(advice, name) ? advice[name] : undefined;
 }
+
+/** Other tools take as an argument what is a flag here, as in `etcdctl snapshot save FILE`. */
+export function adviceForExtraArgument(commandName: string, args: readonly string[]): string | undefined {
+  const extra = args.at(-1) ?? '';
+  // A URL may contain a password or a signature.
+  const isPlainPath = extra.includes('/') && !/[?@=]/.test(extra);
+  const store = isPlainPath ? extra : 'STORE';
+  const isEndpoint = /:\d+\/?$/.test(extra);
+  if (isEndpoint) return 'name the members with --endpoints';
+  if (commandName === 'backup')
+    return 'a backup goes to a store, which names its files: use `etcd-warden backup --to DIRECTORY`. For a snapshot file, then run `etcd-warden export latest FILE --from DIRECTORY`';
+  if (commandName === 'restore') return 'name the new data directory with --data-dir, and the store with --from';
+  if (commandName === 'compact') return 'use --keep with the number of revisions to keep';
+  if (commandName === 'copy') return 'name the stores with --from and --to';
+  if (['list', 'prune'].includes(commandName))
+    return `name the store with --from: \`${command('etcd-warden', commandName, '--from', store)}\``;
+  if (!isPlainPath) return undefined;
+  if (/\.ya?ml$/.test(extra)) return `use ${command('--config', extra)}`;
+  if (['init', 'run'].includes(commandName)) return `use ${command('--to', store)}`;
+  return READ_STORES.includes(commandName) ? `use ${command('--from', store)}` : undefined;
+}
+
+/** These commands take no key, so a further path is probably their store. */
+const READ_STORES = 'status doctor show verify drill hold release delete sign recover'.split(' ');
 
 /** The unknown command may follow flags and their values. */
 export function adviceForCommand(args: readonly string[]): string | undefined {

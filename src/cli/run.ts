@@ -1,9 +1,9 @@
 /** Parses a command line, and runs its command. */
-import { CommanderError } from 'commander';
+import { type Command, CommanderError } from 'commander';
 import { trimEnvironment } from '../util/line-breaks.ts';
 import { closest } from '../util/suggestions.ts';
 import { asError, type WardenError, usageError } from '../errors.ts';
-import { adviceForCommand, adviceForFlag } from './foreign-syntax.ts';
+import { adviceForCommand, adviceForExtraArgument, adviceForFlag } from './foreign-syntax.ts';
 import { describeFailure, printFailure } from './output/failure.ts';
 import { terminalOutput } from './output/terminal.ts';
 import { buildProgram, type NamedCommand } from './program.ts';
@@ -24,6 +24,7 @@ export async function runCli(
   trimEnvironment(env);
   let json = argv.includes('--json');
   let code = 0;
+  let program: Command | undefined;
   let adapted: AdaptedArgs = { args: argv, switched: {} };
   const onEarlyFailure = async (error: unknown): Promise<void> => {
     if (!UNATTENDED_COMMANDS.has(firstCommandIn(adapted.args) ?? '')) return;
@@ -35,7 +36,7 @@ export async function runCli(
       const allOptions = { ...options, ...withoutOwnFlags(definition, adapted.switched) };
       code = await runCommand({ ...requestOf(definition, args, allOptions, environment), argWarnings: adapted.warnings }, onEarlyFailure);
     };
-    const program = await buildProgram(output, run, argv);
+    program = await buildProgram(output, run, argv);
     // Skipped for `--help`, because this import takes as long as everything else together.
     if (firstCommandIn(argv) !== undefined) adapted = (await import('./args.ts')).adaptArgs(argv, program);
     json = adapted.args.includes('--json');
@@ -44,7 +45,8 @@ export async function runCli(
   } catch (error) {
     // Commander also throws after it has printed a help text or the version.
     if (error instanceof CommanderError && error.exitCode === 0) return 0;
-    const cause = error instanceof CommanderError ? commandLineError(error, argv, adapted.args) : error;
+    const named = program?.commands.find((command) => command.name() === firstCommandIn(adapted.args));
+    const cause = error instanceof CommanderError ? commandLineError(error, argv, named) : error;
     const failure = describeFailure(cause);
     // Without arguments, commander has already printed the help.
     if (json || argv.length > 0) printFailure(failure, output, json);
@@ -60,14 +62,14 @@ function firstCommandIn(args: readonly string[]): string | undefined {
 
 /**
  * Turns commander's message into a usage error. Flag values are removed, because they could be secrets.
- * @param parsedArgs the arguments that commander parsed, with the command moved before its flags and their values
+ * @param named the command that the arguments name
  */
-function commandLineError(error: CommanderError, argv: readonly string[], parsedArgs: readonly string[]): WardenError {
-  const command = error.code === 'commander.unknownCommand' ? undefined : firstCommandIn(parsedArgs);
+function commandLineError(error: CommanderError, argv: readonly string[], named: Command | undefined): WardenError {
+  const command = error.code === 'commander.unknownCommand' ? undefined : named;
   const message = error.message.replace(/^error: /, '').replace(/^unknown option '(--?[^=']*)=[^]*?'(?=$|\n)/, "unknown option '$1'");
   return usageError(
     argv.length === 0 ? 'no command was given' : withSuggestion(message.replaceAll('\n', ' ')),
-    adviceFor(error, argv) ?? ['etcd-warden', command, '--help'].filter(Boolean).join(' '),
+    adviceFor(error, argv, command) ?? ['etcd-warden', command?.name(), '--help'].filter(Boolean).join(' '),
   );
 }
 
@@ -91,12 +93,13 @@ function didYouMean(value: string, known: readonly string[]): string {
 }
 
 /** Returns advice for commands and flags of other tools. */
-function adviceFor({ code, message }: CommanderError, argv: readonly string[]): string | undefined {
+function adviceFor({ code, message }: CommanderError, argv: readonly string[], command: Command | undefined): string | undefined {
   if (code === 'commander.unknownCommand') return adviceForCommand(argv);
   if (code === 'commander.unknownOption') {
     const flag = /'(--[^'=]*|-[^-])/.exec(message)?.[1] ?? '';
-    return (argv[0]?.startsWith('-') === true ? adviceForCommand(argv) : undefined) ?? adviceForFlag(flag);
+    return (argv[0]?.startsWith('-') === true ? adviceForCommand(argv) : undefined) ?? adviceForFlag(flag, command?.name());
   }
+  if (code === 'commander.excessArguments' && command !== undefined) return adviceForExtraArgument(command.name(), command.args);
   if (code === 'commander.optionMissingArgument' && message.includes("'--cluster "))
     return '--cluster takes the name of a configured cluster; `status` always queries every member, and `defrag --all` defragments all members';
   return undefined;

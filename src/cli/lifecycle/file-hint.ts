@@ -7,6 +7,8 @@ import type { CommandRequest } from './request.ts';
 
 /** The names of the arguments that select a backup, in the table of the commands. */
 const BACKUP_ARGUMENT = /^[<[](id|other|source)[>\]]$/;
+/** The name of a backup's data, manifest or index, as `ls` shows it. */
+const STORED_FILE = /(?:^|\/)(\d{8}T\d{9}Z-\w{6})\.[\w.]+$/;
 /** These commands take no snapshot file. */
 const STORED_ONLY: ReadonlySet<string> = new Set(['show', 'drill', 'hold', 'release', 'delete', 'copy', 'sign']);
 
@@ -28,6 +30,9 @@ export async function withFileHint(error: unknown, { definition: { name }, args 
 
 async function findHint(commandName: string, reference: string): Promise<string | undefined> {
   const found = await stat(reference).catch(() => undefined);
+  const id = STORED_FILE.exec(reference)?.[1];
+  const needsId = found === undefined || STORED_ONLY.has(commandName);
+  if (id !== undefined && needsId) return `that is a file name of the backup ${id}: give this ID instead`;
   if (found?.isFile() !== true) return undefined;
   const path = reference.includes('/') ? reference : `./${reference}`;
   if (STORED_ONLY.has(commandName)) {

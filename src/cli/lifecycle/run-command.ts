@@ -33,6 +33,7 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
 
   const reporter = await Reporter.open(request, config);
   reporter.reportConfigNotes();
+  reporter.warn(definition.habitWarning?.(request.args, request.options));
   // A command that makes changes ignores a closed pipe, so that `| head` cannot stop it halfway.
   if (definition.hasSideEffects === true) keepRunningOnClosedPipe();
 

@@ -40,6 +40,7 @@ export function readStoreChoices(
       path: '--from',
       origin: { kind: 'flag', name: 'from' },
       expected: 'only one of --from and --to, because they mean the same here',
+      suggestion: 'both name a store; `restore` writes to --data-dir, and `export` to the file after the ID',
     });
   }
   const both = from.length > 0 ? from : to;

@@ -55,6 +55,12 @@ export const definition = defineCommand({
   outputs: (_, { dataDir, walDir, check, plan, preview }) => ((check ?? plan ?? preview) ? {} : { directories: [dataDir, walDir] }),
   stopsOnHangup: true,
   ignoresFlags: (_, { check }) => (check === undefined ? undefined : { flags: NOT_FOR_CHECK, when: 'with --check' }),
+  habitWarning([source = ''], options) {
+    const namesTarget = firstGiven(options, ['dataDir', 'check', 'plan', 'preview']) !== undefined;
+    const isSnapshotFile = /\/|\.[a-z]/.test(source);
+    if (!('to' in options) || namesTarget || !isSnapshotFile) return undefined;
+    return '--to names a store of backups, not the target of the restore: name the new data directory with --data-dir';
+  },
   async run(invocation) {
     const { options } = invocation;
     if (options.check !== undefined) return (await import('../../restore/check.ts')).check(invocation);
