@@ -10,7 +10,7 @@ import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { forgetBackup } from '../inventory/last-listing.ts';
 import { copyBackWarningsOf, type DeletionRequest, findTarget, planDeletion } from './delete-rules.ts';
 
-interface StoreRemoval extends Omit<Removal, 'outcome'> {
+interface StoreRemoval extends Pick<Removal, 'kept' | 'reason'> {
   readonly store: string;
   readonly outcome: Removal['outcome'] | 'planned';
 }
