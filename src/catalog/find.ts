@@ -82,7 +82,7 @@ function requireSigned(catalog: Catalog, reference: string): void {
   const id = isIdPrefix(reference) ? unsignedBackups(catalog).find((each) => each.startsWith(reference)) : undefined;
   if (id === undefined) return;
   throw new WardenError('not-signed', `${id} is not signed by a key in signing.trusted`, {
-    hint: `if you know that this backup is yours, accept it for one command with --accept-unsigned, or permanently with \`${command('etcd-warden', 'sign', id)}\``,
+    hint: `if you know that this backup is yours, accept it for one command, as in \`${command('etcd-warden', 'restore', id, '--accept-unsigned', '--plan')}\`, or permanently with \`${command('etcd-warden', 'sign', id)}\``,
   });
 }
 

@@ -33,7 +33,7 @@ export async function chooseServer(
   if (configured !== undefined)
     throw refused(
       `cannot start etcd for this drill: ${preferred}`,
-      'specify a different binary with drill.etcd (--etcd). Without an etcd binary, only the restored files are checked, which is a weaker check',
+      'specify a different binary with drill.etcd (--drill-etcd). Without an etcd binary, only the restored files are checked, which is a weaker check',
     );
 
   const reasons = new Set([preferred]);

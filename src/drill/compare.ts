@@ -59,7 +59,7 @@ export class Comparison {
     if (outcome === 'waiting') throw new WardenError('timeout', `the scratch etcd did not respond in time: ${why}`);
     if (outcome !== 'restored')
       throw new WardenError('unproved', `cannot compare the data in the scratch etcd: ${why}`, {
-        hint: 'use a different etcd release for the drill: set drill.etcd (--etcd)',
+        hint: 'use a different etcd release for the drill: set drill.etcd (--drill-etcd)',
       });
     return members[0]?.version ?? '';
   }

@@ -156,7 +156,10 @@ function newerUnsignedNotes(catalog: Catalog, { timeMs }: Pick<Backup, 'timeMs'>
   const newer = unsignedBackups(catalog).filter((id) => timeOfId(id)! > timeMs && timeOfId(id)! < untilMs);
   return newer
     .slice(-MAX_LISTED)
-    .map((id) => `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID with --accept-unsigned`);
+    .map(
+      (id) =>
+        `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID, as in \`etcd-warden restore ${id} --accept-unsigned --plan\``,
+    );
 }
 
 function seconds(ms: number): string {

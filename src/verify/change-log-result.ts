@@ -88,7 +88,7 @@ function doubtsOf({ checked, lacking }: ChangeLogFacts): Problem[] {
   if (unreadable !== undefined) doubts.push({ outcome, code: unreadable.error.code, reason: unreadable.error.message });
   const unsigned = verdicts.filter(({ kind }) => kind === 'unsigned').length;
   if (unsigned > 0) {
-    const reason = `${segmentCount(unsigned)} not signed by any key in signing.trusted, so a restore needs --accept-unsigned`;
+    const reason = `${segmentCount(unsigned)} not signed by any key in signing.trusted, so \`restore\` needs --accept-unsigned`;
     doubts.push({ outcome, code: 'not-signed', reason });
   }
   if (lacking > 0) doubts.push({ outcome, code: 'object-missing', reason: `${segmentCount(lacking)} only in other stores` });

@@ -97,5 +97,5 @@ function guardHint({ id, held }: Backup, { generations }: Catalog): string {
   if (held !== undefined) return `to end the hold, run \`${command('etcd-warden', 'release', id)}\``;
   const hint = '`prune` would keep it for the same reason';
   if (generations.length <= 1) return hint;
-  return `${hint}. If it belongs to a different cluster, first back up the correct cluster with --accept-cluster, then run \`etcd-warden release\` for this backup`;
+  return `${hint}. If it belongs to a different cluster, first back up the correct cluster with \`etcd-warden backup --accept-cluster\`, then run \`etcd-warden release\` for this backup`;
 }

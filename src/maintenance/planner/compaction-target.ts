@@ -25,7 +25,7 @@ export function compactTo(keep: Keep, state: KeepView): CompactTarget {
     return {
       rule: 'no-time-known',
       message: `no history is known to be older than ${formatDurationShort('ms' in keep ? keep.ms : 0)}, so nothing is compacted: etcd-warden ${observed}`,
-      hint: 'let the daemon or `etcd-warden maintain` observe it for longer, or keep a number of revisions (`--keep 10000`, `maintenance.keep: 10000`)',
+      hint: 'let the daemon or `etcd-warden maintain` observe it for longer, or keep a number of revisions (`--keep-history 10000`, `maintenance.keep: 10000`)',
     };
   }
   // Without writes, the latest revision may itself be old enough. It remains readable anyway.

@@ -182,6 +182,8 @@ function isDamage(error: unknown): error is WardenError {
 function damagedAfter({ backup }: RecoveryPoint, reached: bigint, error: WardenError): ChangesError {
   const { id, manifest } = backup;
   const recoveryPoint =
-    reached > BigInt(manifest.revision) ? `${id} with --revision ${reached}` : `${id}, at revision ${manifest.revision}`;
+    reached > BigInt(manifest.revision)
+      ? `${id} up to revision ${reached}, as in \`etcd-warden restore ${id} --revision ${reached} --plan\``
+      : `${id}, at revision ${manifest.revision}`;
   return new ChangesError('changes-damaged', error.message, `the newest data before the damage is backup ${recoveryPoint}`, error);
 }

@@ -120,7 +120,7 @@ function ambiguousRevisionError({ revision, chosen, other }: Conflict, { backup 
   return new ChangesError(
     'changes-damaged',
     `revision ${revision} is stored with two different contents, in ${chosen.key} and ${other.key}, and no recorded hash shows which is correct`,
-    `the newest data before it is ${backup.id}${isBackup ? '' : ` with --revision ${before}`}; if you know which object is wrong, move it out of the stores`,
+    `the newest data before it is ${backup.id}${isBackup ? '' : ` up to revision ${before}, as in \`etcd-warden restore ${backup.id} --revision ${before} --plan\``}; if you know which object is wrong, move it out of the stores`,
   );
 }
 

@@ -153,19 +153,19 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'backups are in plain text, although earlier ones were encrypted',
     why: 'Anyone who can read the store can read all data in them, including Secrets.',
-    act: 'Set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `--accept-less-protection`.',
+    act: 'Set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
   },
   'signing-stopped': {
     verdict: 'warn',
     title: 'backups are not signed, although earlier ones were',
     why: 'A host with `signing.trusted` does not restore them, and a host without it cannot tell them from forged ones.',
-    act: 'Set `signing.key` wherever backups are taken, and take a backup. If you intend the change, take one backup with `--accept-less-protection`.',
+    act: 'Set `signing.key` wherever backups are taken, and take a backup. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
   },
   'host-files-stopped': {
     verdict: 'warn',
     title: 'backups lack host files that earlier ones had',
     why: 'Retention keeps the last backup with these files, but they become outdated.',
-    act: 'Correct `backup.files` or the permissions wherever backups are taken, and take a backup. If you intend the change, take one backup with `--accept-less-protection`.',
+    act: 'Correct `backup.files` or the permissions wherever backups are taken, and take a backup. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
   },
   'encryption-key-missing': {
     verdict: 'bad',
