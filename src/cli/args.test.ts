@@ -1,7 +1,7 @@
 import { beforeAll, afterAll, describe, expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
-import { runCli } from './run.ts';
+import { runCli } from '../../test/support/run-cli.ts';
 
 let directory: string;
 beforeAll(() => (directory = temporaryDirectory('words')));

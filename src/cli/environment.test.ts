@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
-import { runCli } from './run.ts';
+import { runCli } from '../../test/support/run-cli.ts';
 
 test('a command and its SDKs see the environment variables without the line breaks of a Secret', async () => {
   const env = { ETCD_WARDEN_CLUSTER: 'main\n', AWS_ACCESS_KEY_ID: 'key\n' };

@@ -10,7 +10,7 @@ import type { MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { recordedOutput, type RecordedOutput } from '../../test/support/recorded-output.ts';
 import { seedDirectory } from '../../test/support/backups/seeded-directory.ts';
 import { trustedSigner } from '../../test/support/backups/signing-keys.ts';
-import { runCli } from './run.ts';
+import { runCli } from '../../test/support/run-cli.ts';
 import { COMMANDS } from './commands.ts';
 import { definition as defrag } from './commands/cluster/defrag.ts';
 import { definition as list } from './commands/backups/list.ts';

@@ -1,4 +1,4 @@
-import { runCli } from '../../src/cli/run.ts';
+import { runCli } from './run-cli.ts';
 import { recordedOutput } from './recorded-output.ts';
 import { stateDirectory } from './watchdog.ts';
 

@@ -85,6 +85,9 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
     clearTimeout(deadline);
     removeDirectory(home);
     const out = text(stdout);
+    // Another executable may be an earlier release, and benchmarks do not load the commands.
+    const isTestedBuild = executable === BUILT_CLI && options.program === undefined;
+    if (isTestedBuild) await (await import('./printed-flags.ts')).checkPrintedFlags(args, out, text(stderr));
     return {
       code,
       signal,

@@ -6,7 +6,7 @@ import { COMMANDS } from '../commands.ts';
 import { actsOnFlag } from '../flag-scope.ts';
 import { commandFlags } from '../help/flags.ts';
 import { buildProgram } from '../program.ts';
-import { runCli } from '../run.ts';
+import { runCli } from '../../../test/support/run-cli.ts';
 import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 
 async function warningsOf(line: string): Promise<string[]> {

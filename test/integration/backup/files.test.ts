@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import type { PruneResult } from '../../../src/backup/cleanup/prune.ts';
 import type { CopyLine } from '../../../src/backup/transfer/copy.ts';
 import { program } from '../../../tools/programs.ts';

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { listSegments, type Segment } from '../../../src/changes/segments/segments.ts';
 import { readSignedDigest } from '../../../src/changes/segments/signature.ts';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { signerOfJson } from '../../../src/format/signed-json.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';

@@ -3,7 +3,7 @@
 import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { coverage, listSegments, type Segment } from '../../../src/changes/segments/segments.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

@@ -3,7 +3,7 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts } from '../../support/network/ports.ts';

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

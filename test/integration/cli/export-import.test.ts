@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

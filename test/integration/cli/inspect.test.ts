@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { withOwnState } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

@@ -2,7 +2,7 @@
 /** Runs the maintenance commands against real clusters. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
 import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';

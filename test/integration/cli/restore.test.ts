@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import type { Acceptance, Manifest, RestoreRecord } from '../../../src/format/types.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import type { RestorePlan } from '../../../src/restore/plan/types.ts';

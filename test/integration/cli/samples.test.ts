@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { exampleOf, normalize } from '../../support/shown-output.ts';

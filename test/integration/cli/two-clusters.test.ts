@@ -2,7 +2,7 @@
 /** Without a configuration file, every cluster is named `default`, so one copy to the wrong directory mixes two clusters. */
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites } from '../../support/restore/restored-cluster.ts';

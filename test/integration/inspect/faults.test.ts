@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { check } from '../../../src/boltdb/check.ts';
 import type { RandomAccess } from '../../../src/boltdb/random-access.ts';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { WardenError } from '../../../src/errors.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { BackupResult } from '../../../src/backup/backup.ts';

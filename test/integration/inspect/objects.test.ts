@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { decodeStored } from '../../../src/kubernetes/decode.ts';
 import { keyOf, RESOURCES } from '../../../src/kubernetes/resources.ts';
 import type { StoredObject } from '../../../src/kubernetes/types.ts';

@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { KeysClient, keyText } from '../../../src/etcd/kv/keys-client.ts';
 import { clusterProblem } from '../../../src/inspect/put/gate.ts';

@@ -3,7 +3,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { runCli } from '../../../src/cli/run.ts';
+import { runCli } from '../../support/run-cli.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { recordChanges } from '../../support/backups/change-log.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';

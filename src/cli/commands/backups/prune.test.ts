@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { recordedOutput } from '../../../../test/support/recorded-output.ts';
-import { runCli } from '../../run.ts';
+import { runCli } from '../../../../test/support/run-cli.ts';
 
 const READINGS = '6m means 6 minutes, not 6 months as in restic; write 6mo for months, or 6min for minutes';
 

@@ -1,0 +1,24 @@
+import type { CliEnvironment } from '../../src/cli/lifecycle/request.ts';
+import type { Output } from '../../src/cli/output/terminal.ts';
+import { runCli as runUnchecked } from '../../src/cli/run.ts';
+import { checkPrintedFlags } from './printed-flags.ts';
+
+/** Runs a command line in this process, and checks the flags that it prints. */
+export async function runCli(args: readonly string[], environment: CliEnvironment): Promise<number> {
+  const stdout: string[] = [];
+  const stderr: string[] = [];
+  const output: Output = {
+    ...environment.output,
+    out(text) {
+      stdout.push(text);
+      environment.output.out(text);
+    },
+    err(text) {
+      stderr.push(text);
+      environment.output.err(text);
+    },
+  };
+  const code = await runUnchecked(args, { ...environment, output });
+  await checkPrintedFlags(args, stdout.join('\n'), stderr.join('\n'));
+  return code;
+}
