@@ -1,7 +1,7 @@
 /** Reports the progress and the outcome of a command: on the terminal, as JSON, or in the daemon's log. */
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { FlagsFor } from '../../doctor/advice/commands.ts';
-import { asError } from '../../errors.ts';
+import { asError, ERRORS } from '../../errors.ts';
 import { type Logger, observeCreatedStores, silentLogger, waitLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { describeFailure, printFailure } from '../output/failure.ts';
@@ -28,6 +28,8 @@ export class Reporter {
   /** One line for each store that the command has created. Its path may be a mistake. */
   readonly #created = new Set<string>();
   readonly #warned = new Set<string>();
+  /** The line that names the cluster that the command changes, until it is printed. */
+  #target: string | undefined;
 
   static async open(request: CommandRequest, config: CommandConfig): Promise<Reporter> {
     const logger = await loadLogger(request, config.loaded);
@@ -55,6 +57,11 @@ export class Reporter {
     const { output, isDaemon } = this.#request;
     if (isDaemon) this.logger.warn({}, warning);
     else printNote({ ...output, err: (text) => this.progress.note(text) }, warning, 'warning');
+  }
+
+  /** The target precedes the prompt, or else the result. On standard error, cron would mail it for each run. */
+  setTarget(target: string): void {
+    this.#target = `target: ${target}`;
   }
 
   reportConfigNotes(): void {
@@ -88,7 +95,7 @@ export class Reporter {
     this.progress.end();
     if (json && document !== undefined) output.out(jsonText(document));
     if (json || text === undefined) this.#noteCreatedStores();
-    else output.out(render([text, [...this.#created]], output.width, this.suggestions.addFlags, output.paint).trimEnd());
+    else output.out(render([this.#target, text, [...this.#created]], output.width, this.suggestions.addFlags, output.paint).trimEnd());
     if (exitCode !== 0) this.#explainUnusedLocalEtcd();
     return exitCode;
   }
@@ -104,6 +111,7 @@ export class Reporter {
     } else {
       printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
     }
+    if (failure.exitCode !== ERRORS.usage.exit) this.#noteTarget();
     this.#noteCreatedStores();
     if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
     return failure.exitCode;
@@ -128,8 +136,14 @@ export class Reporter {
     if (prompt === undefined) return undefined;
     return (question) => {
       const resume = this.progress.pause();
+      this.#noteTarget();
       return prompt(question).finally(resume);
     };
+  }
+
+  #noteTarget(): void {
+    if (this.#target !== undefined) this.#request.output.err(this.#target);
+    this.#target = undefined;
   }
 
   #noteCreatedStores(): void {

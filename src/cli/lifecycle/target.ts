@@ -7,7 +7,7 @@ import type { CommandRequest } from './request.ts';
 const VARIABLE = 'ETCDCTL_ENDPOINTS';
 
 export async function reportTarget(request: CommandRequest, loaded: LoadedConfig, reporter: Reporter, signal: AbortSignal): Promise<void> {
-  const { definition, env, output, json, isDaemon } = request;
+  const { definition, env, json, isDaemon } = request;
   const { config, selected, origins } = loaded;
   const clusters = Object.values(config.clusters).filter(({ name }) => name === (selected.cluster ?? name));
   const [first] = clusters;
@@ -20,8 +20,7 @@ export async function reportTarget(request: CommandRequest, loaded: LoadedConfig
 
   // The daemon's log names its clusters, and `recover` names the member that it finds on this host.
   const namesTargetItself = isDaemon || definition.name === 'recover';
-  // Standard error would make cron send a mail for each run of `maintain`.
-  if (!json && !namesTargetItself) output.out(`target: ${targetText(first)}`);
+  if (!json && !namesTargetItself) reporter.setTarget(targetText(first));
 
   const isOverruled = origin?.kind === 'file' || (origin?.kind === 'environment' && origin.name !== VARIABLE);
   const variable = env[VARIABLE]?.trim() ?? '';

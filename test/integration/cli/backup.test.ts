@@ -64,7 +64,7 @@ describe('from backup to delete', () => {
     expect(taken.stdout).toMatch(
       /^backup (\S+) of cluster default: complete\n {2}revision \d+ from m1 \(leader\), \S+ MiB stored as \S+ KiB in \S+\n/,
     );
-    expect(taken.stdout).toMatch(/\n {2}local: stored and confirmed \(directory created\)\n/);
+    expect(taken.stdout).toMatch(/\n {2}local: stored and confirmed\n/);
     const id = /^backup (\S+)/.exec(taken.stdout)![1]!;
     const from = ['--from', store];
     expect((await runWarden(['list', ...from])).stdout).toMatch(new RegExp(`^ID .*\\n${id} .* complete +local +proved .*by-hand\\n$`));
@@ -109,7 +109,7 @@ describe('from backup to delete', () => {
     const { code, stdout } = await runWarden(['backup', '--config', configFile, '--prune']);
     expect(code).toBe(3);
     expect(stdout).toMatch(/^backup \S+ of main: PARTIAL, not on every store\n/);
-    expect(stdout).toMatch(/\n {2}good: stored and confirmed \(directory created\)\n {2}bad: FAILED: .*blocked.*\n {4}hint: /);
+    expect(stdout).toMatch(/\n {2}good: stored and confirmed\n {2}bad: FAILED: .*blocked.*\n {4}hint: /);
     expect(stdout).toContain(`without a daemon, run \`etcd-warden copy --missing --config ${configFile}\`\n`);
     expect(stdout).toMatch(/\n {2}not pruned, because the new backup is not on every store\n$/);
   });

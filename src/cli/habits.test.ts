@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest';
+import { runInProcess } from '../../test/support/run-in-process.ts';
+import { checkUnquotedTimes } from './unquoted-time.ts';
+
+test.each([
+  ['get latest /a --prefix', 'etcd-warden keys ID PREFIX'],
+  ['get latest /a --rev=5', 'use --revision'],
+  ['status -v', '--log-level debug'],
+  ['list --endpoint-url http://s3', '--s3-endpoint'],
+  ['list /srv/backups', 'etcd-warden list --from /srv/backups'],
+  ['backup snapshot.db', 'etcd-warden backup --to DIRECTORY'],
+  ['restore latest --from /srv/backups --to /srv/data', '--data-dir'],
+  ['diff latest 2027-01-02 10:30 --exit-code', "'2027-01-02 10:30'"],
+  ['keys latest --at=2027-01-02 9:30:15 +0800', "'2027-01-02 09:30:15 +0800'"],
+])('`%s` is refused with our spelling', async (line, spelling) => {
+  expect(await runInProcess(line.split(' '))).toMatchObject({ code: 2, stderr: expect.stringContaining(spelling) });
+});
+
+test('a key may look like a clock time, and a time zone that stands alone gets a warning', () => {
+  expect(checkUnquotedTimes(['2027-01-02', '--', '10:30'])).toEqual([]);
+  expect(checkUnquotedTimes(['2027-01-02T10:30', '+08:00'])).toEqual([expect.stringContaining('not the time zone')]);
+});
+
+test.each([
+  ['--recipients', 'no encryption'],
+  ['--signing-trusted', 'that signatures are not checked'],
+])('an empty %s works, with a warning', async (flag, meaning) => {
+  const stderr = expect.stringContaining(`warning: ${flag} is empty, which means ${meaning}`);
+  expect(await runInProcess(['config', 'print', '--to', '/srv/backups', flag, ''])).toMatchObject({ code: 0, stderr });
+});

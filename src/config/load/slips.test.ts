@@ -1,0 +1,104 @@
+import { describe, expect, test } from 'vitest';
+import { DEFAULT_FILE } from './default-file.ts';
+import type { Flags } from './given-values.ts';
+import { loadNamedStores } from './host-store-names.ts';
+import { loadConfig, type LoadInput } from './load.ts';
+
+const CONFIG = 'clusters: {main: {endpoints: [a:1]}, other: {endpoints: [b:1]}}\nstores: {offsite: {type: local, path: /nas}}';
+
+function inputOf(flags: Flags, { text = CONFIG, directory = '', env = {} } = {}): LoadInput {
+  const kinds = new Map<string, 'file' | 'directory'>([
+    [DEFAULT_FILE, 'file'],
+    [directory, 'directory'],
+  ]);
+  const files = { read: () => text, stat: (path: string) => (kinds.has(path) ? { kind: kinds.get(path)!, mode: 0o600 } : undefined) };
+  return { flags, env, files, cwd: '/cwd', uses: [], createsStores: true, prunes: true, now: new Date('2027-03-01T12:00Z') };
+}
+
+const warningsOf = (input: LoadInput): string => loadConfig(input).warnings.join('\n');
+
+describe('a bare word', () => {
+  test('names a store of the default file, also beside a flag for one run', () => {
+    const { loaded, warnings } = loadNamedStores(inputOf({ to: ['offsite'], proof: false }, { env: { ETCDCTL_API: '3' } }));
+    expect([loaded?.config.file, loaded?.selected.to, warnings]).toEqual([DEFAULT_FILE, ['offsite'], []]);
+  });
+
+  test.each([
+    [{}, { directory: '/cwd/offsite' }, './offsite exists'],
+    [{ keepLast: '3' }, {}, '--keep-last'],
+    [{}, { env: { ETCDCTL_ENDPOINTS: 'c:1' } }, 'ETCDCTL_ENDPOINTS'],
+    [{}, { text: `${CONFIG}\nunknown: 1` }, 'does not load'],
+    [{}, { text: '{' }, 'is invalid'],
+    [{ to: 'Offsite' }, {}, 'did you mean the store offsite'],
+  ])('stays a directory, with a warning, beside %o and %o', (flags, host, reason) => {
+    expect(loadNamedStores(inputOf({ to: 'offsite', ...flags }, host))).toEqual({ warnings: [expect.stringContaining(reason)] });
+  });
+
+  test.each(['./offsite', 'backups'])('%s is a directory without a warning', (to) => {
+    expect(loadNamedStores(inputOf({ to }))).toEqual({ warnings: [] });
+  });
+});
+
+describe('a new store', () => {
+  test.each([
+    'remote:',
+    'sftp:user@nas:/srv',
+    '10.0.0.5:/export',
+    '[::1]:/srv',
+    'minio:9000/etcd',
+    'https:/nas',
+    ' s3://etcd',
+    '\\\\nas\\etcd',
+    '“etcd”',
+    'a.blob.core.windows.net/etcd',
+  ])('%s is refused, but a command that only reads warns', (to) => {
+    expect(() => loadConfig(inputOf({ to }))).toThrow('that looks like');
+    expect(warningsOf({ ...inputOf({ to }), createsStores: false })).toContain('looks like');
+  });
+
+  test.each(['s3/etcd', 'etcd-10:30', 'etcd@prod', 'etcd.example.com', 'backups/a:b', "bob's", '/srv/a:b', '/srv/2020-01-01'])(
+    '%s is a directory',
+    (to) => {
+      expect(warningsOf(inputOf({ to }))).not.toContain('--to');
+    },
+  );
+
+  test('is checked in the file too, and its password is not shown', () => {
+    expect(() => loadConfig(inputOf({}, { text: CONFIG.replace('/nas', '"bob:secret@nas:/srv"') }))).toThrow('"bob:********@nas:/srv"');
+  });
+
+  test.each(['/srv/etcd-1.db', 's3://etcd/a.db.gz', '/srv/20270301'])('%s gets a warning that nothing is pruned', (to) => {
+    expect(warningsOf(inputOf({ to }))).toContain('nothing is pruned');
+  });
+});
+
+test('the flags of one run apply to every cluster of a file, and others stay errors', () => {
+  const flags = { identityFile: '/key', encryptionConfig: '/keys.yaml', proof: false, drillFolder: '/mnt', drillSharedDisk: true };
+  expect(loadConfig(inputOf(flags)).config.clusters['other']).toMatchObject({
+    encryption: { identity: { file: '/key' } },
+    kubernetes: { encryptionConfig: '/keys.yaml' },
+    proof: { enabled: false },
+    drill: { folder: '/mnt', sharedDisk: true },
+  });
+  for (const key of ['keepLast', 'passwordFile', 'recipients'])
+    expect(() => loadConfig(inputOf({ [key]: '1' }))).toThrow('with a configuration file');
+});
+
+test.each([
+  [{ keepWithin: '7' }, /did you mean 7d\?$/],
+  [{ verifyEvery: '30' }, /did you mean 30d\?$/],
+  [{ requestTimeout: '30' }, /did you mean 30s\?$/],
+  [{ changesKeep: '10m' }, /write 10mo for months$/],
+  [{ changesKeep: '10 minutes' }, /at least 1h, at most 1y, got "10 minutes"$/],
+])('%o gets only a suggestion that the option accepts', (flags, message) => {
+  expect(() => loadConfig(inputOf({ to: '/srv', ...flags }))).toThrow(message);
+});
+
+test.each([
+  ['name: a\ndata-dir: /data\nlisten-peer-urls: http://a:1', "etcd's own configuration file"],
+  ['ETCD_NAME=a\nETCD_DATA_DIR=/data', "etcd's own environment file"],
+  ['apiVersion: v1\nkind: Pod', 'a Kubernetes manifest'],
+])('the file %j gets one error: it is %s', (text, owner) => {
+  const problems = [expect.objectContaining({ cause: `this is ${owner}` })];
+  expect(() => loadConfig(inputOf({}, { text }))).toThrow(expect.objectContaining({ code: 'config-invalid', problems }));
+});
