@@ -105,7 +105,7 @@ export function refuseStranger({ catalog, unconfirmed }: CheckedClearance, conte
     `${opening} this cluster has lost its data, ${wayBack}`,
     'If it is a different cluster, give it a name of its own, with --cluster or under `clusters` in the configuration file',
     `To prune for the other cluster, use its endpoints${detail}`,
-    'Only if this cluster was rebuilt or restored to replace it, add --accept-cluster to its backup',
+    'Only if this cluster was rebuilt or restored to replace it, add --accept-cluster to its `backup`',
   ];
   throw refused(`nothing was removed, because the backups of ${cluster} belong to another cluster: ${owner.reason}`, advice.join('. '));
 }

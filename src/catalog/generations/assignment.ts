@@ -159,6 +159,6 @@ function mismatchError(catalog: Catalog, cluster: string, clusterId: string, rea
   return new OtherClusterError(
     'history',
     `cluster ${cluster} does not match its earlier backups: ${reason}`,
-    `${first}${wayBack}${condition}, add --accept-cluster. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
+    `${first}${wayBack}${condition}, add --accept-cluster to \`backup\` or \`init\`. If it is a different cluster, correct the endpoints, or give it a name of its own: with --cluster, or under \`clusters\` if you use a configuration file`,
   );
 }

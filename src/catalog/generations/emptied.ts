@@ -98,7 +98,7 @@ export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluste
   const what = emptied.mayBeExpiredLeases ? 'is of a cluster that may have lost its data' : 'was taken after the cluster had lost its data';
   throw refused(
     `the latest backup ${what}: ${describeDataLoss(loss)}`,
-    howToResolveEmptied(emptied, `rerun the command with ${emptied.lastGoodId} instead of --latest or latest`),
+    howToResolveEmptied(emptied, `rerun the command with ${emptied.lastGoodId} instead of the latest backup`),
   );
 }
 
