@@ -112,7 +112,7 @@ export class Reporter {
       printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
     }
     if (failure.exitCode !== ERRORS.usage.exit) this.#noteTarget();
-    this.#noteCreatedStores();
+    if (!json) this.#noteCreatedStores();
     if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
     return failure.exitCode;
   }
@@ -147,6 +147,7 @@ export class Reporter {
   }
 
   #noteCreatedStores(): void {
+    if (this.#request.options['quiet'] === true) return;
     for (const line of this.#created) printNote(this.#request.output, line);
   }
 

@@ -8,7 +8,7 @@ export interface Misreading {
 }
 
 const BUCKET = 'write s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azure://CONTAINER/PREFIX';
-const EXPORT = 'back up to a directory, and pipe the output of etcd-warden export latest -';
+const EXPORT = 'back up to a directory, and pipe `etcd-warden export latest - --from DIRECTORY`';
 const MOUNT = `mount the remote directory and give its path, or ${EXPORT} to that host; for a bucket, ${BUCKET}`;
 const PROVIDERS = 'amazonaws|googleapis|windows|cloudflarestorage|digitaloceanspaces|backblazeb2|wasabisys|linodeobjects|aliyuncs|myqcloud';
 

@@ -111,7 +111,7 @@ describe('from backup to delete', () => {
     expect(stdout).toMatch(/^backup \S+ of main: PARTIAL, not on every store\n/);
     expect(stdout).toMatch(/\n {2}good: stored and confirmed\n {2}bad: FAILED: .*blocked.*\n {4}hint: /);
     expect(stdout).toContain(`without a daemon, run \`etcd-warden copy --missing --config ${configFile}\`\n`);
-    expect(stdout).toMatch(/\n {2}not pruned, because the new backup is not on every store\n$/);
+    expect(stdout).toMatch(/\n {2}not pruned, because the new backup is not on every store\ncreated the store directory \/\S+\n$/);
   });
 
   test('a lock without a lease is a warning, not a failure', async () => {

@@ -18,7 +18,7 @@ function run(line: string, env: Readonly<Record<string, string>> = {}): Promise<
 
 beforeAll(async () => {
   directory = temporaryDirectory('beside-file');
-  ({ endpoints } = await startCluster({ minor: '3.6', size: 3 }));
+  ({ endpoints } = await startCluster({ minor: '3.6', members: 3 }));
   const identity = await generateIdentity();
   writeFileSync(join(directory, 'key'), identity, { mode: 0o600 });
   const main = { endpoints: [endpoints[0]], retention: { keepLast: 5 }, encryption: { recipients: [await identityToRecipient(identity)] } };

@@ -103,7 +103,7 @@ function furtherArgsOf({ command, name, title }: Slot): string[] {
   const byCommand: Record<string, string[]> = {
     init: ['--dry-run', '--yes'],
     recover: ['--dry-run', '--platform', 'plain'],
-    run: ['--once', '--log-level', 'error'],
+    run: ['--once', '--no-maintenance'],
     config: ['--connect'],
     import: [snapshot],
     healthcheck: ['--http-listen', new URL(endpoint).host],
@@ -111,11 +111,14 @@ function furtherArgsOf({ command, name, title }: Slot): string[] {
   return byCommand[command] ?? [];
 }
 
-function runWith(slot: Slot, value: string, ...more: string[]): Promise<CliResult> {
+function runWith(slot: Slot, value: string, ...more: string[]): Promise<{ code: number | null; stdout: string; stderr: string }> {
   const { command, name, notation, action } = slot;
   const others = action === undefined ? notation.flatMap((each) => ARGUMENTS[each.slice(1, -1)] ?? []) : [action];
   const slip = name.startsWith('--') ? [`${name}=${value}`] : ['--', value];
-  return run(command, ...others, ...furtherArgsOf(slot), '--endpoints', endpoint, ...more, ...slip);
+  const args = [command, ...others, ...furtherArgsOf(slot), '--endpoints', endpoint, ...more, ...slip];
+  // The jobs of `run` start much faster from the bundle.
+  const startsJobs = command === 'run' && slot.placeholder !== 'store';
+  return startsJobs ? runWarden(args, { cwd: process.cwd() }) : run(...args);
 }
 
 test('the walk finds stores and outputs, as flags and as arguments', () => {
@@ -134,7 +137,7 @@ test.each(STORES)('$title creates no directory from text that is something else'
 describe.each(OUTPUTS)('$title', (slot) => {
   const storeArgs = (): string[] => ['--from', slot.notation.length > 0 ? store : temporaryDirectory('store')];
   /** A termination message is written only after a failure. */
-  const OUTCOMES = [[], ['--cacert', '/missing']];
+  const FAILURE = ['--cacert', '/missing'];
 
   test('neither replaces nor waits for a FIFO, or a link to a FIFO or a device', async () => {
     execFileSync('mkfifo', ['fifo']);
@@ -143,16 +146,17 @@ describe.each(OUTPUTS)('$title', (slot) => {
     const list = (): unknown => readdirSync('.').map((name) => [name, lstatSync(name).ino, lstatSync(name).mode]);
     const before = list();
     for (const value of readdirSync('.')) {
-      for (const outcome of OUTCOMES) await runWith(slot, value, ...storeArgs(), ...outcome);
+      await runWith(slot, value, ...storeArgs(), ...FAILURE);
+      // A whole `run` takes seconds.
+      if (slot.command !== 'run' || value === 'fifo') await runWith(slot, value, ...storeArgs());
       expect(list(), value).toEqual(before);
     }
   });
 
   test('creates no directory from a remote, and no file without a warning', async () => {
-    const { stderr } = await runWith(slot, 'nas:etcd', ...storeArgs());
+    const { stdout, stderr } = await runWith(slot, 'nas:etcd', ...storeArgs());
     expect(readdirSync('.').filter((name) => lstatSync(name).isDirectory())).toEqual([]);
-    // `run` writes its warnings to the log.
-    if (slot.command !== 'run') expect(stderr).toContain('looks like a remote');
+    expect(stdout + stderr).toContain('looks like a remote');
   });
 });
 

@@ -37,7 +37,7 @@ test('both readings are named for the file, and for a period that is too short a
   const clusters = { prod: { endpoints: ['etcd.invalid:2379'], retention: { keepWithin: '6m' }, changes: { keep: '1y' } } };
   writeFileSync(file, JSON.stringify({ clusters, stores: { disk: { type: 'local', path: directory } } }));
   expect((await run(['config', 'check', '--config', file])).stderr).toContain(`clusters.prod.retention.keepWithin: ${READINGS}`);
-  expect((await run(prune('--changes-keep', '6m'))).stderr).toMatch(/not 6 months as in restic; write 6mo for months$/m);
+  expect((await run(prune('--changes-keep', '6m'))).stderr).toMatch(/not 6 months as in restic; write 6mo for months\shint/);
 });
 
 test('with --json, the warning is also in the document', async () => {

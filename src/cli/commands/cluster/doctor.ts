@@ -15,6 +15,8 @@ export const definition = defineCommand({
   ],
   options: DOCTOR_FLAGS,
   uses: ['etcd', 'stores'],
+  // Its test of a store writes an object.
+  createsStores: () => true,
   ignoresConfig: (_, { log }) => log !== undefined,
   run: async (invocation) => (await import('../../doctor/doctor.ts')).doctor(invocation),
 });
