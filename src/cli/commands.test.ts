@@ -112,7 +112,7 @@ describe('the commands', () => {
 
   test('that accept flags together with a configuration file are named in the configuration reference', () => {
     const accepting = definitions.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
-    const [, names = ''] = /Only (.*) accept `--no-coordinate`/.exec(docsMarkdown()) ?? [];
+    const [, names = ''] = /^\| `--no-coordinate`.*? \| (.*)/m.exec(docsMarkdown()) ?? [];
     expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!).toSorted()).toEqual(accepting.toSorted());
     for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');
   });

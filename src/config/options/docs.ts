@@ -23,7 +23,7 @@ Start with the example \`config/etcd-warden.yaml\`. Then check it:
 
 ## Configuration file and precedence
 
-etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, except that \`--from\` with a store of that file uses its age identity. Without a file, flags and environment variables describe one cluster and one store:
+etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, unless you [name one of its stores](#store-names). \`--from\` with the address of such a store still uses its age identity. A command warns if, without that file, it stores the cluster's data unencrypted or unsigned, or restores it without checking signatures. Without a file, flags and environment variables describe one cluster and one store:
 
     etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
     etcd-warden list --from s3://etcd-backups/production
@@ -32,13 +32,29 @@ Flags override environment variables, environment variables override the file, a
 
 With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
 
-With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\` accept \`--no-coordinate\` and the \`maintenance\` flags. \`backup --config FILE\` also accepts \`--endpoints\`, to back up old members that return after a recovery.
+With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. These flags override the file:
 
-\`--to\` and \`--from\` select the store: a configured name, a path, \`s3://BUCKET/PREFIX\`, \`gs://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. Without a file, a single word is a directory. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
+| flags | commands |
+|---|---|
+| \`--identity-file\`, \`--encryption-config\`, \`--no-proof\`, \`--drill-folder\`, \`--drill-shared-disk\` | all, because they concern only one run |
+| \`--no-coordinate\` and the \`maintenance\` flags | \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\` |
+| \`--endpoints\` | \`backup --config FILE\`, to back up old members that return after a recovery |
+
+### Store names
+
+\`--to\` and \`--from\` select the store: a configured name, a path, \`s3://BUCKET/PREFIX\`, \`gs://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
+
+A single word that names a store of the default file selects that file. It means a directory instead, with a warning, if:
+
+* a directory of that name exists;
+* an environment variable, or a flag other than those for one run, sets a cluster option, as \`ETCDCTL_ENDPOINTS\` does; or
+* the file does not load.
+
+Without a file, any other word is a directory. \`./NAME\` always is.
 
 ## etcdctl flags and environment variables
 
-Flags can come before or after the command, and \`--flag=true\` and \`--flag=false\` work for every boolean flag, as with etcdctl. The etcdctl environment variables apply only without a configuration file.
+Flags can come before or after the command, and \`--flag=true\` and \`--flag=false\` work for every boolean flag, as with etcdctl. The etcdctl environment variables apply only without a configuration file. Without \`--endpoints\`, a command that changes etcd prints its cluster and endpoints as \`target:\`, and warns if \`ETCDCTL_ENDPOINTS\` names none of its members. \`run\` and \`recover\` only warn.
 
 | etcdctl | etcd-warden |
 |---|---|
@@ -48,6 +64,7 @@ Flags can come before or after the command, and \`--flag=true\` and \`--flag=fal
 | \`--auth-jwt-token\` | not supported: use a password or a client certificate |
 | \`--discovery-srv\`, \`--discovery-srv-name\`, \`--insecure-discovery\` | not supported: pass one member with \`--endpoints\`, and etcd-warden discovers the others |
 | \`--write-out\`, \`--hex\` | \`--json\` |
+| \`get --prefix\`, \`get --rev\` | \`keys ID PREFIX\`, \`get --revision\` |
 | \`--debug\` | \`--log-level debug\` |
 | \`--keepalive-time\`, \`--keepalive-timeout\`, \`--max-recv-bytes\`, \`--max-request-bytes\` | not needed |
 | \`defrag --data-dir\` | not offline: \`defrag\` always works on the running cluster. For a stopped member, use \`etcdutl defrag\` |
@@ -73,6 +90,8 @@ Flags can come before or after the command, and \`--flag=true\` and \`--flag=fal
 Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them. YAML anchors and aliases work. Tags, merge keys (\`<<\`) and multiple documents in one file are not supported.
 
 \`\${NAME}\` is not expanded, and causes a warning. For a secret, write \`env:NAME\`. For other values, render the file first, for example with \`envsubst\`.
+
+An empty \`--recipients\`, \`--signing-trusted\` or \`--backup-files\` turns that protection off, with a warning. Quote a time that contains a space: a clock time as the argument after a date is refused.
 
 Line breaks around a value are ignored, also in the environment variables for proxies, CAs, AWS, Azure and Google, except in \`AZURE_*PASSWORD\`.
 
