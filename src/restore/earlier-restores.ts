@@ -27,7 +27,7 @@ export function findEarlierRestore(
   { clusterId, attempt, running, tokenGiven, now }: EarlierRestoreOptions,
 ): { readonly refusal?: WardenError; readonly notes: readonly string[] } {
   if (running || tokenGiven) return { notes: [] };
-  const hint = `use --attempt ${attempt + 1} on every host to create a cluster with different IDs`;
+  const hint = `use --attempt ${attempt + 1} on every host, so that \`restore\` creates a cluster with different IDs`;
   const evidence = evidenceOfRun({ backups, facts }, clusterId);
   if (evidence !== undefined) {
     const message = `this restore creates cluster ${clusterId}, which has already run: ${evidence}`;

@@ -146,7 +146,7 @@ export function evaluateRunningMembers(
   if (started !== undefined)
     return refuse(
       `${started} was already started in cluster ${newId}, which the same restore created and which is still running`,
-      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', started)}\`. To create a different cluster, use a different --attempt`,
+      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', started)}\`. To create a different cluster, give \`restore\` a different --attempt`,
     );
   return {
     foreign: foreignEndpoints.map(({ endpoint }) => endpoint),

@@ -9,9 +9,12 @@ const FLAG = /(?<![\w-])--[a-z][a-z0-9-]*/g;
 const OWN_COMMAND = /(?<=etcd-warden\S{0,80} |`)([a-z][a-z-]*)/g;
 /** Matches the text before a flag that belongs to another program. */
 const OTHER_PROGRAM =
-  /\b(?:etcdctl|etcdutl|kubectl|kubeadm|crictl|ctr|docker|helm|systemctl|journalctl|curl|aws|az|gcloud|grpc-proxy|proxy without|etcd(?= -| $)) [^`]*$/;
+  /\b(?:etcdctl|etcdutl|kubectl|kubeadm|crictl|ctr|docker|helm|systemctl|journalctl|systemd-run|sha256sum|rke2|k3s|curl|aws|az|gcloud|grpc-proxy|proxy without|etcd(?= -| $)) [^`]*$/;
 /** An argument in a manifest or on a continued line, and an environment variable of etcd with its flag. */
 const ETCD_SETTING = /^\s*(?:- ['"]?)?--[\w-]+(?:[= ]\S+)?['"]?(?: \\)?$|\bETCD_(?!WARDEN)/;
+
+/** `restore` has these flags in common with etcd, whose settings many commands print. */
+const ETCD_FLAGS = ['--name', '--initial-advertise-peer-urls', '--initial-cluster-token'];
 
 let table: Promise<FlagTable> | undefined;
 
@@ -40,7 +43,7 @@ export async function checkPrintedFlags(args: readonly string[], stdout: string,
   const faults = text.split('\n').flatMap((line) => {
     const named = [command, ...(/^\s/.test(line) ? inOutput : commandsIn(line))];
     const ours = flagsIn(line).filter((flag) => anyAccepts([...accepted.keys()], flag));
-    const rejected = ours.filter((flag) => !typed.has(flag) && !anyAccepts(named, flag));
+    const rejected = ours.filter((flag) => !typed.has(flag) && !ETCD_FLAGS.includes(flag) && !anyAccepts(named, flag));
     return rejected.map((flag) => `\`${command}\` does not accept ${flag}, but prints it in the line: ${line.trim()}`);
   });
   if (faults.length === 0) return;

@@ -105,7 +105,7 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
   if (locations.includes('etcd')) return [];
   return [
     {
-      warning: `etcd currently accepts no writes: to continue on another host after an interruption, add ${command('--peer-urls', peerUrls.join(','))}`,
+      warning: `etcd currently accepts no writes: to continue on another host after an interruption, add ${command('--peer-urls', peerUrls.join(','))} to \`member replace\``,
     },
   ];
 }

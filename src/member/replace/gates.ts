@@ -66,7 +66,7 @@ function isUnlisted({ old, fresh, peerUrls }: Subject): boolean {
 
 function unknownGate({ name, view: { members } }: ReplaceState): MemberGate {
   const near = nameInOtherCase(members, name);
-  const hint = 'if it has already been removed, add its peer URLs: --peer-urls https://HOST:2380';
+  const hint = 'if it has already been removed, give `member replace` its peer URLs: --peer-urls https://HOST:2380';
   return gate(
     'unknown-member',
     'refused',
@@ -88,7 +88,7 @@ function nameGates({ name, view: { members }, record }: ReplaceState): MemberGat
 function dataGates(state: ReplaceState, { old, fresh }: Subject, { managed, otherDataDir }: Evidence): MemberGate[] {
   const { data, view, process } = state;
   const name = nameOf(state);
-  const hint = `run this command on the host of ${name}, or without --data-dir, --unit and --static-pod`;
+  const hint = `run this command on the host of ${name}, or \`member replace\` without --data-dir, --unit and --static-pod`;
   if (managed?.name !== undefined && managed.name !== name)
     return [gate('wrong-data', 'refused', `${managed.where} runs ${managed.name}, not ${name}`, { member: managed.name, hint })];
   if (otherDataDir !== undefined)
@@ -134,7 +134,7 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
   if (symptoms.length === 0 && !healthy && isUnknown(old, view))
     return [
       gate('not-broken', 'refused', `${label} ${unknownText(old)}`, {
-        hint: `${reachHint(old)}. If you know that the member is lost, add --healthy`,
+        hint: `${reachHint(old)}. If you know that the member is lost, add --healthy to \`member replace\``,
       }),
     ];
   if (symptoms.length > 0 && symptoms.every(({ code }) => code === 'down'))
@@ -145,23 +145,23 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
     ];
   if (symptoms.length > 0)
     return [gate('not-broken', 'passed', `${label} is broken: ${symptoms.map(({ message }) => message).join('; ')}`)];
-  if (healthy) return [gate('not-broken', 'overridden', `nothing is wrong with ${label}; --healthy was given`)];
+  if (healthy) return [gate('not-broken', 'overridden', `nothing is wrong with ${label}; \`member replace --healthy\` allows this`)];
   const [message, hint] =
     evidence.uncertainty !== undefined
       ? [
           `cannot determine whether the data of ${label} is wrong: ${evidence.uncertainty}`,
-          "start any stopped members, so that a majority can agree. If you know that this member's data is wrong, add --healthy",
+          "start any stopped members, so that a majority can agree. If you know that this member's data is wrong, add --healthy to `member replace`",
         ]
       : view.members.length === 1
         ? [`${label} is the only member of its cluster, and it responds`, SINGLE_MEMBER_HINT]
         : data?.data === 'none'
           ? [
               `${label} responds, but ${missingDataText(data)}`,
-              `use the data directory of ${label} on its own host; if this is the correct directory and it was emptied while etcd was running, add --healthy`,
+              `use the data directory of ${label} on its own host; if this is the correct directory and it was emptied while etcd was running, add --healthy to \`member replace\``,
             ]
           : [
               `nothing is wrong with ${label}: it responds, keeps up with the other members, and its data is not known to differ`,
-              'to replace it anyway, for example for a new disk, add --healthy; until it has rejoined, the cluster tolerates one less failure',
+              'to replace it anyway, for example for a new disk, add --healthy to `member replace`; until it has rejoined, the cluster tolerates one less failure',
             ];
   return [gate('not-broken', 'refused', message, { hint })];
 }
@@ -170,7 +170,7 @@ function brokenGates(state: ReplaceState, { old }: Subject, { healthy, evidence 
 function corruptGates(view: ClusterView, target: Member, { evidence: { differing, uncertainty }, healthy }: GateOptions): MemberGate[] {
   const { alarms, members, divergence } = view;
   if (divergence !== undefined && uncertainty !== undefined && !healthy) {
-    const hint = `take a backup, which compares the members with the backed-up history. If you know that the data of ${labelOf(target)} is wrong, add --healthy`;
+    const hint = `take a backup, which compares the members with the backed-up history. If you know that the data of ${labelOf(target)} is wrong, add --healthy to \`member replace\``;
     return [gate('corrupt-elsewhere', 'refused', `it is unclear which members have the correct data: ${uncertainty}`, { hint })];
   }
   const corrupt = alarms.filter(({ type }) => type === 'CORRUPT').map(({ memberId }) => memberId);
@@ -257,7 +257,7 @@ function localAccessGates(
   if (found.length > 0)
     refusals.push(
       gate('out-of-reach', 'refused', found.join('; '), {
-        hint: 'run this command as root, and specify the unit or static pod that runs this etcd. Without --unit and --static-pod, the command prints the manual steps',
+        hint: 'run this command as root, and specify the unit or static pod that runs this etcd. Without --unit and --static-pod, `member replace` prints the manual steps',
       }),
     );
   return refusals.length > 0 ? refusals : [gate('out-of-reach', 'passed', 'its process can be stopped, and its data moved')];

@@ -43,7 +43,7 @@ export function rancherReplacement({ name, product, server, config, port, kubect
       title: 'delete the node, which also removes the member',
       where: 'another server that runs an API server',
       commands: [`${kubectl} ${command('delete', 'node', node)}`],
-      notes: ['never use --force, which leaves the member in the member list'],
+      notes: ['never use `kubectl delete --force`, which leaves the member in the member list'],
     },
     {
       title: 'let the server rejoin',

@@ -24,7 +24,7 @@ export async function runReplace(run: StepContext, onStep: (step: StepDone<StepK
     const gates = run.gates(state);
     if (step === undefined) {
       stopIfRefused(gates);
-      throw new WardenError('member-missing', `the peer URLs of ${member} are unknown`, { hint: 'add --peer-urls' });
+      throw new WardenError('member-missing', `the peer URLs of ${member} are unknown`, { hint: 'add --peer-urls to `member replace`' });
     }
     if (step.kind === 'done') return undefined;
     // After the removal, the remaining steps only repair the cluster.

@@ -22,7 +22,7 @@ export async function draftUnusedAttempt(
     const checked = await checkDraft(draft, inputs, context);
     if (mayChoose && checked.running.running) continue;
     if (attempt === options.attempt) return { draft, checked };
-    const note = `the same restore has already run, so the plan starts over with --attempt ${attempt} on every host`;
+    const note = `the same restore has already run, so the plan starts over with --attempt ${attempt} on every host's \`restore\``;
     return { draft, checked: { ...checked, notes: [...checked.notes, note] } };
   }
 }

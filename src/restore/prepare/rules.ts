@@ -115,6 +115,6 @@ function refuseRancher({ options, locations }: RestoreDraft): WardenError | unde
   if (PLATFORM_TABLE[platform].rancher === undefined) return undefined;
   return refused(
     `${platform} restores a backup with its own procedure, not from a data directory`,
-    '`--plan` prints the steps; --data-dir creates a directory anyway, for a plain etcd',
+    '`restore --plan` prints the steps; --data-dir creates a directory anyway, for a plain etcd',
   );
 }

@@ -58,7 +58,7 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
     if (order !== HOST_ORDER)
       throw refused(
         `the snapshot was written on a ${order} host, but this host is ${HOST_ORDER}`,
-        '`--defragmented` rewrites the database in the byte order of this host',
+        '`restore --defragmented` rewrites the database in the byte order of this host',
       );
     await requireStartable(db, head, request, signal);
     const bumped = bumpedRevision(head.revision, content, kubernetes);

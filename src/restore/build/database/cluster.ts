@@ -122,7 +122,7 @@ export async function requireStartable(
     const members = corrupt.map(({ memberId }) => memberId.toString(16)).join(', ');
     throw refused(
       `the CORRUPT alarm of member ${members} was active when the snapshot was taken: the members' data differed`,
-      'restore another backup; `--accept-suspect` restores this one anyway, without the alarm',
+      'restore another backup; `restore ID --accept-suspect` restores this one anyway, without the alarm',
     );
   }
 }
