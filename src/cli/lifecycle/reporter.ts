@@ -105,6 +105,7 @@ export class Reporter {
     const { output, options, json, isDaemon } = this.#request;
     this.progress.end();
     const failure = describeFailure(error);
+    if (!json) this.#noteCreatedStores();
     if (isDaemon && !json) {
       const message = options['once'] === true ? 'the run cannot continue' : 'the daemon cannot continue';
       this.logger.error({ error: asError(error) }, message);
@@ -112,7 +113,6 @@ export class Reporter {
       printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
     }
     if (failure.exitCode !== ERRORS.usage.exit) this.#noteTarget();
-    if (!json) this.#noteCreatedStores();
     if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
     return failure.exitCode;
   }

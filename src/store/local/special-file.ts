@@ -48,12 +48,12 @@ export async function readSpecialKind(path: string): Promise<SpecialKind | undef
   const descriptor = await findDescriptor(path);
   if (descriptor !== undefined && descriptor < STANDARD_STREAMS.length) return STANDARD_STREAMS[descriptor];
   const found = await stat(path).catch(() => undefined);
-  if (found === undefined) return undefined;
+  if (found === undefined) return descriptor === undefined ? undefined : 'a file descriptor';
   if (found.isCharacterDevice()) return 'a character device';
   if (found.isBlockDevice()) return 'a block device';
   if (found.isFIFO()) return 'a FIFO';
   if (found.isSocket()) return 'a socket';
-  return descriptor !== undefined && found.isFile() ? 'a file descriptor' : undefined;
+  return descriptor !== undefined && !found.isDirectory() ? 'a file descriptor' : undefined;
 }
 
 /** Follows one link at a time. After `> FILE`, the last target of /dev/stdout is a regular file. */

@@ -61,7 +61,7 @@ test('release of a backup without a hold lists the holds, and delete --dry-run d
   expect(await run('release latest')).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('was not held'),
-    stderr: expect.stringContaining(`Still held: ${id} ("upgrade")`),
+    stderr: expect.stringContaining(`Still held: ${id} (upgrade)`),
   });
   expect((await run(`delete ${id} --dry-run`)).code).toBe(14);
   expect((await run(`release ${id}`)).stderr).not.toContain('no hold');

@@ -187,16 +187,25 @@ test('a FIFO with a reader gets the snapshot without --force, and no file appear
   expect(readdirSync('.')).toEqual(['fifo']);
 });
 
-test.each([1, 3])('a link to descriptor %i, as in /dev, stays a link if that is redirected to a file', async (descriptor) => {
+test.each([
+  ['link', 1],
+  ['/proc/self/fd/3', 3],
+])('%s reaches descriptor %i, even if that is redirected to a file', async (path, descriptor) => {
   symlinkSync(`/proc/self/fd/${descriptor}`, 'link');
   const file = openSync('redirected', 'w');
   const stdio = [0, 1, 2, 3].map((each) => (each === descriptor ? file : 'ignore'));
-  const child = spawn(process.execPath, [WARDEN, 'export', snapshot, 'link', '--force', '--from', store], { stdio, env: {} });
+  const child = spawn(process.execPath, [WARDEN, 'export', snapshot, path, '--force', '--from', store], { stdio, env: {} });
   guardProcess(child);
   closeSync(file);
   expect(await once(child, 'exit')).toEqual([0, null]);
   expect(lstatSync('link').isSymbolicLink()).toBe(true);
   expect(readFileSync('redirected').equals(readFileSync(snapshot))).toBe(true);
+});
+
+test('a link to a closed descriptor is not replaced', async () => {
+  symlinkSync('/proc/self/fd/99999', 'link');
+  expect((await run('export', snapshot, 'link', '--force')).code).toBe(1);
+  expect(lstatSync('link').isSymbolicLink()).toBe(true);
 });
 
 test('metrics go to standard output, even if that is a socket', async () => {

@@ -39,7 +39,7 @@ const MAX_LISTED_HOLDS = 20;
 function notHeldWarningOf(id: string, catalog: Catalog): string {
   const holds = catalog.backups.filter(({ held }) => held !== undefined).toReversed();
   if (holds.length === 0) return absenceText(catalog, `${id} has no hold, and neither has any other backup`);
-  const listed = holds.map((backup) => (backup.held === '' ? backup.id : `${backup.id} (${JSON.stringify(backup.held)})`));
+  const listed = holds.map((backup) => `${backup.id} (${backup.held})`);
   const release = `etcd-warden release ${holds.length === 1 ? holds[0]!.id : 'ID'}`;
   return `${absenceText(catalog, `${id} has no hold`)}. Still held: ${shortList(listed, MAX_LISTED_HOLDS)}. To end a hold, run \`${release}\``;
 }
