@@ -14,5 +14,9 @@ export async function readPreviousReport(path: string): Promise<string> {
 export async function writeReport(path: string, content: Buffer, writeRegular: () => Promise<void>): Promise<void> {
   const special = await openSpecialFile(path, { timeoutMs: STALLED_READER_TIMEOUT_MS });
   if (special === undefined) return writeRegular();
-  await special.write(content).finally(() => special.close());
+  try {
+    await special.write(content);
+  } finally {
+    await special.close();
+  }
 }

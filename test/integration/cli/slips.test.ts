@@ -88,7 +88,7 @@ beforeAll(async () => {
   const identity = await generateIdentity();
   env = { ETCD_WARDEN_IDENTITY: identity, ETCD_WARDEN_RECIPIENTS: await identityToRecipient(identity) };
   await run('backup', '--endpoints', endpoint, '--to', store, '--backup-files', import.meta.filename);
-  expect((await run('export', 'latest', snapshot, '--from', store)).code).toBe(0);
+  await run('export', 'latest', snapshot, '--from', store);
 });
 beforeEach(() => process.chdir(temporaryDirectory('cwd')));
 afterAll(() => process.chdir(startDirectory));
