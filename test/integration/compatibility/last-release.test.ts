@@ -144,7 +144,8 @@ class Host {
         generations,
         seams,
         oddities,
-        window,
+        // The last release does not report `limits`.
+        window: window && { ...window, limits: undefined },
       };
     };
     const [last, today] = await Promise.all([view('last'), view('today')]);
