@@ -70,6 +70,24 @@ test('a failed drill of 1.7.0 follows a renamed store, and does not fall to the 
   expect(failedDrill(drillsOn(await read(offsite), 'offsite'))).toBeUndefined();
 });
 
+describe('a failure that a later drill has ended', () => {
+  test('does not return when the store moves', async () => {
+    const { disk, drill } = drilledStores();
+    const moved = { ...disk, location: '/srv/moved', identifyDirectory: async () => ({ inode: '8' }) };
+    await drill(disk, 'failed');
+    expect(failedDrill(drillsOn(await read(moved), 'disk'))).toBeDefined();
+    await drill({ ...disk, name: 'local' }, 'ok');
+    expect(failedDrill(drillsOn(await read(moved), 'disk'))).toBeUndefined();
+  });
+
+  test('does not return under another name if 1.7.0 has recorded both', async () => {
+    const { id, disk, offsite } = drilledStores();
+    seedCheck([disk, offsite], { kind: 'drill', id, time: at(11), store: 'disk', outcome: 'failed' });
+    seedCheck([disk, offsite], { kind: 'drill', id, time: at(12), store: 'disk', outcome: 'ok' });
+    expect(failedDrill(drillsOn(await read(offsite, { ...disk, name: 'nas' }), 'nas'))).toBeUndefined();
+  });
+});
+
 test('the newest success of each store and the failures after it outlive their backup, until a drill succeeds', async () => {
   const { id, disk, offsite, drill } = drilledStores();
   const stores = [disk, offsite];

@@ -13,14 +13,22 @@ import { isSameDirectory } from './store-identity.ts';
 /** @param checks newest first */
 export function recordedDrillsOf(checks: readonly LocatedCheck[], scans: readonly StoreScan[]): RecordedDrill[] {
   const drills = new Map<string, RecordedDrill>();
+  const successes: RecordedDrill[] = [];
   for (const { key, kind, check, holders } of checks) {
     if (kind !== 'drill' || check === undefined) continue;
-    drills.set(key, { key, check, store: drilledStoreOf(check, holders, scans) });
+    const drill = { key, check, store: drilledStoreOf(check, holders, scans, successes) };
+    drills.set(key, drill);
+    if (check.outcome === 'ok') successes.push(drill);
   }
   return [...drills.values()];
 }
 
-function drilledStoreOf(check: StoredCheck, holders: readonly string[], scans: readonly StoreScan[]): string | undefined {
+function drilledStoreOf(
+  check: StoredCheck,
+  holders: readonly string[],
+  scans: readonly StoreScan[],
+  laterSuccesses: readonly RecordedDrill[],
+): string | undefined {
   const { source, store: name, outcome } = check;
   const holding = scans.filter(({ store }) => holders.includes(store));
   const identified = source && identifiedAmong(holding, source, name);
@@ -28,9 +36,18 @@ function drilledStoreOf(check: StoredCheck, holders: readonly string[], scans: r
 
   const named = scans.find(({ store }) => store === name);
   // In doubt, a failure counts, and a success does not.
-  if (outcome === 'failed') return named?.store ?? renamedStoreOf(check, holding, scans) ?? name;
+  if (outcome === 'failed') {
+    // A failure that has ended must not return without the success that ended it.
+    const ending = laterSuccesses.findLast((success) => hasSameNameOrAddress(success.check, check));
+    if (ending !== undefined) return ending.store;
+    return named?.store ?? renamedStoreOf(check, holding, scans) ?? name;
+  }
   const nameHasMovedOn = source !== undefined && named !== undefined && named.identity.address !== source.address;
   return nameHasMovedOn ? undefined : name;
+}
+
+function hasSameNameOrAddress(one: StoredCheck, other: StoredCheck): boolean {
+  return one.store === other.store || (one.source !== undefined && one.source.address === other.source?.address);
 }
 
 /** Two disks can have the same inode numbers, and two servers the same bucket name. The name then decides. */
