@@ -11,6 +11,17 @@ export function sourcesOf(backup: Backup): string[] {
   return complete.toSorted((a, b) => Number(b.verified) - Number(a.verified)).map(({ store }) => store);
 }
 
+/** Such a failure may have been synced from another store, so this copy may be intact. */
+export function hasFailedUnderOtherName({ store, check }: Copy): boolean {
+  return check?.outcome === 'failed' && check.store !== store;
+}
+
+/** Like {@link sourcesOf}, followed by the copies that may be intact. For a reader that checks every byte. */
+export function possibleSourcesOf(backup: Backup): string[] {
+  const inDoubt = backup.copies.filter((copy) => hasCompleteCopy(backup, copy.store) && hasFailedUnderOtherName(copy));
+  return [...sourcesOf(backup), ...inDoubt.map(({ store }) => store)];
+}
+
 /** Whether the manifest names this store, by its present or an earlier name. */
 export function isIntendedFor({ manifest, renamedStores = [] }: Backup, store: string): boolean {
   return manifest.stores.includes(store) || renamedStores.includes(store);

@@ -1,7 +1,7 @@
 /** Exports a backup as the plain file that `etcdctl snapshot save` writes. */
 import { createHash } from 'node:crypto';
 import { hashContent } from '../../archive/decode.ts';
-import { sourcesOf } from '../../catalog/copies.ts';
+import { possibleSourcesOf } from '../../catalog/copies.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
@@ -47,7 +47,7 @@ export async function exportBackup(
   const { bytes: totalBytes, encryption } = manifest.stored;
   const key = dataKey(cluster, id, encryption);
   const { isReadCheck = false } = sink;
-  const sources = isReadCheck ? storesInOrder(backup, { stores }).map(({ name }) => name) : sourcesOf(backup);
+  const sources = isReadCheck ? storesInOrder(backup, { stores }).map(({ name }) => name) : possibleSourcesOf(backup);
   let failure: Error | undefined;
   for (const name of sources) {
     const store = stores.find((each) => each.name === name);

@@ -66,6 +66,18 @@ test('a mirror stays damaged when the checks of its intact original are synced t
   expect((await runInProcess(['list', '--json', '--from', path('mirror')])).json()).toMatchObject({ backups: [{ state: 'damaged' }] });
 });
 
+test('export reads an intact mirror to which the failure of its original was synced', async () => {
+  const { path, warden, backUp } = newHost({ disk: 'a' });
+  const id = await backUp();
+  cpSync(path('a'), path('mirror'), { recursive: true });
+  damage(path('a/main', `${id}.db.zst`));
+  expect((await warden('verify')).code).toBe(13);
+  cpSync(path('a'), path('mirror'), { recursive: true, force: false });
+  expect((await runInProcess(['export', id, path('intact.db'), '--from', path('mirror')])).code).toBe(0);
+  expect((await runInProcess(['export', id, path('damaged.db'), '--from', path('a')])).code).toBe(13);
+  expect(existsSync(path('damaged.db'))).toBe(false);
+});
+
 test('a drill through another path counts for the store that was read, also after its backup is pruned', async () => {
   const { path, configure, warden, backUp } = newHost({ share: 'a', local: 'b' });
   const id = await backUp();

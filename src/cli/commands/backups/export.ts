@@ -1,6 +1,6 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
-import { sourcesOf } from '../../../catalog/copies.ts';
+import { possibleSourcesOf } from '../../../catalog/copies.ts';
 import { findBackup } from '../../../catalog/find.ts';
 import { laterInMinuteNote } from '../../../catalog/later-in-minute.ts';
 import { count, shortList } from '../../../util/plural.ts';
@@ -106,7 +106,7 @@ export const definition = defineCommand({
         const identities = await loadIdentities(settings);
         if (suspect !== undefined) printNote(output, `${id} is suspect: ${suspect}`);
         const { readStoredManifest } = await import('../../../backup/transfer/copy.ts');
-        const holder = stores.find(({ name }) => name === sourcesOf(backup)[0]);
+        const holder = stores.find(({ name }) => name === possibleSourcesOf(backup)[0]);
         const savesSignature = path !== STDOUT && manifest.signature !== undefined && holder !== undefined;
         const signed = savesSignature ? await readStoredManifest(manifest, holder, context.signal) : undefined;
         return save(invocation, path, { bytes: manifest.plain.bytes, suspect, signed }, (sink) =>
