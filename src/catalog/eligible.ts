@@ -1,6 +1,7 @@
 /** Decides which backups may be chosen without their ID. Pure. */
+import { hasFailedUnderOtherName } from './copies.ts';
 import { confirmedIdsOf, isAccepted } from './generations/states.ts';
-import { isImported, type Backup, type Catalog } from './types.ts';
+import { isImported, type Backup, type Catalog, type Copy } from './types.ts';
 
 /** @returns why the backup is used only when specified by ID; undefined for a good backup */
 export function defectOf(backup: Backup): string | undefined {
@@ -13,9 +14,17 @@ export function defectOf(backup: Backup): string | undefined {
     return `its revision ${backup.manifest.revision} is lower than that of the earlier backup ${backup.behind}`;
   if (backup.copies.some(({ verified }) => verified)) return undefined;
   if (backup.manifestsDiffer === true) return 'its manifest differs between the stores';
-  const failed = backup.copies.find(({ check }) => check?.outcome === 'failed')?.check;
-  if (failed !== undefined) return `its verification failed${failed.reason === undefined ? '' : `: ${failed.reason}`}`;
+  const failed = backup.copies.find(({ check }) => check?.outcome === 'failed');
+  if (failed !== undefined) return describeFailure(failed);
   return isComplete(backup) ? 'it was never verified' : 'no store has a complete copy of it';
+}
+
+function describeFailure(copy: Copy): string {
+  const { store, reason } = copy.check ?? {};
+  const where = hasFailedUnderOtherName(copy)
+    ? ` in a store named ${store} (if this is a mirror of it, verify this copy, which may be intact)`
+    : '';
+  return `its verification failed${where}${reason === undefined ? '' : `: ${reason}`}`;
 }
 
 export function isEligible(backup: Backup): boolean {

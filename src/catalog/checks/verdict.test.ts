@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
 import { type MemoryStore, memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { summarizeVerification } from '../../verify/verification-plan.ts';
+import { defectOf } from '../eligible.ts';
 import { readCatalog } from '../read.ts';
 
 const { signal } = new AbortController();
@@ -70,6 +71,15 @@ test('a failure that was synced to a mirror counts until the daemon has read the
   record([stores[1]!], 'ok', 'offsite');
   expect(await verified()).toEqual(['offsite']);
   expect(await due()).toEqual([]);
+});
+
+test('a restore that skips a backup says if the failure may have been synced', async () => {
+  const { stores, record, read } = backupIn('mirror');
+  const defect = async () => defectOf((await read()).backups[0]!);
+  record(stores, 'failed', 'disk');
+  expect(await defect()).toMatch(/in a store named disk .* verify this copy/);
+  record(stores, 'failed', 'mirror');
+  expect(await defect()).toBe('its verification failed');
 });
 
 test('a signature list is no verdict', async () => {
