@@ -31,6 +31,9 @@ export interface ServerKeys {
   readonly configuration: EncryptionConfiguration | undefined;
 }
 
+/** The API server of k3s is no process of its own, but its file has a fixed path. */
+const K3S_FILE = '/var/lib/rancher/k3s/server/cred/encryption-config.json';
+
 export function testedFileOf(backups: readonly Backup[]): HostQuery['tested'] {
   return backups.map(({ manifest }) => manifest.kubernetes?.configuration).findLast((tested) => tested?.host === hostname());
 }
@@ -40,7 +43,9 @@ export async function findLiveKeys(query: HostQuery, signal: AbortSignal): Promi
   const servers = await readServerKeys(query, signal);
   const [first, ...others] = servers;
   if (first?.configuration !== undefined || others.length > 0) return servers;
-  const named = await readNamedFile(first === undefined ? query : { ...query, tested: undefined });
+  // Any other tested file may be an old copy that `backup --encryption-config` has named.
+  const isTestedFileLive = first === undefined && query.tested?.path === K3S_FILE;
+  const named = await readNamedFile(isTestedFileLive ? query : { ...query, tested: undefined });
   return named.map((keys) => ({ ...keys, registry: first?.registry ?? REGISTRY }));
 }
 

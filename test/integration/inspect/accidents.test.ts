@@ -202,6 +202,15 @@ describe('encrypted Secrets', () => {
     expect((await call(line, '--accept-unreadable')).stdout).toContain('2 of 2 restored');
   });
 
+  test('are not judged by a file that a flag gave to an earlier backup', async () => {
+    warden = product({ directory, cluster });
+    await putSecret('a', testKey('aescbc', 'one'));
+    await call('backup --encryption-config', writeKeys('old.json', testKey('aescbc', 'retired')));
+    await cluster.etcdctl(['del', '--prefix', '/registry/secrets/']);
+    const stdout = expect.stringContaining('this host cannot tell');
+    expect(await call('get latest secret/a -n shop --put --kubernetes --yes')).toMatchObject({ code: 0, stdout });
+  });
+
   test('under KMS get one complete put command, their possible owners, and a warning before the question', async () => {
     for (const name of ['a', 'b']) await put(`/registry/secrets/shop/${name}`, 'k8s:enc:kms:v2:vault:ciphertext');
     await put('/registry/deployments/shop/web', '{"apiVersion":"apps/v1","kind":"Deployment"}');
