@@ -64,6 +64,7 @@ export function buildCluster(
     isBackedUp ? part : { ...part, schedule: { ...part.schedule, cron: undefined } };
   const endpointsOrigin = section.entry('endpoints').origin;
   const needsEtcd = context.uses.includes('etcd');
+  const hasKeysOfOneRun = !context.fileless && section.entry('kubernetes.encryptionConfig').origin.kind === 'flag';
   return {
     ...values,
     name,
@@ -71,6 +72,8 @@ export function buildCluster(
     hasGivenEndpoints: endpointsOrigin.kind !== 'default' || needsEtcd,
     /** The environment variable that gave the endpoints to a command that needs no etcd. */
     ...(endpointsOrigin.kind === 'environment' && !needsEtcd && { endpointsVariable: endpointsOrigin.name }),
+    /** `--encryption-config` was given beside a configuration file, and may name an old copy. */
+    ...(hasKeysOfOneRun && { hasKeysOfOneRun }),
     /** `leader`, `follower`, `learner`, or an endpoint. */
     member: memberChoice(section, endpoints, secure),
     backup: {
