@@ -35,16 +35,20 @@ const DISK_TIMEOUT_MS = 10_000;
 
 /**
  * Uses the configured file, or else that of this host's API server, or else the one that a backup tested on this host.
+ * A file for one run counts only if that of the API server cannot be read here.
  * @returns undefined if this host has no readable, valid configuration
  */
 export async function readPresentKeys(
-  { endpoints, kubernetes }: Pick<ClusterConfig, 'endpoints' | 'kubernetes'>,
+  { endpoints, kubernetes, hasKeysOfOneRun }: Pick<ClusterConfig, 'endpoints' | 'kubernetes' | 'hasKeysOfOneRun'>,
   tested: KubernetesNeeds['configuration'],
   signal: AbortSignal,
 ): Promise<PresentKeys | undefined> {
-  const used = kubernetes.encryptionConfig === undefined ? await findApiServerFile(endpoints, signal) : undefined;
+  const isConfigured = kubernetes.encryptionConfig !== undefined && hasKeysOfOneRun !== true;
+  const found = isConfigured ? undefined : await findApiServerFile(endpoints, signal);
+  const isUnreadable = found?.path !== undefined && found.text === undefined;
+  const used = isUnreadable && hasKeysOfOneRun === true ? undefined : found;
   if (used !== undefined && used.path === undefined) return { source: 'the API server', configuration: new Map() };
-  const path = kubernetes.encryptionConfig ?? used?.path ?? (tested?.host === hostname() ? tested.path : undefined);
+  const path = used?.path ?? kubernetes.encryptionConfig ?? (tested?.host === hostname() ? tested.path : undefined);
   const text = used === undefined ? await readHostFile(path) : used.text;
   if (path === undefined || text === undefined) return undefined;
   try {

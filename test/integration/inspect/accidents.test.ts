@@ -1,8 +1,9 @@
 // @programs etcd-3.6
 /** Asks for data that was deleted before the newest backup, or that an API server has encrypted, and follows the hints. */
+import { spawn } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { indexKey } from '../../../src/format/object-keys.ts';
 import { storeChangesSince } from '../../support/backups/stored-changes.ts';
@@ -209,6 +210,17 @@ describe('encrypted Secrets', () => {
     await cluster.etcdctl(['del', '--prefix', '/registry/secrets/']);
     const stdout = expect.stringContaining('this host cannot tell');
     expect(await call('get latest secret/a -n shop --put --kubernetes --yes')).toMatchObject({ code: 0, stdout });
+  });
+
+  test('keep the warning of a restore about a retired key, although a flag names the old file', async () => {
+    await putSecret('a', testKey('aescbc', 'one'));
+    await warden.backup();
+    const live = writeKeys('live.json', testKey('aescbc', 'two'));
+    const flags = [`--etcd-servers=${cluster.endpoints[0]}`, `--encryption-provider-config=${live}`];
+    const server = spawn('/bin/sh', ['-c', 'read line', 'sh', ...flags], { argv0: 'kube-apiserver' });
+    onTestFinished(() => void server.kill());
+    const { stdout } = await call('restore latest --plan --json --encryption-config', writeKeys('old.json', testKey('aescbc', 'one')));
+    expect(stdout).toContain(`${live} no longer has the aescbc key one`);
   });
 
   test('under KMS get one complete put command, their possible owners, and a warning before the question', async () => {
