@@ -75,13 +75,13 @@ async function putPrefix(invocation: GetInvocation, key: Buffer, data: StoredDat
   if (key.length === 0) printNote(output, 'the prefix is empty, so --put-prefix restores ALL keys of the backup', 'warning');
   const isDeletionNamed = await (await import('./later-changes.ts')).noteNewerValue(invocation, { key, prefix: true }, opened, sources);
   const hints = await loadHints(invocation, data);
-  async function onNothingAdded(): Promise<void> {
+  async function onNothingToPut(): Promise<void> {
     const hasChosenPoint = options.revision !== undefined || options.at !== undefined;
     const lead = isDeletionNamed || hasChosenPoint ? undefined : await hints.findPrefix(key);
     if (lead !== undefined) hints.print(lead);
   }
   try {
-    const task = { ...opened, key, at, prefix: true, backups: sources.catalog?.backups ?? [], onNothingAdded };
+    const task = { ...opened, key, at, prefix: true, backups: sources.catalog?.backups ?? [], onNothingToPut };
     return await (await import('./put.ts')).putKeys(invocation, task);
   } catch (error) {
     const hasNoKeys = error instanceof WardenError && error.code === 'nothing-found';

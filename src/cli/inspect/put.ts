@@ -44,8 +44,8 @@ interface PutTask {
   readonly at: bigint;
   /** All backups of the cluster. */
   readonly backups: readonly Backup[];
-  /** Called if the backup has these keys, and the cluster lacks none of them. */
-  readonly onNothingAdded?: (() => Promise<void>) | undefined;
+  /** Called if the backup has these keys, and none of them needs to be written. */
+  readonly onNothingToPut?: (() => Promise<void>) | undefined;
 }
 
 const PREVIEW_CHARACTERS = 60;
@@ -83,7 +83,7 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
     });
     check(keysProblem(plan, permissions));
     check(review && unreadableProblem(invocation, review, snapshot.backup));
-    if (plan.changes.every(({ kind }) => kind !== 'added')) await task.onNothingAdded?.();
+    if (plan.changes.length === 0) await task.onNothingToPut?.();
     // The owners of a Secret can be anywhere in the backup.
     task.directory.expect?.({});
     const objectWarnings = review === undefined ? [] : await findObjectWarnings(invocation, review, snapshotSide(task.directory, task.at));

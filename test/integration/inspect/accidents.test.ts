@@ -158,6 +158,18 @@ test('plain keys that were deleted before the newest backup are put back by the 
   expect(await cluster.etcdctl(['get', '--prefix', '/routes/', '--print-value-only'])).toBe('11\n12\n21\n');
 });
 
+test('a put that undoes an overwrite does not warn of an old deletion', async () => {
+  for (const key of ['kept', 'obsolete']) await put(`/limits/${key}`, 'good');
+  await warden.backup();
+  await cluster.etcdctl(['del', '/limits/obsolete']);
+  await compact();
+  await warden.backup();
+  await put('/limits/kept', 'bad');
+  const { stdout, stderr } = await call('get latest /limits/ --put-prefix --yes');
+  expect(stdout).toContain('1 of 1 restored');
+  expect(stderr).not.toContain('deleted');
+});
+
 describe('encrypted Secrets', () => {
   async function putSecret(name: string, key: TestKey): Promise<Buffer> {
     const value = encryptedValue(key, `/registry/secrets/shop/${name}`, secretValue('shop', name, { password: 'hunter2' }));
