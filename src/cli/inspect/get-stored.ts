@@ -25,7 +25,10 @@ interface StoredData extends ShownData {
   readonly at: bigint;
 }
 
-type LocatedKey = Extract<Located, { readonly key: Buffer }>;
+type LocatedKey = Extract<Located, { readonly key: Buffer }> & {
+  /** The argument, if it can be a plain key. */
+  readonly typedKey: Buffer | undefined;
+};
 
 export async function getStored(
   invocation: GetInvocation,
@@ -44,7 +47,7 @@ export async function getStored(
   if (target.selection !== undefined) directory.expect?.({});
   const located: Located =
     options.putPrefix === true ? { selection: target.selection! } : await locate(target, data.side, name, context.signal);
-  if (located.key !== undefined) return getKey(invocation, located, data);
+  if (located.key !== undefined) return getKey(invocation, { ...located, typedKey: target.certain ? undefined : target.key }, data);
   return (await import('./show-objects.ts')).printObjects(invocation, located.selection, data, await loadHints(invocation, data));
 }
 
@@ -103,6 +106,8 @@ async function missingKeyError(
   const ofObject = entry === undefined ? await missingObjectError(located, side, name, signal) : undefined;
   const error = ofObject ?? (await notFound(opened, key, entry, at, signal));
   const hints = await loadHints(invocation, data);
+  const plainKey = entry === undefined ? await findPlainKey(located, data, signal) : undefined;
+  if (plainKey !== undefined) return hints.explain(error, await hints.findKey(plainKey));
   const namespace = namespaceOf(located);
   if (namespace !== undefined && isNamespace(located)) return hints.explain(error, (await hints.findNamespace(namespace))[0]);
   const mayBePrefix = entry === undefined && opened.indexed && key.toString().endsWith('/');
@@ -111,6 +116,13 @@ async function missingKeyError(
   const [ofNamespace] = namespace === undefined || lead === undefined ? [] : await hints.findNamespace(namespace);
   if (ofNamespace?.kind === 'deleted') hints.print(ofNamespace);
   return hints.explain(error, lead);
+}
+
+/** In data without Kubernetes, a name such as `services/web` is a plain key. */
+async function findPlainKey({ object, typedKey }: LocatedKey, { side }: StoredData, signal: AbortSignal): Promise<Buffer | undefined> {
+  if (object === undefined || typedKey === undefined) return undefined;
+  const { findApiServers } = await import('../../inspect/objects/registry.ts');
+  return (await findApiServers({}, side, signal)).length === 0 ? typedKey : undefined;
 }
 
 /** The deletion may be too recent for any backup or the change log, so the plain view always says how to restore. */

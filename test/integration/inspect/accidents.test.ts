@@ -170,6 +170,14 @@ test('a put that undoes an overwrite does not warn of an old deletion', async ()
   expect(stderr).not.toContain('deleted');
 });
 
+test('a deleted plain key is found although it is named like a Kubernetes object', async () => {
+  await cluster.etcdctl(['del', '--prefix', '/registry/']);
+  await put('services/web', 'address');
+  await cluster.etcdctl(['del', 'services/web']);
+  await warden.backup();
+  expect((await follow(await call('get latest services/web --raw'))).stdout).toBe('address');
+});
+
 describe('encrypted Secrets', () => {
   async function putSecret(name: string, key: TestKey): Promise<Buffer> {
     const value = encryptedValue(key, `/registry/secrets/shop/${name}`, secretValue('shop', name, { password: 'hunter2' }));
