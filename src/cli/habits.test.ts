@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { runInProcess } from '../../test/support/run-in-process.ts';
+import { definition as init } from './commands/daemon/init.ts';
+import { emptyValueWarningsOf } from './lifecycle/empty-values.ts';
 import { checkUnquotedTimes } from './unquoted-time.ts';
 
 test.each([
@@ -27,4 +29,9 @@ test.each([
 ])('an empty %s works, with a warning', async (flag, meaning) => {
   const stderr = expect.stringContaining(`warning: ${flag} is empty, which means ${meaning}`);
   expect(await runInProcess(['config', 'print', '--to', '/srv/backups', flag, ''])).toMatchObject({ code: 0, stderr });
+});
+
+test('init says that an empty --backup-files stores no host files', () => {
+  const warnings = emptyValueWarningsOf({ definition: { ...init, name: 'init' }, options: { backupFiles: [''] } });
+  expect(warnings).toEqual([expect.stringContaining('no host files are stored')]);
 });

@@ -15,8 +15,9 @@ export function emptyValueWarningsOf({ definition, options }: Pick<CommandReques
     if (!Array.isArray(values) || !actsOnFlag(definition.name, flag)) return [];
     const empty = values.filter((value) => /^[\s,]*$/.test(String(value)));
     if (empty.length === 0) return [];
-    // `init` has other ways to get a key and the files, and says itself what the backups lack.
-    const turnsOff = empty.length === values.length && definition.loadsOwnConfig !== true;
+    // `init` has other ways to get a key, and says itself if the backups are not encrypted.
+    const mayGetKey = flag === 'recipients' && definition.loadsOwnConfig === true;
+    const turnsOff = empty.length === values.length && !mayGetKey;
     const effect = turnsOff ? `is empty, which means ${meaning}` : 'has an empty value, which is ignored';
     return [`--${flag} ${effect}: check whether its environment variable is set`];
   });
