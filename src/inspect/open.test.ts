@@ -111,7 +111,7 @@ describe('copies of a backup', () => {
 
   test('copies with a failed verification come last, only the chosen store is used, and a suspect backup causes a note', async () => {
     const { stores, catalog, id } = await seeded(['one', 'two'], (all, backup) => {
-      seedCheck(all, { kind: 'verify', id: backup, store: 'one', outcome: 'failed', level: 'content' });
+      seedCheck(all.slice(0, 1), { kind: 'verify', id: backup, store: 'one', outcome: 'failed', level: 'content' });
       seedCheck(all, { kind: 'suspect', id: backup, reason: 'members disagree' });
     });
     const notes: string[] = [];
