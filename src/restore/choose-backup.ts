@@ -158,7 +158,7 @@ function newerUnsignedNotes(catalog: Catalog, { timeMs }: Pick<Backup, 'timeMs'>
     .slice(-MAX_LISTED)
     .map(
       (id) =>
-        `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID, as in \`etcd-warden restore ${id} --accept-unsigned --plan\``,
+        `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID, as in \`${command('etcd-warden', 'restore', id, '--accept-unsigned', '--plan')}\``,
     );
 }
 

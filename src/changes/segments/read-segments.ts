@@ -10,6 +10,7 @@ import type { TimeMark } from '../point-in-time.ts';
 import { prefetchSegments, type SegmentCopy } from './prefetch.ts';
 import { readSignedDigest, verifyUnchanged } from './signature.ts';
 import type { StoredSegment } from './stored-segments.ts';
+import { command } from '../../util/quote.ts';
 
 export interface ReadSegmentOptions {
   readonly stores: readonly Store[];
@@ -104,7 +105,7 @@ async function readTrustedDigest(store: SegmentCopy, segment: StoredSegment, tru
   const digest = known.get(name) ?? (await readSignedDigest(store, segment, trust.keys, options));
   if (digest === undefined)
     throw new WardenError('not-signed', `${segment.key} on ${store.name} is not signed by any key in signing.trusted`, {
-      hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, name the backup, as in \`etcd-warden restore ID --revision ${segment.last} --accept-unsigned --plan\``,
+      hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, name the backup, as in \`${command('etcd-warden', 'restore', 'ID', '--revision', String(segment.last), '--accept-unsigned', '--plan')}\``,
     });
   known.set(name, digest);
   return digest;
@@ -154,7 +155,7 @@ function recoverableError(thrown: unknown, signal: AbortSignal): Error {
 function unreadable({ key, first, last }: StoredSegment, cause: Error): WardenError {
   if (cause instanceof WardenError && cause.code === 'not-signed') return cause;
   return new WardenError('changes-damaged', `cannot read any copy of ${key}, which holds revisions ${first} to ${last}: ${cause.message}`, {
-    hint: `the nearest earlier point in time is revision ${first - 1n}, as in \`etcd-warden restore --revision ${first - 1n} --plan\``,
+    hint: `the nearest earlier point in time is revision ${first - 1n}, as in \`${command('etcd-warden', 'restore', '--revision', String(first - 1n), '--plan')}\``,
     cause,
   });
 }

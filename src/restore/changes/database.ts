@@ -19,6 +19,7 @@ import { ChangesError } from './errors.ts';
 import { HistoryContinuityCheck } from './history-continuity.ts';
 import { resolveOverlaps } from './overlapping-segments.ts';
 import type { RecoveryPoint } from './types.ts';
+import { command } from '../../util/quote.ts';
 
 export interface RecoveryPointInputs {
   /** The stores that contain the backups. */
@@ -183,7 +184,7 @@ function damagedAfter({ backup }: RecoveryPoint, reached: bigint, error: WardenE
   const { id, manifest } = backup;
   const recoveryPoint =
     reached > BigInt(manifest.revision)
-      ? `${id} up to revision ${reached}, as in \`etcd-warden restore ${id} --revision ${reached} --plan\``
+      ? `${id} up to revision ${reached}, as in \`${command('etcd-warden', 'restore', id, '--revision', String(reached), '--plan')}\``
       : `${id}, at revision ${manifest.revision}`;
   return new ChangesError('changes-damaged', error.message, `the newest data before the damage is backup ${recoveryPoint}`, error);
 }

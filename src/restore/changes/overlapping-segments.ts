@@ -13,6 +13,7 @@ import { readAhead } from '../../store/read/read-ahead.ts';
 import { maxOf } from '../../util/values.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
+import { command } from '../../util/quote.ts';
 
 interface Overlap {
   readonly chosen: StoredSegment;
@@ -120,7 +121,7 @@ function ambiguousRevisionError({ revision, chosen, other }: Conflict, { backup 
   return new ChangesError(
     'changes-damaged',
     `revision ${revision} is stored with two different contents, in ${chosen.key} and ${other.key}, and no recorded hash shows which is correct`,
-    `the newest data before it is ${backup.id}${isBackup ? '' : ` up to revision ${before}, as in \`etcd-warden restore ${backup.id} --revision ${before} --plan\``}; if you know which object is wrong, move it out of the stores`,
+    `the newest data before it is ${backup.id}${isBackup ? '' : ` up to revision ${before}, as in \`${command('etcd-warden', 'restore', backup.id, '--revision', String(before), '--plan')}\``}; if you know which object is wrong, move it out of the stores`,
   );
 }
 

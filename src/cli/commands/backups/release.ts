@@ -6,6 +6,7 @@ import { signedFactContext } from '../../../catalog/signing/settings.ts';
 import type { Catalog } from '../../../catalog/types.ts';
 import { shortList } from '../../../util/plural.ts';
 import { printNote } from '../../output/terminal.ts';
+import { command } from '../../../util/quote.ts';
 
 export const definition = defineCommand({
   description:
@@ -40,6 +41,6 @@ function notHeldWarningOf(id: string, catalog: Catalog): string {
   const holds = catalog.backups.filter(({ held }) => held !== undefined).toReversed();
   if (holds.length === 0) return absenceText(catalog, `${id} has no hold, and neither has any other backup`);
   const listed = holds.map((backup) => `${backup.id} (${backup.held})`);
-  const release = `etcd-warden release ${holds.length === 1 ? holds[0]!.id : 'ID'}`;
+  const release = command('etcd-warden', 'release', holds.length === 1 ? holds[0]!.id : 'ID');
   return `${absenceText(catalog, `${id} has no hold`)}. Still held: ${shortList(listed, MAX_LISTED_HOLDS)}. To end a hold, run \`${release}\``;
 }
