@@ -34,8 +34,8 @@ export function mayEnd(entry: Entry, daemon: DaemonFacts): boolean {
     return isElected && record.endsWith(DAEMON_SUFFIX) && isLeftToActiveDaemon;
   }
 
-  // The pod may have moved, and the other node may never get one again.
-  if (isOfOtherNode(entry, daemon)) return isElected && !isLocal;
+  // A backup on any node resolves `backup-failed`. The other node's directory and certificates cannot be checked from here.
+  if (isOfOtherNode(entry, daemon)) return isElected && code === 'backup-failed';
   if (isActive(leadership)) return true;
   return !mayBeOfOtherPod(entry, daemon) && (isLocal || isCheckedByStandby(code));
 }
