@@ -99,10 +99,10 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
 
   async function delayStandby(): Promise<void> {
     if (leadership.role !== 'standby') return;
-    const maxDelayMs = Math.ceil(vacancyMs + periodMs);
+    const signal = abortAfter(Math.ceil(vacancyMs + periodMs), stop.signal);
     const mustGoLast = wouldStopBackups(ownSettings, lastLeader?.settings);
-    if (mustGoLast) await sleep(maxDelayMs, undefined, { signal: stop.signal, ref: false }).catch(() => undefined);
-    else await beforeTakeover?.(abortAfter(maxDelayMs, stop.signal));
+    if (mustGoLast) await waitForSuccessor(signal);
+    else await beforeTakeover?.(signal);
   }
 
   /** Releases the lease, and waits for a successor. A lease that cannot be released expires in the meantime. */
@@ -112,12 +112,17 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
     transitionTo({ role: 'unknown', reason: 'this daemon has released its lease, so that a standby can take over' });
     const signal = abortAfter(vacancyMs, stop.signal);
     await key.release(signal).catch((error: unknown) => logger.debug({ err: asError(error) }, 'cannot release the lease'));
+    await waitForSuccessor(signal);
+    stop.signal.throwIfAborted();
+  }
+
+  /** Resolves when another daemon holds the key, or when the signal aborts. */
+  async function waitForSuccessor(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const successor = await key.fetchOtherHolder(signal).catch(() => undefined);
       if (successor !== undefined) return;
       await sleep(VACANCY_POLL_INTERVAL_MS, undefined, { signal, ref: false }).catch(() => undefined);
     }
-    stop.signal.throwIfAborted();
   }
 
   /** Retries after the next poll if the write fails. */

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, type TestContext } from 'vitest';
 import { type Coordination, type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import type { Campaign } from '../../../src/etcd/coordination/leader-election.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
@@ -222,6 +223,28 @@ describe.concurrent('across lease renewals', () => {
     expect(roles).toEqual(['leader', 'unknown', 'leader']);
     await first.resign();
     await until(() => second.leadership.role === 'leader', 'the standby did not take over');
+  });
+
+  test('a standby without a backup schedule waits anew if a restarted daemon yields', async (context) => {
+    const [a, b] = pair(context, '/restarted');
+    const campaign = async (coordination: Coordination, cron: string | undefined): Promise<Campaign> => {
+      const started = coordination.campaign('daemon');
+      started.publish({ cron, timeZone: 'UTC', file: undefined, digest: undefined });
+      await started.settled;
+      return started;
+    };
+    const first = await campaign(a, '0 * * * *');
+    await campaign(b, undefined);
+    await first.resign();
+    // The standby polls three times per TTL, so it sees the vacancy, and then the restarted daemon.
+    await delay(SECONDS * 500);
+    const restarted = await campaign(a, '0 * * * *');
+    await delay(SECONDS * 1000);
+    const roles: string[] = [];
+    restarted.onChange(({ role }) => roles.push(role));
+    restarted.yieldToStandby();
+    await until(() => roles.length === 3, 'the lease stayed vacant');
+    expect(roles).toEqual(['leader', 'unknown', 'leader']);
   });
 
   test('a lock outlives its TTL while the holder is alive', async (context) => {
