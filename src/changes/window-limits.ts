@@ -38,7 +38,7 @@ function unsignedLimitOf({ first, last }: RecoveryWindow, catalog: Catalog): Win
   if (fromMs >= last.timeMs) return undefined;
   const untilMs = trustedTimes.find((timeMs) => timeMs > newestMs);
   const period = `from ${timeText(fromMs)} to ${untilMs === undefined ? 'the next signed backup' : timeText(untilMs)}`;
-  const message = `the change log ${period} may be unsigned, or signed by a key that is not in signing.trusted. \`--at\` refuses such changes: if you trust them, restore with \`BACKUP_ID --revision N --accept-unsigned\``;
+  const message = `the change log ${period} may be unsigned, or signed by a key that is not in signing.trusted. A restore refuses such changes. If you trust them, name the backup, as in \`etcd-warden restore ID --revision N --accept-unsigned --plan\``;
   return { reason: 'unsigned', fromMs, untilMs, message };
 }
 
