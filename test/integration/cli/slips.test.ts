@@ -27,7 +27,7 @@ const NO_DIRECTORIES = [
 
 /** These paths are only read, or must be those of the installed etcd. Every other path counts as an output. */
 const INPUTS = [
-  /^\S+ --(?:etcd|etcdutl|from-data-dir|from-wal-dir|manifest|record|log|cri-socket)$/,
+  /^\S+ --(?:etcd|etcdutl|from-data-dir|from-wal-dir|manifest|record|log|cri-socket|encryption-config)$/,
   /^member --(?:static-pod|environment-file|data-dir|wal-dir)$/,
   /^recover --data-dir$/,
   /^import <files/,
