@@ -102,7 +102,8 @@ describe.each(variants([{ name: 'script', flags: '--yes', stored: 'no' }], [{ na
       await host.write(`${KEYS}.new`, configurationText([{ resources: ['secrets'], keys: [KEY2, KEY1] }]), '600');
       await host.sh(`mv ${KEYS}.new ${KEYS}`);
       await restartApiServer(host);
-      await untilSucceeds(host, '! grep -sL key2 /run/credentials/etcd-warden.service/encryption-config* | grep .');
+      // A service that stores host files reads the original, and has no credential.
+      if (stored === 'no') await untilSucceeds(host, 'grep -q key2 /run/credentials/etcd-warden.service/encryption-config*');
       await createSecret(host, 'second');
       const { kubernetes } = await waitForScheduledBackup(host);
       expect(kubernetes?.keys).toHaveLength(2);
