@@ -1,4 +1,4 @@
-# Publishes the packages, the image and the chart of a tag. All addresses derive from the name of the repository.
+# Publishes the packages, the image, the chart and the manifests of a tag. All addresses derive from the name of the repository.
 name: Release
 
 on:
@@ -36,7 +36,7 @@ jobs:
       # The smoke test of the arm64 executable builds an etcd.
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: '1.26'
           cache: false
 
       - name: Choose the version and the image name
@@ -55,14 +55,26 @@ jobs:
           sudo apt-get install --yes --no-install-recommends rpm qemu-user-static libstdc++6-arm64-cross
           npm run package
 
-      - name: Build the chart
+      # The npm package has deploy/ too. It is built first, so that it stays reproducible from a checkout.
+      - name: Name the image in the chart, the manifests and the Compose file
         run: |
-          sed -i "s|^  repository: etcd-warden$|  repository: $IMAGE|" deploy/helm/etcd-warden/values.yaml
+          cd deploy
+          sed -i "s|^  repository: etcd-warden$|  repository: $IMAGE|" helm/etcd-warden/values.yaml
+          sed -i -e "s|image: etcd-warden:$VERSION$|image: $IMAGE:$VERSION|" \
+            -e 's|build the image (docker build .), push it to your registry, and set its name|check that your nodes can pull the image|' \
+            -e '/# EDIT: your registry/d' kubernetes/*.yaml sidecar/*.yaml helm/etcd-warden/examples/*.yaml
+          sed -i -e "s|&etcd-warden-image etcd-warden$|\&etcd-warden-image $IMAGE:$VERSION|" \
+            -e '/# You build this image/d' -e '/pull_policy: never/d' compose/compose.override.yaml
+
+      - name: Package the chart and the manifests
+        run: |
           helm package deploy/helm/etcd-warden --destination "$RUNNER_TEMP"
+          # One archive keeps the paths that the manual and the files themselves use.
+          tar --create --gzip --owner=0 --group=0 --file "packages/deploy-$VERSION.tar.gz" deploy
           cd packages
           # Helm gives the chart the file name of the npm package.
           cp "$RUNNER_TEMP/etcd-warden-$VERSION.tgz" "helm-chart-$VERSION.tgz"
-          sha256sum "helm-chart-$VERSION.tgz" >> SHA256SUMS
+          sha256sum "helm-chart-$VERSION.tgz" "deploy-$VERSION.tar.gz" >> SHA256SUMS
 
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
@@ -84,4 +96,4 @@ jobs:
           GH_REPO: ${{ github.repository }}
         run: |
           gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --title "etcd-warden $VERSION" --generate-notes \
-            --notes "Image: \`$IMAGE:$VERSION\`. Chart: \`oci://$IMAGE/charts/etcd-warden\`, version $VERSION. Before an upgrade, read the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+            --notes "Image: \`$IMAGE:$VERSION\`. Chart: \`oci://$IMAGE/charts/etcd-warden\`, version $VERSION. Manifests and Compose file for that image: \`deploy-$VERSION.tar.gz\`. Before an upgrade, read the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."

@@ -1,9 +1,9 @@
 // @programs helm
 /** Runs the steps of the release workflow that need neither GitHub nor a registry. */
-import { cpSync, mkdirSync, readFileSync } from 'node:fs';
+import { cpSync, globSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { parse } from 'yaml';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { parse, parseAllDocuments } from 'yaml';
 import { version } from '../../../src/version.ts';
 import { program } from '../../../tools/programs.ts';
 import { run } from '../../support/processes.ts';
@@ -18,7 +18,7 @@ let checkout: string;
 
 beforeAll(() => {
   checkout = temporaryDirectory('workflow');
-  for (const path of ['package.json', 'deploy/helm']) cpSync(join(ROOT, path), join(checkout, path), { recursive: true });
+  for (const path of ['package.json', 'deploy']) cpSync(join(ROOT, path), join(checkout, path), { recursive: true });
   mkdirSync(join(checkout, 'packages'));
 });
 
@@ -42,13 +42,50 @@ test('a tag that differs from the version publishes nothing', async () => {
   await expect(runStep('Choose the version and the image name', variables)).rejects.toThrow('the tag is v0.0.1');
 });
 
-test('the published chart has a checksum, and runs the image of the repository', async () => {
-  await runStep('Choose the version and the image name', { GITHUB_REF_NAME: `v${version}`, GITHUB_REPOSITORY: 'Team/Backups' });
-  const lines = readFileSync(join(checkout, 'env'), 'utf8').trim().split('\n');
-  await runStep('Build the chart', Object.fromEntries(lines.map((line) => line.split('=') as [string, string])));
-  const cwd = join(checkout, 'packages');
-  expect(await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd, env: process.env })).toBe(`helm-chart-${version}.tgz: OK\n`);
-  const values = `--values=${join(ROOT, 'deploy/helm/etcd-warden/examples/cronjob.yaml')}`;
-  const manifests = await run(program('helm'), ['template', `./helm-chart-${version}.tgz`, values], { cwd });
-  expect(manifests).toContain(` image: ghcr.io/team/backups:${version}\n`);
+describe('the assets of a release', () => {
+  const IMAGE = `ghcr.io/team/backups:${version}`;
+  let cwd: string;
+
+  beforeAll(async () => {
+    await runStep('Choose the version and the image name', { GITHUB_REF_NAME: `v${version}`, GITHUB_REPOSITORY: 'Team/Backups' });
+    const lines = readFileSync(join(checkout, 'env'), 'utf8').trim().split('\n');
+    const variables = Object.fromEntries(lines.map((line) => line.split('=') as [string, string]));
+    await runStep('Name the image in the chart, the manifests and the Compose file', variables);
+    await runStep('Package the chart and the manifests', variables);
+    cwd = join(checkout, 'packages');
+    await run('tar', ['-xzf', `deploy-${version}.tar.gz`], { cwd, env: process.env });
+  });
+
+  const readUnpacked = (path: string): string => readFileSync(join(cwd, path), 'utf8');
+
+  test('have checksums', async () => {
+    const checked = await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd, env: process.env });
+    expect(checked).toBe(`helm-chart-${version}.tgz: OK\ndeploy-${version}.tar.gz: OK\n`);
+  });
+
+  test.each([`./helm-chart-${version}.tgz`, './deploy/helm/etcd-warden'])('%s runs the image of the repository', async (chart) => {
+    const manifests = await run(program('helm'), ['template', chart, '--values=deploy/helm/etcd-warden/examples/cronjob.yaml'], { cwd });
+    expect(manifests).toContain(` image: ${IMAGE}\n`);
+  });
+
+  test('the manifests differ from those of the checkout only in the image', () => {
+    const objectsOf = (text: string): unknown[] => parseAllDocuments(text).map((document) => document.toJS());
+    const paths = globSync('deploy/{kubernetes,sidecar}/*.yaml', { cwd: ROOT });
+    expect(paths).not.toEqual([]);
+    for (const path of paths) {
+      const expected = readFileSync(join(ROOT, path), 'utf8').replaceAll(/image: etcd-warden\b.*/g, `image: ${IMAGE}`);
+      expect(objectsOf(readUnpacked(path)), path).toEqual(objectsOf(expected));
+    }
+  });
+
+  test('Compose pulls the image for both services', () => {
+    const { services } = parse(readUnpacked('deploy/compose/compose.override.yaml')) as { services: Record<string, object> };
+    expect(Object.values(services)).toMatchObject([{ image: IMAGE }, { image: IMAGE }]);
+    for (const service of Object.values(services)) expect(service).not.toHaveProperty('pull_policy');
+  });
+
+  test('no file asks the operator to build the image', () => {
+    const asking = globSync('deploy/**/*.yaml', { cwd }).filter((path) => /build th\w+ image|your registry/.test(readUnpacked(path)));
+    expect(asking).toEqual([]);
+  });
 });
