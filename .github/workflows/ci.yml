@@ -32,6 +32,8 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          # Go builds the servers under test, and 1.27 has another HTTP/2 implementation. All workflows use the minor
+          # version that the tests have passed with.
+          go-version: '1.26'
           cache-dependency-path: tools/go/*/go.sum
       - run: .ci/run

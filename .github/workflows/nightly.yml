@@ -31,7 +31,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      # ci.yml explains the container and the checkout.
+      # ci.yml explains the container, the checkout and the version of Go.
       image: node:24-bookworm
       options: --privileged --init --tmpfs /dev/shm:rw,exec,size=6g
     steps:
@@ -43,7 +43,7 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v7
         with:
-          go-version: stable
+          go-version: '1.26'
           cache-dependency-path: tools/go/*/go.sum
       # Setup takes MinIO, Garage, buildah and Compose from conda-forge.
       - uses: mamba-org/setup-micromamba@v3
@@ -61,5 +61,5 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      # Each run has a million seeds of its own, and a rerun repeats them. Seeds have 32 bits. The model needs no etcd.
-      - run: node tools/setup.cjs unit --then tools/soak/main.ts --recover --minutes 20 --seed $(( (GITHUB_RUN_NUMBER % 4000 + 10) * 1000000 ))
+      # A release waits for this workflow, so its seeds are fixed. new-seeds.yml tries others. The model needs no etcd.
+      - run: node tools/setup.cjs unit --then tools/soak/main.ts --recover --seed 0 --stories 100000

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -29,6 +29,42 @@ test('a release needs the nightly workflow to pass on its tag', () => {
   expect(jobs.nightly).toEqual({ uses: './.github/workflows/nightly.yml' });
   expect(jobs.release.needs).toContain('nightly');
   expect(nightly.on).toHaveProperty('workflow_call');
+});
+
+interface Workflow {
+  readonly on: object;
+  readonly jobs: Record<string, { uses?: string; steps?: { uses?: string; run?: string; with?: Record<string, unknown> }[] }>;
+}
+
+const readWorkflow = (path: string): Workflow => parse(read(path));
+
+/** Includes the steps of the workflows that this one calls. */
+function readSteps(path: string): NonNullable<Workflow['jobs'][string]['steps']> {
+  return Object.values(readWorkflow(path).jobs).flatMap(({ uses, steps = [] }) => (uses === undefined ? steps : readSteps(uses)));
+}
+
+function readSoakCommands(path: string): string[] {
+  return readSteps(path).flatMap(({ run = '' }) => (run.includes('soak') ? run : []));
+}
+
+test('a release runs the simulation only on the fixed range of seeds that the release steps name', () => {
+  const flags = readSoakCommands('.github/workflows/release.yml').map((command) => command.split('soak/main.ts ')[1]);
+  expect(flags).toEqual([expect.stringMatching(/^--recover --seed \d+ --stories \d+$/)]);
+  expect(read('docs/development.md')).toContain(`npm run soak -- ${flags[0]}`);
+});
+
+test('new seeds run every night, in a workflow that no other can wait for', () => {
+  const path = '.github/workflows/new-seeds.yml';
+  expect(Object.keys(readWorkflow(path).on)).toEqual(['schedule', 'workflow_dispatch']);
+  expect(readSoakCommands(path)).toEqual([expect.stringMatching(/--recover .*--seed .*GITHUB_RUN_NUMBER/)]);
+});
+
+test('all workflows pin the minor version of Go that the newest Go module asks for', () => {
+  const modules = globSync('tools/go/*/go.mod', { cwd: ROOT });
+  const newestMinor = Math.max(...modules.map((path) => Number(/^go 1\.(\d+)/m.exec(read(path))![1])));
+  const steps = globSync('.github/workflows/*.yml', { cwd: ROOT }).flatMap(readSteps);
+  const versions = steps.filter(({ uses }) => uses?.startsWith('actions/setup-go@')).map((step) => step.with?.['go-version']);
+  expect(new Set(versions)).toEqual(new Set([`1.${newestMinor}`]));
 });
 
 /** Stands in for Vitest. It records its arguments, and its one test passes only on retry. */

@@ -21,11 +21,12 @@ import { BUCKET, createTestbed, DISK, type Testbed } from './testbed.ts';
 import { soakYear } from './year/soak.ts';
 
 const USAGE =
-  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--damage|--recover [--minutes 60] [--seed N] | --year [--short] [--seed N] [--only INSTALLATIONS]';
+  'usage: npm run soak -- [--minutes 60] [--seed N] [--every SECONDS] [--only stores,clients,members,reloads] | --advice|--damage|--recover [--minutes 60] [--seed N] | --recover --stories N [--seed N] | --year [--short] [--seed N] [--only INSTALLATIONS]';
 
 interface Options {
   readonly minutes: number;
   readonly seed: number;
+  readonly stories: number | undefined;
   readonly everySeconds: number;
   readonly only: readonly string[] | undefined;
   readonly advice: boolean;
@@ -42,6 +43,7 @@ function parseOptions(args: string[]): Options {
     options: {
       minutes: text,
       seed: text,
+      stories: text,
       every: text,
       only: text,
       advice: { type: 'boolean' },
@@ -54,6 +56,7 @@ function parseOptions(args: string[]): Options {
   const options = {
     minutes: Number(values.minutes ?? 60),
     seed: Number(values.seed ?? Date.now() % 100_000),
+    stories: values.stories === undefined ? undefined : Number(values.stories),
     everySeconds: Number(values.every ?? 30),
     only: values.only?.split(','),
     advice: values.advice === true,
@@ -64,6 +67,9 @@ function parseOptions(args: string[]): Options {
   };
   const known = options.year || (options.only ?? []).every((lane) => Object.hasOwn(LANES, lane));
   if (!(options.minutes > 0) || !Number.isInteger(options.seed) || 60 % options.everySeconds !== 0 || !known) throw new Error(USAGE);
+  const { stories } = options;
+  const areStoriesValid = stories === undefined || (options.recover && Number.isInteger(stories) && stories > 0);
+  if (!areStoriesValid) throw new Error(USAGE);
   return options;
 }
 

@@ -5,12 +5,22 @@ import { simulate } from '../../test/support/recovery-model/simulate.ts';
 import { Violation } from '../../test/support/recovery-model/world.ts';
 import { printLine, printTitle } from '../demo/output.ts';
 
+interface Options {
+  readonly seed: number;
+  readonly minutes: number;
+  /** Replaces `minutes`, so that every host runs the same seeds. */
+  readonly stories: number | undefined;
+}
+
 /** @returns false after the first story that breaks a rule */
-export async function soakRecover({ minutes, seed: first }: { readonly minutes: number; readonly seed: number }): Promise<boolean> {
-  printTitle(`Simulation of recover for ${minutes} minutes; reproduce with --recover --seed ${first}`);
+export async function soakRecover({ seed: first, minutes, stories }: Options): Promise<boolean> {
+  const length = stories === undefined ? `${minutes} minutes` : `${stories} stories`;
+  printTitle(`Simulation of recover for ${length}; reproduce with --recover --seed ${first}`);
+  const endMs = performance.now() + minutes * 60_000;
+  const isDue = (seed: number): boolean => (stories === undefined ? performance.now() < endMs : seed < first + stories);
   const outcomes = new Map<string, number>();
   let seed = first;
-  for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; seed++) {
+  for (; isDue(seed); seed++) {
     try {
       simulate(seed, outcomes);
       simulatePods(seed, outcomes);
