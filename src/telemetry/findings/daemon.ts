@@ -1,5 +1,5 @@
 import { actWithNote } from './remedy.ts';
-import type { FindingText } from './types.ts';
+import type { FindingRow } from './types.ts';
 
 export const DAEMON_FINDINGS = {
   'store-hangs': {
@@ -11,6 +11,7 @@ export const DAEMON_FINDINGS = {
       'Check the disk or its NFS server, and the kernel log: docs/backups-reference.md.',
       'When the disk responds again, the daemon or the next `run --once` copies the missing backups.',
     ),
+    behavior: { scope: 'daemon-host', foundBy: 'daemon', needs: [], standby: false, notify: 'soon', alert: 'any-daemon' },
   },
   'watch-incomplete': {
     verdict: 'warn',
@@ -18,6 +19,8 @@ export const DAEMON_FINDINGS = {
     title: 'some watched clusters may be unknown',
     why: 'A store has no backups at all, or could not be listed completely, so the daemon cannot determine which clusters write to it.',
     act: 'If a store is empty, compare its URL with the one used by the hosts that take the backups. Otherwise, `etcd-warden config check --connect` shows the problem. The daemon retries every minute.',
+    // A store outage of a few minutes does no harm here.
+    behavior: { scope: 'daemon', foundBy: 'daemon', needs: [], standby: false, notify: 'if-lasting', alert: 'any-daemon' },
   },
   'scheduler-stuck': {
     verdict: 'bad',
@@ -25,6 +28,7 @@ export const DAEMON_FINDINGS = {
     title: 'the scheduler has stopped',
     why: 'The daemon responds to requests, but takes no backups.',
     act: 'Restart the daemon, and report this bug with the daemon log.',
+    behavior: { scope: 'daemon', foundBy: 'daemon', needs: [], standby: false, notify: 'never', alert: 'any-daemon' },
   },
   'clock-not-set': {
     verdict: 'warn',
@@ -32,6 +36,7 @@ export const DAEMON_FINDINGS = {
     title: 'the system clock is not set',
     why: 'Backup IDs contain a timestamp, so scheduled backups wait until the clock is set.',
     act: 'Set the clock on this host (chronyd, systemd-timesyncd).',
+    behavior: { scope: 'daemon-host', foundBy: 'daemon', needs: [], standby: false, notify: 'soon', alert: 'any-daemon' },
   },
   stopping: {
     verdict: 'warn',
@@ -39,17 +44,20 @@ export const DAEMON_FINDINGS = {
     title: 'the daemon is shutting down',
     why: 'The daemon waits for running jobs to finish and starts no new jobs.',
     act: 'Wait for the daemon to exit. If it should be running, start it again.',
+    behavior: { scope: 'daemon', foundBy: 'daemon', needs: [], standby: false, notify: 'never', alert: 'any-daemon' },
   },
   'maintenance-failed': {
     verdict: 'warn',
     title: 'the last maintenance round failed',
     why: 'Without compaction and defragmentation, the database can reach its quota.',
     act: 'Fix the reported cause. The next maintenance round retries.',
+    behavior: { scope: 'cluster', foundBy: 'maintenance', needs: [], standby: false, notify: 'if-lasting', alert: 'none' },
   },
   'maintenance-refused': {
     verdict: 'warn',
     title: 'a safety rule blocks maintenance',
     why: 'Maintenance is due, and until it runs, the database grows toward its quota.',
     act: "Follow the rule's hint in `etcd-warden status`. docs/maintenance-reference.md explains each rule.",
+    behavior: { scope: 'cluster', foundBy: 'maintenance', needs: [], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
-} as const satisfies Readonly<Record<string, FindingText>>;
+} as const satisfies Readonly<Record<string, FindingRow>>;

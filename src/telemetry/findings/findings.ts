@@ -1,5 +1,6 @@
 /** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes, so never rename a code. */
 import { BACKUP_FINDINGS } from './backups.ts';
+import type { Behavior, Need } from './behavior.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
 import { DAEMON_FINDINGS } from './daemon.ts';
 import { HOST_FINDINGS } from './host.ts';
@@ -8,7 +9,7 @@ import { LOG_FINDINGS } from './log.ts';
 import { MEMBER_FINDINGS, UNREACHED_TEXT } from './members.ts';
 import { QUOTA_FINDINGS } from './quota.ts';
 import { RECOVERY_FINDINGS } from './recovery.ts';
-import type { FindingText } from './types.ts';
+import type { FindingRow, FindingText } from './types.ts';
 import { UPGRADE_FINDINGS } from './upgrade.ts';
 
 const TABLE = {
@@ -22,15 +23,28 @@ const TABLE = {
   ...BACKUP_FINDINGS,
   ...LOG_FINDINGS,
   ...DAEMON_FINDINGS,
-} satisfies Readonly<Record<string, FindingText>>;
+} satisfies Readonly<Record<string, FindingRow>>;
 
 export type FindingCode = keyof typeof TABLE;
 
-export const FINDINGS: Readonly<Record<FindingCode, FindingText>> = TABLE;
+export const FINDINGS: Readonly<Record<FindingCode, FindingRow>> = TABLE;
+
+const CODES = Object.keys(TABLE) as FindingCode[];
+
+/** Derives a list of codes from the table, so that no new finding can be missing from it. */
+export function codesWhere(matches: (behavior: Behavior) => boolean): FindingCode[] {
+  return CODES.filter((code) => matches(FINDINGS[code].behavior));
+}
+
+/** Returns the findings that cannot be checked without one of these. */
+export function codesNeeding(...missing: readonly Need[]): FindingCode[] {
+  return codesWhere(({ needs }) => needs.some((need) => missing.includes(need)));
+}
 
 /** Returns the text for one finding, which claims a lost quorum only if that was seen. */
 export function findingTextOf({ code, isUnreached }: { readonly code: FindingCode; readonly isUnreached?: true }): FindingText {
-  return isUnreached === true ? { ...FINDINGS[code], ...UNREACHED_TEXT } : FINDINGS[code];
+  const { behavior: _behavior, ...text } = FINDINGS[code];
+  return isUnreached === true ? { ...text, ...UNREACHED_TEXT } : text;
 }
 
 type Topic = Readonly<Partial<Record<FindingCode, FindingText>>>;

@@ -1,5 +1,5 @@
 import { actWithNote } from './remedy.ts';
-import type { FindingText } from './types.ts';
+import type { FindingRow, FindingText } from './types.ts';
 
 /** The text of `no-quorum` if no member responds. The code stays, because alerts match on it. */
 export const UNREACHED_TEXT = {
@@ -17,6 +17,7 @@ export const MEMBER_FINDINGS = {
       'Start the stopped members.',
       'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden restore --latest --plan`: docs/recovery.md.',
     ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
   'cluster-unreachable': {
     verdict: 'bad',
@@ -27,6 +28,7 @@ export const MEMBER_FINDINGS = {
       'Fix the cause that `etcd-warden status` names: a certificate, a password, a role, DNS or a firewall.',
       'Check etcd on the host of a member before you start or restore anything.',
     ),
+    behavior: { scope: 'host', foundBy: 'daemon', needs: ['any-member'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
   'corrupt-alarm': {
     verdict: 'bad',
@@ -34,6 +36,7 @@ export const MEMBER_FINDINGS = {
     title: 'the CORRUPT alarm is active',
     why: 'Members have different data, so etcd rejects writes and grants no leases.',
     act: 'Replace the corrupt member. `etcd-warden doctor` identifies the member and prints the command.',
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
   'members-diverged': {
     verdict: 'bad',
@@ -44,6 +47,7 @@ export const MEMBER_FINDINGS = {
       'Run `etcd-warden doctor`: it names the member with the wrong data, if that is clear.',
       'Replace no member before that, because the majority may be the side that lost its data: docs/maintenance-reference.md.',
     ),
+    behavior: { scope: 'cluster', foundBy: 'probe', needs: ['every-voter'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
   'writes-time-out': {
     verdict: 'bad',
@@ -54,108 +58,155 @@ export const MEMBER_FINDINGS = {
       "Check the member's log and disk, and its connection to the leader.",
       'If its WAL was deleted, replace the member. If it is the only member, take a backup and restore it: docs/troubleshooting.md.',
     ),
+    behavior: { scope: 'cluster', foundBy: 'probe', needs: ['every-voter'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
   'no-spare-member': {
     verdict: 'bad',
     title: 'one more failure will cause a loss of quorum',
     why: 'Only as many members are healthy as quorum requires. If one of them fails or restarts, etcd rejects writes.',
     ...actWithNote('Start the missing member, or replace it: docs/replace.md.', 'Do not restart any other member until then.'),
+    behavior: {
+      scope: 'cluster',
+      foundBy: 'probe-then-doctor',
+      needs: ['quorum'],
+      standby: true,
+      notify: 'if-lasting',
+      alert: 'active-daemon',
+    },
   },
   'member-down': {
     verdict: 'warn',
     title: 'a member is down',
     why: 'The cluster is available, but tolerates fewer failures.',
     act: 'Start the member, or replace it: docs/replace.md.',
+    behavior: {
+      scope: 'cluster',
+      foundBy: 'probe-then-doctor',
+      needs: ['quorum'],
+      standby: true,
+      notify: 'if-lasting',
+      alert: 'active-daemon',
+    },
   },
   'member-unstarted': {
     verdict: 'warn',
     title: 'a member was added, but never started',
     why: "A voter counts toward quorum as soon as it is added, so it reduces the cluster's fault tolerance until it is running.",
     act: 'Start the member, or remove it.',
+    behavior: {
+      scope: 'cluster',
+      foundBy: 'probe-then-doctor',
+      needs: ['quorum'],
+      standby: true,
+      notify: 'if-lasting',
+      alert: 'active-daemon',
+    },
   },
   'foreign-member': {
     verdict: 'bad',
     title: "a different cluster responds at one of this cluster's addresses",
     why: 'Clients that use this address read stale or different data, and their writes never reach this cluster.',
     ...actWithNote('If the member was started as a new cluster by mistake, replace it: docs/replace.md.', 'Otherwise correct the address.'),
+    behavior: { scope: 'cluster', foundBy: 'probe', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'peer-port-unreachable': {
     verdict: 'warn',
     title: 'the peer port of a member cannot be reached',
     why: 'Members replicate through this port, 2380 by default. A member that is cut off in both directions leaves the quorum, and one that only its peers cannot reach receives no snapshot. The data is not affected.',
     act: 'Open the peer port between all members. If the address of the member has changed, run `etcd-warden doctor` on its host.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'peer-url-stale': {
     verdict: 'warn',
     title: 'the member list has an outdated peer URL',
     why: "Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.",
     act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/troubleshooting.md.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'endpoint-silent': {
     verdict: 'warn',
     title: 'a configured endpoint is unreachable',
     why: 'No member advertises this address, and all members respond at other addresses. Clients that use it cannot reach etcd, and every probe of the cluster waits for it.',
     act: 'If it is a load balancer or a proxy, repair that. Otherwise correct or remove this address in `endpoints`.',
+    // A standby may be the only daemon that uses the load balancer of its host.
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
   },
   'removed-member': {
     verdict: 'warn',
     title: 'a removed member is still running',
     why: 'The member serves stale data and receives no writes.',
     act: 'Stop etcd on that member, and move its data directory aside.',
+    behavior: {
+      scope: 'cluster',
+      foundBy: 'probe-then-doctor',
+      needs: ['quorum'],
+      standby: true,
+      notify: 'if-lasting',
+      alert: 'active-daemon',
+    },
   },
   'learner-left': {
     verdict: 'warn',
     title: 'a learner was not promoted',
     why: 'A learner does not vote, so it adds no fault tolerance. etcd also allows only a few learners at a time.',
     act: 'Promote the learner with `etcd-warden member promote NAME`, or remove it.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'even-voters': {
     verdict: 'warn',
     title: 'the number of voters is even',
     why: 'The extra voter adds no fault tolerance, and is one more member that can fail.',
     act: 'Add a member, or remove one.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'mixed-versions': {
     verdict: 'warn',
     title: 'members run different etcd versions',
     why: 'This is normal during an upgrade, but should not last for days: the cluster uses only the features of the oldest version, and has the bugs of every version.',
     act: 'Finish the upgrade.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'quotas-differ': {
     verdict: 'warn',
     title: 'members have different quotas',
     why: 'When the member with the smallest quota is full, the entire cluster rejects writes.',
     act: 'Set the same --quota-backend-bytes on all members.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'member-behind': {
     verdict: 'warn',
     title: 'a member is lagging behind the others',
     why: 'The member serves stale data for serializable reads, and rejects writes. If another member fails, the cluster has to wait for the lagging member.',
     act: "Run `etcd-warden doctor`: the leadership check shows whether the member's disk, network or CPU is too slow.",
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'clock-skew': {
     verdict: 'warn',
     title: 'host clocks are out of sync',
     why: 'Certificates and tokens can be rejected as not yet valid or expired, and timestamps in logs and backups are misleading.',
     act: 'Fix time synchronization on the host (chrony, systemd-timesyncd).',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'force-new-cluster-set': {
     verdict: 'warn',
     title: 'a member will start with --force-new-cluster',
     why: 'At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.',
     act: 'Remove the flag, or the variable ETCD_FORCE_NEW_CLUSTER, before etcd restarts.',
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'data-dir-changes': {
     verdict: 'warn',
     title: 'a member will use a different data directory after a restart',
     why: 'If that directory is empty or old, the member fails to start, or starts without its current data.',
     act: 'Correct the settings, or move the data while etcd is stopped.',
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'member-disk-low': {
     verdict: 'warn',
     title: "a member's disk has no room for the next WAL files",
     why: 'etcd exits if it cannot allocate a WAL file. Neither compaction nor defragmentation shrinks the WAL.',
     act: "Free up space on the disk, or enlarge it. If `member/wal` fills it, lower etcd's `--snapshot-count`. Never delete WAL files.",
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['quorum', 'member-disks'], standby: true, notify: 'soon', alert: 'any-daemon' },
   },
   'member-disk-filling': {
     verdict: 'warn',
@@ -163,11 +214,13 @@ export const MEMBER_FINDINGS = {
     title: "a member's disk is filling up",
     why: 'etcd exits when its disk is full. It keeps all WAL files since its last raft snapshot, whatever the size of the database.',
     act: "Free up space on the disk, or enlarge it. If `member/wal` fills it, lower etcd's `--snapshot-count`. Never delete WAL files.",
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['quorum', 'member-disks'], standby: true, notify: 'soon', alert: 'any-daemon' },
   },
   'file-limit-near': {
     verdict: 'warn',
     title: 'a member is close to its limit of open files',
     why: 'At the limit, etcd accepts no new client connections.',
     act: 'Look for a client that leaks connections (`ss -tn` on the host of the member). Otherwise raise the limit (`LimitNOFILE=` of the unit, or of the container runtime), and restart etcd.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
-} as const satisfies Readonly<Record<string, FindingText>>;
+} as const satisfies Readonly<Record<string, FindingRow>>;

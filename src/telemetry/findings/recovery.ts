@@ -1,5 +1,5 @@
 import { actWithNote } from './remedy.ts';
-import type { FindingText } from './types.ts';
+import type { FindingRow } from './types.ts';
 
 const TWO_CLUSTERS = 'Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.';
 const JOIN = actWithNote(
@@ -14,6 +14,7 @@ export const RECOVERY_FINDINGS = {
     title: 'this cluster is superseded by another',
     why: `A recovery has made a different cluster the one that counts. ${TWO_CLUSTERS}`,
     ...JOIN,
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
   },
   'superseded-running': {
     verdict: 'bad',
@@ -21,6 +22,7 @@ export const RECOVERY_FINDINGS = {
     title: 'a superseded cluster runs beside this one',
     why: TWO_CLUSTERS,
     ...JOIN,
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
   },
   'recovery-contested': {
     verdict: 'bad',
@@ -31,6 +33,7 @@ export const RECOVERY_FINDINGS = {
       'Compare the writes of both clusters, then run `etcd-warden accept-cluster` on the one to keep.',
       'If the old cluster certainly kept its quorum, nothing is pruned until then; otherwise, `hold` the backups to keep: docs/recovery.md.',
     ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
   },
   'cluster-disputed': {
     verdict: 'bad',
@@ -41,6 +44,7 @@ export const RECOVERY_FINDINGS = {
       'Stop or replace no member until you know which cluster has the real data.',
       '`etcd-warden doctor` shows the evidence and the next steps: docs/troubleshooting.md.',
     ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
   },
   'fewer-voters': {
     verdict: 'warn',
@@ -50,5 +54,6 @@ export const RECOVERY_FINDINGS = {
       'Add the missing members: docs/recovery.md.',
       'If the smaller cluster is intended, run `etcd-warden accept-cluster --voters N`.',
     ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
-} as const satisfies Readonly<Record<string, FindingText>>;
+} as const satisfies Readonly<Record<string, FindingRow>>;

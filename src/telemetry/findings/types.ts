@@ -1,3 +1,4 @@
+import type { Behavior } from './behavior.ts';
 import type { RemedyParts } from './remedy.ts';
 
 /** The text of a finding. It is shared by `doctor`, `status`, the status page, /readyz, notifications, alerts and the runbook. */
@@ -6,9 +7,9 @@ export interface FindingText {
   readonly verdict: 'warn' | 'bad';
   /** /readyz returns 503 while the finding is active. */
   readonly unready?: true;
-  /** Two clusters accept writes, so the alert and the notification do not wait for the problem to last. */
+  /** Two clusters accept writes, so its advice comes first, and the alert does not wait for the problem to last. */
   readonly urgent?: true;
-  /** This can occur during normal operation. It changes no exit code, and is notified without the long delay. */
+  /** This can occur during normal operation. It changes no exit code. */
   readonly advisory?: true;
   /** A headline of a few words, without values: `the newest backup is too old`. */
   readonly title: string;
@@ -21,4 +22,9 @@ export interface FindingText {
   readonly act: string;
   /** Set by `actWithNote`. */
   readonly actParts?: RemedyParts;
+}
+
+export interface FindingRow extends FindingText {
+  /** It appears in no output. */
+  readonly behavior: Behavior;
 }
