@@ -5,7 +5,7 @@ import { formatDurationShort } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
 import { quotaForecastOf, type MaintenanceReport } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
-import { QUOTA_FINDINGS } from '../../telemetry/findings/quota.ts';
+import { codesNeeding } from '../../telemetry/findings/findings.ts';
 import { loadContents } from '../quota/contents.ts';
 import { quotaFacts } from '../quota/facts.ts';
 import { forecastText, fullest, IN_DANGER, isQuotaAssumed, evaluateQuota, usedText } from '../quota/evaluate.ts';
@@ -29,7 +29,7 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
     context.signal.throwIfAborted();
     const gap = `the database sizes of the members: ${asError(error).message}`;
     const unknown = reportOf('quota', { measured: 'the database sizes are unknown', findings: [], gaps: [gap] });
-    return { ...unknown, unchecked: Object.keys(QUOTA_FINDINGS) };
+    return { ...unknown, unchecked: codesNeeding('database-sizes') };
   }
   const { state } = report.observation;
   const quotaForecast = quotaForecastOf(report, await catalog?.catch(() => undefined), state.nowMs);
