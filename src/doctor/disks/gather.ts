@@ -14,6 +14,7 @@ import { findDiskPaths } from '../../platform/record/observe.ts';
 import { sidecarPodOf } from '../../platform/sidecar/pod.ts';
 import { walRetentionOf } from '../../platform/wal-retention.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { codesNeeding } from '../../telemetry/findings/findings.ts';
 import { failedDiskGapOf, hiddenDiskGapOf, settingsGapsOf, unidentifiedGapOf } from './gaps.ts';
 import type { MemberDisk, MemberDisks } from './types.ts';
 
@@ -88,7 +89,7 @@ function readDisks({ paths, launch }: MemberDirectories, owner: Owner): Promise<
 }
 
 function unmeasured(gap: string): MemberDisks {
-  return { disks: [], gaps: [gap], unchecked: ['member-disk-low', 'member-disk-filling'] };
+  return { disks: [], gaps: [gap], unchecked: codesNeeding('member-disks') };
 }
 
 function combined(parts: readonly MemberDisks[]): MemberDisks {
