@@ -3,7 +3,7 @@
  * what was not checked. Steps that protect, such as the checks for damage, ownership and headroom, do not belong here.
  */
 import { asError } from '../errors.ts';
-import type { FindingCode } from '../telemetry/findings/findings.ts';
+import { codesWhere } from '../telemetry/findings/findings.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 
 interface StepDefinition {
@@ -12,8 +12,6 @@ interface StepDefinition {
   /** The start of that warning. The reason follows. */
   readonly failure: string;
   readonly timeoutMs: number;
-  /** The findings that the step can raise. Its failure does not resolve them. */
-  readonly findings: readonly FindingCode[];
 }
 
 /** For a few files or requests. It is longer than their own timeouts, whose messages are more precise. */
@@ -22,51 +20,44 @@ const LOOKUP_TIMEOUT_MS = 45_000;
 const SCAN_TIMEOUT_MS = 10 * 60_000;
 
 export const ADVISORY_STEPS = {
-  leftovers: { code: 'not-swept', failure: 'failed to remove leftovers of earlier runs', timeoutMs: SCAN_TIMEOUT_MS, findings: [] },
+  leftovers: { code: 'not-swept', failure: 'failed to remove leftovers of earlier runs', timeoutMs: SCAN_TIMEOUT_MS },
   'shared-device': {
     code: 'device-unchecked',
     failure: "it is unknown whether the backup is written to etcd's disk",
     timeoutMs: LOOKUP_TIMEOUT_MS,
-    findings: [],
   },
   volumes: {
     code: 'volumes-unchecked',
     failure: 'it is unknown whether the stores are on volumes',
     timeoutMs: LOOKUP_TIMEOUT_MS,
-    findings: [],
   },
   'v2-data': {
     code: 'v2-data-unchecked',
     failure: 'it is unknown whether the v2 store has data',
     timeoutMs: LOOKUP_TIMEOUT_MS,
-    findings: ['v2-data-not-backed-up'],
   },
   'host-files': {
     code: 'files-unchecked',
     failure: 'it is unknown whether the stored host files can rebuild the control plane',
     timeoutMs: LOOKUP_TIMEOUT_MS,
-    findings: ['files-incomplete', 'control-plane-keys-missing', 'files-of-other-cluster'],
   },
   'encryption-keys': {
     code: 'encryption-keys-untried',
     failure: 'the encryption keys were not tested',
     timeoutMs: SCAN_TIMEOUT_MS,
-    findings: ['encryption-key-missing'],
   },
   'kept-keys': {
     code: 'encryption-keys-untried',
     failure: 'it is unknown whether the API server still has the encryption keys of earlier backups',
     timeoutMs: LOOKUP_TIMEOUT_MS,
-    findings: ['encryption-key-missing', 'encryption-key-removed'],
   },
   'space-forecast': {
     code: 'space-unchecked',
     failure: 'it is unknown whether later backups will fit',
     timeoutMs: LOOKUP_TIMEOUT_MS,
-    findings: ['store-filling'],
   },
   // The backup is already published, so this step may use all the time that is left.
-  'key-index': { code: 'no-index', failure: 'this backup has no key index', timeoutMs: Infinity, findings: [] },
+  'key-index': { code: 'no-index', failure: 'this backup has no key index', timeoutMs: Infinity },
 } as const satisfies Record<string, StepDefinition>;
 
 export type AdvisoryStep = keyof typeof ADVISORY_STEPS;
@@ -109,9 +100,10 @@ export function failureOf<Step extends AdvisoryStep>(step: Step, reason: string)
   return { code, message: `${failure}: ${reason}` };
 }
 
-/** Returns the findings that the failed steps among these warnings could have raised. The field is absent if there are none. */
+/** Returns the findings that need one of the failed steps among these warnings. The field is absent if there are none. */
 export function uncheckedOf(warnings: readonly { readonly code: string }[]): { readonly unchecked?: readonly string[] } {
-  const failed = Object.values(ADVISORY_STEPS).filter((step) => warnings.some(({ code }) => code === step.code));
-  const unchecked = failed.flatMap(({ findings }) => findings);
+  const failed = Object.entries(ADVISORY_STEPS).filter(([, step]) => warnings.some(({ code }) => code === step.code));
+  const missing = new Set(failed.map(([name]) => `step:${name}`));
+  const unchecked = codesWhere(({ needs }) => needs.some((need) => missing.has(need)));
   return unchecked.length === 0 ? {} : { unchecked };
 }
