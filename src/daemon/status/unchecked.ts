@@ -7,39 +7,20 @@ import type { Config } from '../../config/types.ts';
 import { isLeftToDoctor } from '../../doctor/assessment/monitored.ts';
 import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
 import { DEAD_VOTER_CODES, missingVotersOf } from '../../doctor/members/dead-voters.ts';
-import { DISK_CODES } from '../../doctor/quota/disk.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { AbsentProblem } from '../../notify/types.ts';
-import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
-import type { FindingCode } from '../../telemetry/findings/findings.ts';
+import { codesNeeding, codesWhere } from '../../telemetry/findings/findings.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { deadVoterFindings } from './cluster-findings.ts';
 
 type Problem = Omit<AbsentProblem, 'severity'>;
 
-/** A complete backup that is known settles these, whatever can be listed. */
-const AGE_CODES: ReadonlySet<string> = new Set<FindingCode>(['no-backup', 'backups-unknown', 'too-old', 'future-backup', 'newest-suspect']);
+const LISTING_CODES: ReadonlySet<string> = new Set(codesNeeding('any-store', 'its-store', 'newest-backup'));
+const AGE_CODES: ReadonlySet<string> = new Set(codesNeeding('newest-backup'));
+const STORE_CODES: ReadonlySet<string> = new Set(codesNeeding('its-store'));
 
-/** One store alone may have these. */
-const STORE_CODES: ReadonlySet<string> = new Set<FindingCode>([
-  'store-missing',
-  'store-unreachable',
-  'verification-failed',
-  'drill-failed',
-  'drill-overdue',
-  'copies-missing',
-  'base-backup-missing',
-  'backups-lost',
-  'backups-hidden',
-  'lifecycle-conflict',
-  'old-versions-stay',
-  'retention-failed',
-  'changes-broken',
-  'changes-gap',
-]);
-
-export const MAINTENANCE_CODES: ReadonlySet<string> = new Set(['maintenance-failed', 'maintenance-refused', ...Object.values(DISK_CODES)]);
+export const MAINTENANCE_CODES: ReadonlySet<string> = new Set(codesWhere(({ foundBy }) => foundBy === 'maintenance'));
 
 interface Schedules {
   /** The configured clusters. A single run has none, because it schedules no doctor run. */
@@ -122,8 +103,7 @@ function isMissedByDoctor(code: string, { doctorRun }: ClusterStatus): boolean {
 }
 
 function isInUnlistedStore({ code, subjects = [] }: Problem, { backupsOff, inventory, newestComplete }: ClusterStatus): boolean {
-  // Only an attempt shows whether backups fail.
-  if (backupsOff === true || !(code in BACKUP_FINDINGS) || code === 'backup-failed') return false;
+  if (backupsOff === true || !LISTING_CODES.has(code)) return false;
   const stores = inventory?.stores ?? [];
   const listed = stores.filter(({ error }) => error === undefined).map(({ store }) => store);
   if (inventory !== undefined && listed.length === stores.length) return false;
