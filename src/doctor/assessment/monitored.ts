@@ -1,60 +1,26 @@
 /** Assesses what a daemon has observed over time, and merges it with the daemon's last doctor run. */
 import type { ClusterView } from '../../etcd/types.ts';
-import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
-import { DAEMON_FINDINGS } from '../../telemetry/findings/daemon.ts';
-import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
-import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
+import { codesWhere, FINDINGS } from '../../telemetry/findings/findings.ts';
 import { EXPECTED_REFUSALS } from '../../telemetry/thresholds.ts';
 import { failureText } from '../backups/facts.ts';
 import { DEAD_VOTER_CODES } from '../members/dead-voters.ts';
 import { evaluateMembers } from '../members/evaluate.ts';
-import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { DISK_CODES, diskFindings } from '../quota/disk.ts';
-import { QUOTA_WARNING_CODES, warningFinding } from '../quota/warnings.ts';
+import { warningFinding } from '../quota/warnings.ts';
 import type { Finding } from '../types.ts';
 import { evaluateLag } from './change-log.ts';
 import type { MaintenanceFacts, MonitoringFacts } from './facts.ts';
 import { monitoredAlarms } from './alarms.ts';
 import { monitoredOutage } from './outage.ts';
 
-/** Only a doctor run can find these backup problems. */
-const DOCTOR_ONLY_BACKUP_CODES = new Set<string>([
-  'store-refuses',
-  'backups-hidden',
-  'old-versions-stay',
-  'shared-device',
-  'store-ephemeral',
-  'writes-left-behind',
-] satisfies (keyof typeof BACKUP_FINDINGS)[]);
-/** The daemon evaluates these itself, so the results of an older doctor run do not count. */
-const DAEMON_EVALUATED_CODES: ReadonlySet<string> = new Set([
-  ...Object.keys(BACKUP_FINDINGS).filter((code) => !DOCTOR_ONLY_BACKUP_CODES.has(code)),
-  ...Object.keys(DAEMON_FINDINGS),
-  ...Object.keys(RECOVERY_FINDINGS),
-  ...REPLICATION_FAULT_CODES,
-  ...Object.values(DISK_CODES),
-  ...(['no-quorum', 'cluster-unreachable', 'corrupt-alarm', 'no-space'] satisfies FindingCode[]),
-]);
+const LEFT_TO_DOCTOR: ReadonlySet<string> = new Set(
+  codesWhere(({ foundBy }) => foundBy === 'doctor' || foundBy === 'probe-then-doctor' || foundBy === 'maintenance-or-doctor'),
+);
 
 /** Whether a daemon depends on its doctor runs to find this problem. */
 export function isLeftToDoctor(code: string): boolean {
-  return code in FINDINGS && !DAEMON_EVALUATED_CODES.has(code) && code !== 'foreign-member';
+  return LEFT_TO_DOCTOR.has(code);
 }
-
-/**
- * One probe is enough to show these on the status page. Restarts cause some of them, so notifications and metrics wait
- * for a doctor run, or until a voter counts as dead.
- */
-const IMMEDIATE_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
-  'foreign-member',
-  'removed-member',
-  'member-down',
-  'no-spare-member',
-  'member-unstarted',
-]);
-
-/** No restart causes these. */
-const CONFIRMED_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([...REPLICATION_FAULT_CODES, 'foreign-member']);
 
 export function monitoredFindings(monitoring: MonitoringFacts, view: ClusterView | undefined, nowMs: number): Finding[] {
   const { mode, maintenance, recording } = monitoring;
@@ -74,12 +40,15 @@ export function withDoctorRun(
   view: ClusterView | undefined,
 ): Finding[] {
   function hasNewerFacts({ code }: Finding): boolean {
-    if (DAEMON_EVALUATED_CODES.has(code)) return true;
-    if (QUOTA_WARNING_CODES.has(code)) return maintenance.quotaWarnings !== undefined;
+    const { foundBy } = FINDINGS[code].behavior;
+    // Until a probe succeeds, the daemon keeps the foreign member that the doctor run has seen.
+    if (code === 'foreign-member') return view !== undefined;
+    if (!isLeftToDoctor(code)) return true;
+    if (foundBy === 'maintenance-or-doctor') return maintenance.quotaWarnings !== undefined;
     if (view === undefined) return false;
     if (code === 'endpoint-silent') return view.silent.length === 0 || current.some((each) => each.code === code);
     if (DEAD_VOTER_CODES.has(code) && current.some((each) => DEAD_VOTER_CODES.has(each.code))) return true;
-    return mode === 'immediate' ? IMMEDIATE_CODES.has(code) : code === 'foreign-member';
+    return mode === 'immediate' && foundBy === 'probe-then-doctor';
   }
   const updated = current.map((finding) => withRemedyOf(doctorFindings, finding));
   const remembered = doctorFindings.filter((finding) => !hasNewerFacts(finding));
@@ -99,7 +68,10 @@ function withRemedyOf(doctorFindings: readonly Finding[], finding: Finding): Fin
 
 function memberFindings(view: ClusterView | undefined, mode: MonitoringFacts['mode']): Finding[] {
   if (view === undefined) return [];
-  const isReported = ({ code }: Finding): boolean => CONFIRMED_CODES.has(code) || (mode === 'immediate' && IMMEDIATE_CODES.has(code));
+  function isReported({ code }: Finding): boolean {
+    const { foundBy } = FINDINGS[code].behavior;
+    return foundBy === 'probe' || (mode === 'immediate' && foundBy === 'probe-then-doctor');
+  }
   return evaluateMembers(view).filter(isReported);
 }
 

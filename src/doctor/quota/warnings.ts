@@ -1,9 +1,7 @@
 /** Turns the quota warnings of maintenance into findings. */
 import type { QuotaWarning } from '../../maintenance/planner/types.ts';
-import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { Finding } from '../types.ts';
-
-export const QUOTA_WARNING_CODES: ReadonlySet<FindingCode> = new Set<QuotaWarning['code']>(['live-data-grows', 'history-cut']);
 
 /** The advice is a step, because notifications and `status` show steps, but no remedies. */
 export function warningFinding({ code, measured, advice }: QuotaWarning): Finding {
