@@ -2,28 +2,15 @@
 import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport } from '../../http/types.ts';
 import type { Condition } from '../../notify/types.ts';
-import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
-import { CERTIFICATE_FINDINGS } from '../../telemetry/findings/certificates.ts';
-import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
-import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
+import { codesWhere, FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { FindingText } from '../../telemetry/findings/types.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { deadEndpointFindings, deadVoterFindings, transientFindings } from './cluster-findings.ts';
 
-/** In these states, the daemon cannot send a notification. */
-const UNSENDABLE_CODES: ReadonlySet<string> = new Set<FindingCode>(['stopping', 'scheduler-stuck']);
-
-/** These leave the daemon ready, but cannot wait for the long delay. */
-const PROMPT_CODES: readonly FindingCode[] = ['backup-failed', 'backups-lost', 'member-disk-low'];
-
-/** These are notified only if they persist, because a store outage of a few minutes does no harm here. */
-const DELAYED_CODES: ReadonlySet<string> = new Set<FindingCode>(['watch-incomplete']);
-
-/** A standby probes the members, runs the doctor and lists the stores. It does not maintain, prune, drill or record. */
-const STANDBY_CODES: ReadonlySet<string> = new Set([
-  ...[MEMBER_FINDINGS, RECOVERY_FINDINGS, CERTIFICATE_FINDINGS].flatMap(Object.keys),
-  ...(['no-space', 'no-backup', 'too-old', 'backups-unknown', 'backup-failed', 'store-unreachable'] satisfies FindingCode[]),
-]);
+const UNSENDABLE_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'never'));
+const IMMEDIATE_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'at-once'));
+const DELAYED_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'if-lasting'));
+const STANDBY_CODES: ReadonlySet<string> = new Set(codesWhere(({ standby }) => standby));
 
 export function isCheckedByStandby(code: string): boolean {
   return STANDBY_CODES.has(code);
@@ -42,7 +29,7 @@ export function conditionsOf(
   // Until the stores are listed, the daemon does not know whether there are backups.
   const listed = new Set(clusters.filter(({ inventory }) => inventory !== undefined).map(({ cluster }) => cluster));
   const reasons = report.reasons
-    .filter(({ cluster, code }) => !UNSENDABLE_CODES.has(code) && (code !== 'no-backup' || listed.has(cluster ?? '')))
+    .filter(({ cluster, code }) => code !== 'no-backup' || listed.has(cluster ?? ''))
     .filter(({ code }) => code !== 'watch-incomplete' || !isFirstScanPending)
     .map(({ cluster, code, message, unreached }): Condition => ({
       cluster,
@@ -52,7 +39,7 @@ export function conditionsOf(
       steps: findings[cluster ?? '']?.find((finding) => finding.code === code)?.steps,
       subjects: subjectsOf(findings[cluster ?? '']?.filter((finding) => finding.code === code) ?? []),
       ...(unreached && { isLocal: true }),
-      ...(DELAYED_CODES.has(code) ? { transient: true } : {}),
+      ...delayOf(code),
     }));
   const warnings = clusters.flatMap((status) => {
     const { cluster } = status;
@@ -60,17 +47,20 @@ export function conditionsOf(
     const known = new Set(transient.map(({ code }) => code));
     // These have had their time to come back.
     const dead = [...deadVoterFindings(status), ...deadEndpointFindings(status)];
-    const lasting = new Set([...PROMPT_CODES, ...dead.map(({ code }) => code)]);
+    const lasting = new Set(dead.map(({ code }) => code));
     const others = (findings[cluster] ?? []).filter(({ code }) => FINDINGS[code].unready !== true && !known.has(code));
     return [...transient, ...others].map((finding): Condition => {
       const { code, measured, steps } = finding;
       const condition = { cluster, code, severity: severityOf(code), text: measured, steps, subjects: subjectsOf([finding]) };
-      // A flood of live data can reach the quota within a minute.
-      if (FINDINGS[code].urgent === true || code === 'live-data-grows') return { ...condition, urgent: true };
-      return lasting.has(code) || FINDINGS[code].advisory === true ? condition : { ...condition, transient: true };
+      return lasting.has(code) ? condition : { ...condition, ...delayOf(code) };
     });
   });
-  return [...reasons, ...warnings];
+  return [...reasons, ...warnings].filter(({ code }) => !UNSENDABLE_CODES.has(code));
+}
+
+function delayOf(code: string): Pick<Condition, 'urgent' | 'transient'> {
+  if (IMMEDIATE_CODES.has(code)) return { urgent: true };
+  return DELAYED_CODES.has(code) ? { transient: true } : {};
 }
 
 /** Undefined unless each finding has a subject. A subject may list several members. */
