@@ -1,11 +1,7 @@
 /** Names the host in problems that other hosts may not have. A label would split one alert into several, and break silences. */
 import { hostname } from 'node:os';
 import type { Config } from '../config/types.ts';
-import { BACKUP_FINDINGS } from '../telemetry/findings/backups.ts';
-import { CERTIFICATE_FINDINGS } from '../telemetry/findings/certificates.ts';
-import type { FindingCode } from '../telemetry/findings/findings.ts';
-import { HOST_FINDINGS } from '../telemetry/findings/host.ts';
-import { LOG_FINDINGS } from '../telemetry/findings/log.ts';
+import { codesWhere, isAboutBackups } from '../telemetry/findings/findings.ts';
 import type { Condition } from './types.ts';
 
 export interface Host {
@@ -22,29 +18,18 @@ export function detectHost(env: NodeJS.ProcessEnv = process.env): Host {
   return node === '' ? { label: `host ${hostname()}`, isStable: !inPod } : { label: `node ${node}`, isStable: true };
 }
 
-/** Problems with the member, the disks, the settings or the network of this host. */
-const HOST_CODES: ReadonlySet<string> = new Set([
-  ...Object.keys(HOST_FINDINGS),
-  ...Object.keys(LOG_FINDINGS),
-  ...(['member-disk-low', 'member-disk-filling'] satisfies FindingCode[]),
-  ...(['cluster-unreachable', 'force-new-cluster-set', 'data-dir-changes', 'store-hangs', 'clock-not-set'] satisfies FindingCode[]),
-]);
-
+const HOST_CODES: ReadonlySet<string> = new Set(codesWhere(({ scope }) => scope === 'host' || scope === 'daemon-host'));
+const CERTIFICATE_CODES: ReadonlySet<string> = new Set(codesWhere(({ scope }) => scope === 'certificate'));
 /** Problems with a directory that remain when another host takes the backups. */
-const DIRECTORY_CODES: ReadonlySet<string> = new Set<FindingCode>([
-  'store-missing',
-  'store-unreachable',
-  'shared-device',
-  'store-ephemeral',
-]);
+const DIRECTORY_CODES: ReadonlySet<string> = new Set(codesWhere(({ scope }) => scope === 'store'));
 
 /** Returns the conditions, with the host in the text of those that can differ between hosts. */
 export function withHost(conditions: readonly Condition[], host: Host, config: Pick<Config, 'clusters' | 'stores'>): Condition[] {
   return conditions.map((condition) => {
     const { cluster, code, text } = condition;
-    const isOfDirectory = code in BACKUP_FINDINGS && hasDirectoryStore(cluster, config);
+    const isOfDirectory = isAboutBackups(code) && hasDirectoryStore(cluster, config);
     const isLocal = condition.isLocal === true || isLocalProblem(condition, config);
-    const canDiffer = isLocal || isOfDirectory || cluster === undefined || code in CERTIFICATE_FINDINGS;
+    const canDiffer = isLocal || isOfDirectory || cluster === undefined || CERTIFICATE_CODES.has(code);
     const named = { ...condition, text: `on ${host.label}: ${text}` };
     // A backup of any host resolves this problem. The operator must still learn which host has failed.
     if (!canDiffer) return code === 'backup-failed' ? named : condition;

@@ -41,6 +41,12 @@ export function codesNeeding(...missing: readonly Need[]): FindingCode[] {
   return codesWhere(({ needs }) => needs.some((need) => missing.includes(need)));
 }
 
+const BACKUP_CODES: ReadonlySet<string> = new Set(codesWhere(({ scope }) => ['backups', 'upkeep', 'store'].includes(scope)));
+
+export function isAboutBackups(code: string): boolean {
+  return BACKUP_CODES.has(code);
+}
+
 /** Returns the text for one finding, which claims a lost quorum only if that was seen. */
 export function findingTextOf({ code, isUnreached }: { readonly code: FindingCode; readonly isUnreached?: true }): FindingText {
   const { behavior: _behavior, ...text } = FINDINGS[code];
