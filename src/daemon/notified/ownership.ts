@@ -1,7 +1,7 @@
 /** Decides which daemon ends a recorded problem: one that would find it, if it still existed. Pure. */
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { type Host, isLocalProblem } from '../../notify/host.ts';
-import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import { isAboutBackups } from '../../telemetry/findings/findings.ts';
 import { isActive, type LeadershipState } from '../cluster/leader-election.ts';
 import { isCheckedByStandby } from '../status/notification-conditions.ts';
 import { MAINTENANCE_CODES } from '../status/unchecked.ts';
@@ -56,6 +56,6 @@ function mayBeOfOtherPod({ notice }: Entry, { inPod, host }: DaemonFacts): boole
 
 /** A timer may still take the backups beside a daemon that only maintains, or the other way round. */
 function isWorkEnabled(code: string, { backup, maintenance }: ClusterConfig): boolean {
-  if (code in BACKUP_FINDINGS) return backup.enabled && backup.schedule.cron !== undefined;
+  if (isAboutBackups(code)) return backup.enabled && backup.schedule.cron !== undefined;
   return !MAINTENANCE_CODES.has(code) || maintenance.enabled;
 }
