@@ -6,7 +6,7 @@ import type { Config } from '../../config/types.ts';
 import type { Host } from '../../notify/host.ts';
 import { titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice, NoticeRecord } from '../../notify/types.ts';
-import type { FindingCode } from '../../telemetry/findings/findings.ts';
+import { codesWhere } from '../../telemetry/findings/findings.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { orAbort } from '../../util/waiting.ts';
@@ -36,7 +36,9 @@ interface TrackedCluster {
 }
 
 /** The daemon's own problems have no cluster, so they are recorded in the first one. */
-const CLUSTERLESS_CODES: ReadonlySet<string> = new Set<FindingCode>(['store-hangs', 'clock-not-set', 'watch-incomplete']);
+const CLUSTERLESS_CODES: ReadonlySet<string> = new Set(
+  codesWhere(({ scope, notify }) => (scope === 'daemon' || scope === 'daemon-host') && notify !== 'never'),
+);
 /** Alertmanager gets each alert every few minutes, which must not cause as many writes to etcd. */
 const REWRITE_INTERVAL_MS = HOUR_MS;
 /** On shutdown, etcd and then the state directory each get this long. */
