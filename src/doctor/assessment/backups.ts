@@ -3,6 +3,7 @@
  * that takes the backups fills its own.
  */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { evaluateBackups } from '../backups/evaluate.ts';
 import type { BackupFacts } from '../backups/facts.ts';
@@ -10,9 +11,6 @@ import { forWatchedCluster } from '../backups/watched-cluster.ts';
 import type { Finding } from '../types.ts';
 import { evaluateGaps } from './change-log.ts';
 import type { HostBackupFacts } from './facts.ts';
-
-/** Only the active daemon copies to a store and drills it. */
-const UPKEEP_CODES: ReadonlySet<Finding['code']> = new Set(['copies-missing', 'base-backup-missing', 'drill-overdue']);
 
 /** Returns the facts that one inventory provides. */
 export function listedFactsOf(inventory: BackupInventory): Omit<BackupFacts, 'drills'> {
@@ -58,7 +56,7 @@ function laggingDirectoriesOf({ inventory }: BackupFacts): string[] {
 function isAboutIdleDirectory({ code, subject }: Finding, facts: HostBackupFacts): boolean {
   const { inventory, newest } = facts;
   if (inventory === undefined || subject === undefined || !idleDirectoriesOf(facts).includes(subject)) return false;
-  if (UPKEEP_CODES.has(code)) return true;
+  if (FINDINGS[code].behavior.scope === 'upkeep') return true;
   // The newest backup of an idle directory is an old one.
   return code === 'verification-failed' && inventory.verification.failed.some(({ id, store }) => store === subject && id !== newest?.id);
 }
