@@ -1,13 +1,8 @@
 /** Defines the alerts on doctor findings. */
-import { BACKUP_FINDINGS } from '../../src/telemetry/findings/backups.ts';
-import { CERTIFICATE_FINDINGS } from '../../src/telemetry/findings/certificates.ts';
-import { FINDINGS, type FindingCode } from '../../src/telemetry/findings/findings.ts';
-import { LEADERSHIP_FINDINGS } from '../../src/telemetry/findings/leadership.ts';
-import { MEMBER_FINDINGS } from '../../src/telemetry/findings/members.ts';
-import { QUOTA_FINDINGS } from '../../src/telemetry/findings/quota.ts';
+import type { Behavior } from '../../src/telemetry/findings/behavior.ts';
+import { codesWhere, FINDINGS, type FindingCode } from '../../src/telemetry/findings/findings.ts';
 import { reported } from './alerts-backups.ts';
 import type { Alert, AlertGroup } from './types.ts';
-import { RECOVERY_FINDINGS } from '../../src/telemetry/findings/recovery.ts';
 
 const EXPIRES = 'etcd_warden_certificate_expires_timestamp_seconds';
 const DAY_S = 86_400;
@@ -63,42 +58,25 @@ const METRIC_ALERTS: readonly Alert[] = [
   },
 ];
 
-/** A standby may be the only daemon that sees the disk of a member, or uses the load balancer of its host. */
-const ANY_HOST_ALERTS: readonly Alert[] = (['member-disk-low', 'member-disk-filling', 'endpoint-silent'] as const).map((code) => ({
-  ...alertOn(code),
-  expr: `max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`,
-  after: '5m',
-}));
-
-/** The daemon can report these findings. The others require `--upgrade`, or a manual run that tests the stores. */
-const SCHEDULED_FINDINGS: readonly FindingCode[] = [
-  ...keysOf(LEADERSHIP_FINDINGS),
-  ...keysOf(MEMBER_FINDINGS),
-  ...keysOf(RECOVERY_FINDINGS),
-  ...keysOf(QUOTA_FINDINGS),
-  ...keysOf(CERTIFICATE_FINDINGS),
-  ...keysOf(BACKUP_FINDINGS).filter((code) => !['store-refuses', 'root-role-missing', 'writes-left-behind'].includes(code)),
-  // Other causes on a host accompany a member that is down, which has its alert.
-  'recovery-unfinished',
-  'release-loses-data',
-  'stored-members-differ',
-];
-
-/** These findings are about a daemon, not about one of its clusters. */
-const PROCESS_FINDINGS: readonly FindingCode[] = ['store-hangs', 'clock-not-set', 'stopping'];
-
-function keysOf<Code extends FindingCode>(topic: Readonly<Record<Code, unknown>>): Code[] {
-  return Object.keys(topic) as Code[];
-}
-
 /** @param others the alerts that already cover a finding */
 export function doctorAlerts(others: readonly Alert[]): AlertGroup {
-  const known = new Set([...others, ...METRIC_ALERTS, ...ANY_HOST_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
-  const alerts = SCHEDULED_FINDINGS.filter((code) => !known.has(code)).map(alertOn);
+  const known = new Set([...others, ...METRIC_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
+  const uncovered = (matches: (behavior: Behavior) => boolean): FindingCode[] => codesWhere(matches).filter((code) => !known.has(code));
+  const isOfProcess = ({ scope }: Behavior): boolean => scope === 'daemon' || scope === 'daemon-host';
+
+  const ofHosts = uncovered(({ alert, scope }) => alert === 'any-daemon' && scope === 'host');
+  const seenByAnyHost = uncovered((each) => each.alert === 'any-daemon' && each.scope !== 'host' && !isOfProcess(each));
+  const seenByActive = uncovered((each) => each.alert === 'active-daemon' && !isOfProcess(each));
+  const ofProcess = uncovered((each) => each.alert !== 'none' && isOfProcess(each));
   return {
     name: 'etcd-warden-doctor',
     title: 'Doctor findings',
-    alerts: [...METRIC_ALERTS, ...ANY_HOST_ALERTS, ...alerts, ...PROCESS_FINDINGS.map(alertOnProcess)],
+    alerts: [
+      ...METRIC_ALERTS,
+      ...[...ofHosts, ...seenByAnyHost].map(alertOnAnyDaemon),
+      ...seenByActive.map(alertOn),
+      ...ofProcess.map(alertOnProcess),
+    ],
   };
 }
 
@@ -112,6 +90,10 @@ function alertOn(code: FindingCode): Alert {
     severity: verdict === 'bad' ? 'critical' : 'warning',
     summary: `Cluster {{ $labels.cluster }}: ${title}`,
   };
+}
+
+function alertOnAnyDaemon(code: FindingCode): Alert {
+  return { ...alertOn(code), expr: `max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`, after: '5m' };
 }
 
 function alertOnProcess(code: FindingCode): Alert {

@@ -12,15 +12,16 @@ import { RECOVERY_FINDINGS } from './recovery.ts';
 import type { FindingRow, FindingText } from './types.ts';
 import { UPGRADE_FINDINGS } from './upgrade.ts';
 
+/** The generated alerts have this order. */
 const TABLE = {
   ...LEADERSHIP_FINDINGS,
   ...MEMBER_FINDINGS,
-  ...HOST_FINDINGS,
   ...RECOVERY_FINDINGS,
   ...QUOTA_FINDINGS,
   ...CERTIFICATE_FINDINGS,
-  ...UPGRADE_FINDINGS,
   ...BACKUP_FINDINGS,
+  ...HOST_FINDINGS,
+  ...UPGRADE_FINDINGS,
   ...LOG_FINDINGS,
   ...DAEMON_FINDINGS,
 } satisfies Readonly<Record<string, FindingRow>>;
