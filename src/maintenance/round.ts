@@ -32,8 +32,8 @@ export interface RoundOptions {
 const MAX_ACTIONS = 64;
 /** How many times the cluster may change between a plan and its step. */
 const MAX_STALE_PLANS = 5;
-/** These refusals clear automatically soon after a step, for example when an election finishes. */
-const TRANSIENT_RULES: ReadonlySet<Rule> = new Set([
+/** These refusals clear automatically soon after a step, for example when an election finishes, so a round waits for them. */
+const SETTLING_RULES: ReadonlySet<Rule> = new Set([
   'leader-unclear',
   'no-quorum',
   'member-slow',
@@ -222,7 +222,7 @@ async function probe({ context }: RoundOptions): Promise<Observation> {
 }
 
 function hasTransientObstacle({ complete, refusals, frozenElsewhere: defragmentingElsewhere }: Plan): boolean {
-  return !complete && (defragmentingElsewhere === true || refusals.some(({ rule }) => TRANSIENT_RULES.has(rule)));
+  return !complete && (defragmentingElsewhere === true || refusals.some(({ rule }) => SETTLING_RULES.has(rule)));
 }
 
 /** Returns the settle time before the next member. While the cluster rejects writes, only an explicitly configured settle time applies. */

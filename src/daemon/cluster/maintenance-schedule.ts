@@ -56,7 +56,7 @@ const MIN_REPLAN_DELAY_MS = 10_000;
 const INITIAL_RETRY_DELAY_MS = 30_000;
 const MAX_RETRY_DELAY_MS = 10 * 60_000;
 /** These refusals clear when other work finishes. The planner cannot predict when, so the daemon retries. */
-const TRANSIENT_RULES: ReadonlySet<Rule> = new Set<Rule>([
+const RETRIED_RULES: ReadonlySet<Rule> = new Set<Rule>([
   'lock-elsewhere',
   'own-read',
   'foreign-snapshot',
@@ -275,7 +275,7 @@ export class MaintenanceSchedule {
     this.#error = undefined;
     const { outcome, actions, failure, refusals, againMs } = round;
     if (againMs !== undefined) this.#replanMs = Math.max(againMs, nowMs + MIN_REPLAN_DELAY_MS);
-    const isTransient = outcome === 'refused' && refusals.some(({ rule }) => TRANSIENT_RULES.has(rule));
+    const isTransient = outcome === 'refused' && refusals.some(({ rule }) => RETRIED_RULES.has(rule));
     this.#attempts = isTransient ? this.#attempts + 1 : 0;
     // After a failed round, the planner determines how long to back off, so run it again soon.
     if (isTransient || outcome === 'failed') this.#retryLater(Math.max(1, this.#attempts));
