@@ -5,6 +5,11 @@ export function hasCompleteCopy({ copies }: Backup, store: string): boolean {
   return copies.some((copy) => copy.store === store && copy.manifest === 'present' && copy.data === 'present');
 }
 
+/** Whether some store lists all files of the backup. The files may still be damaged. */
+export function isComplete({ copies }: Backup): boolean {
+  return copies.some(({ manifest, data }) => manifest === 'present' && data === 'present');
+}
+
 /** Returns the stores from which the backup can be read. Stores with a verified copy come first. */
 export function sourcesOf(backup: Backup): string[] {
   const complete = backup.copies.filter(({ store, check }) => hasCompleteCopy(backup, store) && check?.outcome !== 'failed');

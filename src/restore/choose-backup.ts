@@ -1,6 +1,7 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
 import { isAccepted } from '../catalog/generations/states.ts';
-import { defectOf, isComplete, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
+import { isComplete } from '../catalog/copies.ts';
+import { defectOf, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
 import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
