@@ -6,7 +6,8 @@ import { parseKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
 import { DAY_MS } from '../util/units.ts';
 import { shortList } from '../util/plural.ts';
-import { isImported, type Backup, type Catalog } from './types.ts';
+import { backupsFor, countsFor, newestFor } from './choice/selectors.ts';
+import type { Backup, Catalog } from './types.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
@@ -19,9 +20,8 @@ const MAX_LISTED_CANDIDATES = 5;
 /**
  * Resolves a reference to a backup. `reference` can be:
  * - an ID or an ID prefix.
- * - `latest`: the newest backup with a verified copy, or else the newest with an intact copy. Newest is by time,
- *   because a restore takes the cluster back to a lower revision. Imported backups count only if there are no others,
- *   and backups of a superseded cluster or a lagging survivor never do.
+ * - `latest`: the newest backup for reading, as choice/purposes.ts defines it. Newest is by time, because a restore takes
+ *   the cluster back to a lower revision.
  * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it includes a time zone: like `latest`, but
  *   limited to backups that started by the end of that day, minute or second. So `10:00` finds the backup that was
  *   scheduled for 10:00.
@@ -31,16 +31,14 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
   const { cluster, backups } = catalog;
   if (reference === 'latest') {
     requireLatestWithData(catalog);
-    const own = backups.filter((backup) => !isImported(backup));
-    return newestOf(own.some(({ state }) => state !== 'damaged') ? own : backups, catalog, '');
+    const hasOwnBackup = backupsFor('own', backups).some((backup) => countsFor('intact', backup));
+    return requireFound(newestFor(hasOwnBackup ? 'read-latest' : 'read-by-time', backups), catalog, '');
   }
   const untilMs = periodOf(reference)?.untilMs;
-  if (untilMs !== undefined)
-    return newestOf(
-      backups.filter((backup) => latestMs(backup) < untilMs),
-      catalog,
-      ` from ${reference} or earlier`,
-    );
+  if (untilMs !== undefined) {
+    const newest = newestFor('read-by-time', backups, (backup) => latestMs(backup) < untilMs);
+    return requireFound(newest, catalog, ` from ${reference} or earlier`);
+  }
   const matches = reference === '' ? [] : backups.filter(({ id }) => id.startsWith(reference));
   const exact = matches.find(({ id }) => id === reference) ?? (matches.length === 1 ? matches[0] : undefined);
   if (exact !== undefined) return exact;
@@ -98,12 +96,7 @@ export function unsignedBackups({ backups, anomalies }: Pick<Catalog, 'backups' 
   return [...new Set(ids)].filter((id) => !backups.some((backup) => backup.id === id)).sort();
 }
 
-function newestOf(backups: readonly Backup[], catalog: Catalog, period: string): Backup {
-  const counting = backups.filter(
-    ({ supersededBy, behind, emptiedAfter }) => supersededBy === undefined && behind === undefined && emptiedAfter === undefined,
-  );
-  const found =
-    counting.findLast(({ copies }) => copies.some(({ verified }) => verified)) ?? counting.findLast(({ state }) => state !== 'damaged');
+function requireFound(found: Backup | undefined, catalog: Catalog, period: string): Backup {
   if (found !== undefined) return found;
   const { cluster } = catalog;
   throw nothingFound(
