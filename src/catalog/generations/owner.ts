@@ -1,6 +1,7 @@
 /** Decides whose catalog it is. A listing assumes the current generation; identify.ts can measure it instead. */
 import { supersededBy } from '../../format/succession.ts';
-import { type Backup, type Catalog, isImported } from '../types.ts';
+import { backupsFor } from '../choice/selectors.ts';
+import type { Backup, Catalog } from '../types.ts';
 import { isAnnounced, isRestore } from './announcements.ts';
 import { currentGeneration, isAccepted, isClone } from './states.ts';
 import { relativesOf, successionsOf } from './successions.ts';
@@ -60,10 +61,9 @@ export function backupsOfCluster(
   const besideCurrent = catalog.generations.slice(0, -1).find(({ id }) => isIdentifiedAs(catalog.owner, id));
   if (besideCurrent !== undefined) return catalog.backups.filter(({ generationId }) => generationId === besideCurrent.id);
 
-  const candidates = catalog.backups.filter((backup) => !isImported(backup) && backup.clone !== true);
   const hasRelatives = clusterId !== undefined && relativesOf(catalog, clusterId).size > 0;
-  if (hasRelatives) return candidates.filter(({ manifest }) => manifest.clusterId === clusterId);
-  return candidates.filter((backup) => backup.supersededBy === undefined);
+  if (hasRelatives) return backupsFor('related', catalog.backups).filter(({ manifest }) => manifest.clusterId === clusterId);
+  return backupsFor('current', catalog.backups);
 }
 
 /** The backup of an unaccepted cluster must not lock out a member of the accepted one that has lost its quorum. */
