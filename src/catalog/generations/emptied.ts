@@ -5,6 +5,7 @@
 import { refused } from '../../errors.ts';
 import type { Manifest } from '../../format/types.ts';
 import { count } from '../../util/plural.ts';
+import { countsFor, newestFor } from '../choice/selectors.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
 import { type EmptiedCluster, howToResolveEmptied } from './emptied-advice.ts';
 
@@ -23,7 +24,7 @@ export function withEmptiedMarked(backups: readonly Backup[], confirmed: Readonl
     if (isImported(backup)) return backup;
     const before = confirmed.has(generationId) ? undefined : withData.findLast((backup) => backup.generationId !== generationId);
     if (before !== undefined && hasLostData(backup.manifest, before.manifest)) return { ...backup, emptiedAfter: before.id };
-    if (isRestorable(backup)) withData.push(backup);
+    if (countsFor('data-loss', backup)) withData.push(backup);
     return { ...backup, emptiedAfter: undefined };
   });
 }
@@ -42,10 +43,6 @@ function hasRestartedRevisions(later: DataSize, earlier: DataSize): boolean {
   return BigInt(later.revision) * 2n < BigInt(earlier.revision);
 }
 
-function isRestorable({ supersededBy, behind, copies }: Backup): boolean {
-  return supersededBy === undefined && behind === undefined && copies.some(({ verified }) => verified);
-}
-
 export interface DataLoss {
   readonly cluster: string;
   readonly emptied: Backup;
@@ -60,7 +57,7 @@ export function dataLossOf({ cluster, backups }: Pick<Catalog, 'backups' | 'clus
 
 /** @returns undefined unless the newest backup is of an emptied cluster */
 export function newestDataLossOf(catalog: Pick<Catalog, 'backups' | 'cluster'>): DataLoss | undefined {
-  const newest = catalog.backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined);
+  const newest = newestFor('current', catalog.backups);
   return dataLossOf(catalog, newest);
 }
 
@@ -89,7 +86,7 @@ function describeKeys({ id, manifest: { time, keyCount, empty } }: Backup): stri
  * @throws WardenError `refused` if the newest backup is of an emptied cluster
  */
 export function requireLatestWithData(catalog: Pick<Catalog, 'backups' | 'cluster'>, survivor?: Survivor): void {
-  const newest = catalog.backups.findLast((backup) => !isImported(backup) && isRestorable(backup));
+  const newest = newestFor('data-loss', catalog.backups);
   const loss = dataLossOf(catalog, newest);
   if (loss === undefined) return;
   // A member that kept its data is still the newest source, even if the others have started empty.
