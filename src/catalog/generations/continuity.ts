@@ -2,6 +2,7 @@
  * Decides from its ID and its counters whether a running cluster continues a generation. Equal IDs prove little, so a
  * backup also compares the records of its snapshot: see refineAssignment in assignment.ts.
  */
+import { backupsFor } from '../choice/selectors.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { isAnnounced } from './announcements.ts';
 import { generationFor } from './owner.ts';
@@ -31,8 +32,7 @@ export function detectGeneration(
 export function newGenerationReason(observed: ObservedCluster, generation: Generation, backups: readonly Backup[]): string | undefined {
   if (observed.clusterId !== generation.clusterId)
     return `the cluster ID is ${observed.clusterId}, but the last backups are from cluster ${generation.clusterId}`;
-  // The revision and raft state of a suspect backup may be as damaged as its data.
-  for (const { id, manifest } of backups.filter(({ suspect }) => suspect === undefined)) {
+  for (const { id, manifest } of backupsFor('reference', backups)) {
     if (observed.revision < BigInt(manifest.revision))
       return `history moved back: the cluster is at revision ${observed.revision}, but backup ${id} is at ${manifest.revision}`;
     // After a restore with the same token and bumped revisions, only the raft term is lower.
