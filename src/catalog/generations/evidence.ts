@@ -2,6 +2,7 @@
  * Decides whose retention rules a process has. Two kinds of evidence can show that the backups have another owner: the
  * cluster at the endpoints that the user gave, and a refusal on this host. Without either, the stores alone decide.
  */
+import { newestFor } from '../choice/selectors.ts';
 import type { Catalog } from '../types.ts';
 import { isAnnounced } from './announcements.ts';
 import { newGenerationReason } from './continuity.ts';
@@ -61,7 +62,7 @@ async function compareHistory(catalog: Catalog, generation: Generation, cluster:
   const unrelated = (reason: string): Relation => ({ kind: 'unrelated', clusterId, reason });
   const continues = { kind: 'continues', clusterId, generationId: generation.id } as const;
   const backups = catalog.backups.filter(({ generationId }) => generationId === generation.id);
-  const newest = backups.findLast(({ suspect }) => suspect === undefined);
+  const newest = newestFor('reference', backups);
   if (live === undefined || newest === undefined) return { ...continues, hasMatchingRecords: false };
 
   const movedBack = newGenerationReason(live, generation, backups);
