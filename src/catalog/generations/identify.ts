@@ -1,5 +1,6 @@
 /** Finds out which generation a running cluster continues, if several clusters may write to its name. */
 import type { Manifest } from '../../format/types.ts';
+import { newestFor } from '../choice/selectors.ts';
 import type { Catalog } from '../types.ts';
 import { isAnnounced } from './announcements.ts';
 import { newGenerationReason } from './continuity.ts';
@@ -53,7 +54,7 @@ function candidatesOf(catalog: Catalog, clusterId: string): Generation[] {
 function matchByCounters({ backups }: Catalog, generation: Generation, cluster: ObservedCluster): Match | undefined {
   const own = backups.filter(({ generationId }) => generationId === generation.id);
   if (newGenerationReason(cluster, generation, own) !== undefined) return undefined;
-  const newest = own.findLast(({ suspect }) => suspect === undefined) ?? own.at(-1);
+  const newest = newestFor('reference', own) ?? own.at(-1);
   return newest && { generation, head: newest.manifest };
 }
 
