@@ -1,4 +1,5 @@
 /** Refuses the backup of a clone: one that the stores have recorded, or one whose original still responds. */
+import { newestFor } from '../choice/selectors.ts';
 import type { Catalog } from '../types.ts';
 import { isRestore, pendingAnnouncementOf } from './announcements.ts';
 import type { HistoryRequest } from './assignment.ts';
@@ -54,7 +55,7 @@ export async function findRunningOriginal(catalog: Catalog, source: BackupSource
   const { observed, members, endpoints } = source;
   const current = currentGeneration(catalog.generations);
   if (current?.state !== 'active') return undefined;
-  const last = catalog.backups.findLast(({ generationId, suspect }) => generationId === current.id && suspect === undefined);
+  const last = newestFor('reference', catalog.backups, ({ generationId }) => generationId === current.id);
   const sender = last?.manifest.member;
   if (last === undefined || sender === undefined || endpoints.includes(sender.endpoint)) return undefined;
 
