@@ -1,4 +1,5 @@
 /** Tells other commands which clusters the generations stand for: their IDs and their sizes. */
+import { newestFor } from '../choice/selectors.ts';
 import type { Catalog } from '../types.ts';
 import { announcementsIn, isAnnounced, isRestore } from './announcements.ts';
 import { generationFor } from './owner.ts';
@@ -50,7 +51,7 @@ export function votersBeforeRestore(catalog: Known & Pick<Catalog, 'owner'>, clu
   if (!isRightCluster) return undefined;
   const earlier = isBackedUp ? generations.slice(0, generations.indexOf(generation)) : generations;
   const earlierIds = new Set(earlier.map(({ id }) => id));
-  return backups.findLast(({ generationId, supersededBy }) => earlierIds.has(generationId) && supersededBy === undefined)?.manifest.voters;
+  return newestFor('generations', backups, ({ generationId }) => earlierIds.has(generationId))?.manifest.voters;
 }
 
 /** Returns the most voters that a backup recorded in the last generation of each cluster, by cluster ID. */
