@@ -2,7 +2,8 @@
  * An operator can accept a running cluster before its first backup. Until that backup, the old cluster can take more,
  * whose writes `accept-cluster` has not shown. Pure.
  */
-import { type Backup, type Catalog, isImported } from '../types.ts';
+import { backupsFor } from '../choice/selectors.ts';
+import type { Backup, Catalog } from '../types.ts';
 import { announcedStartOf, firstBackupsOf } from './announcements.ts';
 import { factsOfKind } from './facts.ts';
 import { isAccepted } from './states.ts';
@@ -11,7 +12,7 @@ type Listed = Pick<Catalog, 'backups' | 'facts' | 'generations'>;
 
 /** IDs start with their time. With the highest one, no listed backup can pass for a later one, whatever the clocks say. */
 export function highestBackupId({ backups }: Pick<Catalog, 'backups'>): string | undefined {
-  const ids = backups.filter((backup) => !isImported(backup)).map(({ id }) => id);
+  const ids = backupsFor('own', backups).map(({ id }) => id);
   return ids.toSorted().at(-1);
 }
 
