@@ -2,7 +2,8 @@
 import { filesGapOf } from '../format/files-gap.ts';
 import { noQuorumWarningOf } from '../format/no-quorum.ts';
 import type { Manifest } from '../format/types.ts';
-import { type Backup, type Catalog, isImported } from './types.ts';
+import { backupsFor } from './choice/selectors.ts';
+import type { Backup, Catalog } from './types.ts';
 
 export const LAPSES = ['encryption-stopped', 'signing-stopped', 'host-files-stopped'] as const;
 
@@ -36,7 +37,7 @@ export function hasLapse({ manifest }: Backup, code: Lapse['code']): boolean {
  * of the last protected backup, and end with a backup that was taken without them.
  */
 export function lapsesOf(earlier: readonly Backup[], { encrypted, signed, files }: Safeguards): Lapse[] {
-  const own = earlier.filter((backup) => !isImported(backup));
+  const own = backupsFor('own', earlier);
   const previous = own.at(-1);
   if (previous === undefined) return [];
   const lapses: Lapse[] = [];
@@ -66,7 +67,7 @@ export function lastOfTheirKind(
   { backups, generations }: Pick<Catalog, 'backups' | 'generations'>,
   copiesOf: (backup: Backup) => Backup['copies'],
 ): { readonly id: string; readonly reason: string }[] {
-  const present = backups.filter((backup) => !isImported(backup) && copiesOf(backup).length > 0);
+  const present = backupsFor('own', backups).filter((backup) => copiesOf(backup).length > 0);
   const filesOf = (backup: Backup): Manifest['files'] =>
     copiesOf(backup).some(({ files }) => files !== 'missing') ? backup.manifest.files : undefined;
   return generations.flatMap(({ id: generationId, isReleased }) => {
