@@ -7,6 +7,7 @@ import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
+import { newestFor } from './choice/selectors.ts';
 import type { Store } from '../store/types.ts';
 import { type NewFact, storedFieldsOf } from './generations/facts.ts';
 import type { Backup, Catalog } from './types.ts';
@@ -96,7 +97,7 @@ export async function releaseBackup(
     await dateAfterStoredChecks(['hold', 'release'], stores, { cluster, id }, context),
   );
   const { clusterId } = manifest;
-  const newest = backups.findLast((each) => each.generationId === generationId && each.copies.some(({ verified }) => verified));
+  const newest = newestFor('restorable', backups, (each) => each.generationId === generationId);
   if (generationId === generations.at(-1)?.id || newest?.id !== id) return { outcomes, releasedGeneration: undefined };
   const released = await writeGenerationFact(stores, cluster, { kind: 'release', generationId, clusterId, reason: `with ${id}` }, context);
   return { outcomes: [...outcomes, ...released], releasedGeneration: generationId };
