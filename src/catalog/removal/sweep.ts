@@ -4,6 +4,7 @@
  */
 import { parseKey } from '../../format/object-keys.ts';
 import { timeOfId } from '../../format/ids.ts';
+import { isRestorableFrom } from '../choice/selectors.ts';
 import type { Store, SweepReport } from '../../store/types.ts';
 import { sourcesOf } from '../copies.ts';
 import type { Clearance } from './clearance.ts';
@@ -159,9 +160,7 @@ function idsWithFilesForOthers({ backups }: Catalog, store: string): ReadonlySet
 
 function newestVerified({ backups }: Catalog, store: string, nowMs: number): Backup | undefined {
   // A backup from a clock that was ahead would make everything else seem older.
-  return backups.findLast(
-    ({ copies, doubt, timeMs }) => copies.some((copy) => copy.store === store && copy.verified) && doubt === undefined && timeMs <= nowMs,
-  );
+  return backups.findLast((backup) => isRestorableFrom(store, backup) && backup.doubt === undefined && backup.timeMs <= nowMs);
 }
 
 /**
