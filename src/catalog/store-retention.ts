@@ -1,5 +1,6 @@
 /** Tells the copies that a store lacks from those that its retention rules do not keep. It needs no saved state. */
 import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
+import { countsFor, isRestorableFrom } from './choice/selectors.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import { isIntendedFor, sourcesOf } from './copies.ts';
 import { isRetiredOn } from './lifecycle/retired.ts';
@@ -21,12 +22,7 @@ export function wantedOn(catalog: Catalog, store: string, policy: ClusterPolicy,
     !hasManifest(backup, store) && sourcesOf(backup).some((other) => longestKeptMs(policyOn(policy, other)) > longestKeptMs(own));
   return wantedBackups({
     ...retentionView(catalog, store),
-    backups: obtainable.map((backup) =>
-      retentionBackup(
-        backup,
-        backup.copies.some(({ verified }) => verified),
-      ),
-    ),
+    backups: obtainable.map((backup) => retentionBackup(backup, countsFor('restorable', backup))),
     pins: [
       ...obtainable.filter((backup) => backup.held !== undefined && !isKeptLonger(backup)).map(({ id }) => ({ id, reason: 'held' })),
       ...lastOfTheirKind({ ...catalog, backups: obtainable }, ({ copies }) => copies.filter(({ manifest }) => manifest === 'present')),
@@ -42,7 +38,7 @@ export function withPrunedCopies(catalog: Catalog, policy: ClusterPolicy): Catal
   if (stores.size === 0) return catalog;
   const known = new Map(
     Array.from(stores, (store) => {
-      const newest = catalog.backups.findLastIndex(({ copies }) => copies.some((copy) => copy.store === store && copy.verified));
+      const newest = catalog.backups.findLastIndex((backup) => isRestorableFrom(store, backup));
       return [store, { newest, wanted: wantedOn(catalog, store, policy) }];
     }),
   );
