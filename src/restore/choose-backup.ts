@@ -1,9 +1,10 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
+import { backupsFor, countsFor, newestFor } from '../catalog/choice/selectors.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { isComplete } from '../catalog/copies.ts';
 import { defectOf, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
-import { isImported, type Backup, type Catalog } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
 import { clusterText } from '../util/names.ts';
 import { formatDuration, HOUR_MS } from '../util/units.ts';
@@ -38,7 +39,7 @@ export interface ChosenBackup {
 const MAX_LISTED = 3;
 
 /**
- * An imported, superseded, lagging, emptied, suspect or unverified backup is chosen only if the user specifies its ID.
+ * A backup with a mark is chosen only if the user specifies its ID.
  * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `refused`, `revision-compacted`, `revision-future`
  */
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
@@ -77,7 +78,7 @@ export function newestGoodBackup(catalog: Catalog): Backup {
 }
 
 function newestEligible(catalog: Catalog, candidates: readonly Backup[], condition: string): Backup {
-  const found = candidates.findLast(isEligible);
+  const found = newestFor('restore', candidates);
   if (found !== undefined) return found;
   const complete = candidates.findLast(isComplete);
   const hint =
@@ -112,7 +113,7 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
   const period = requirePeriod(time);
   const requestedMs = requestedTimeMs(time, now);
   const untilMs = named ? period.untilMs : requestedMs + 1;
-  const own = catalog.backups.filter((backup) => !isImported(backup));
+  const own = backupsFor('own', catalog.backups);
   const [first] = own;
   if (first === undefined) throw noBackup(catalog);
   const before = own.filter((backup) => latestMs(backup, now.getTime()) < untilMs);
@@ -240,10 +241,10 @@ export function explainChoice(
       throw new WardenError('revision-compacted', `revision ${revision} is compacted in ${id}`, { hint });
     throw new WardenError('revision-future', `revision ${revision} is newer than the latest revision in ${id}`, { hint });
   }
-  const own = catalog.backups.filter((each) => !isImported(each));
-  const skipped = candidates.slice(candidates.indexOf(backup) + 1).filter((each) => !isImported(each));
-  const newest = own.findLast(({ supersededBy, emptiedAfter }) => supersededBy === undefined && emptiedAfter === undefined);
-  const counts = !isImported(backup) && backup.supersededBy === undefined && backup.emptiedAfter === undefined;
+  const own = backupsFor('own', catalog.backups);
+  const skipped = backupsFor('own', candidates.slice(candidates.indexOf(backup) + 1));
+  const newest = newestFor('point-in-time', catalog.backups);
+  const counts = countsFor('point-in-time', backup);
   const otherGeneration = newest !== undefined && counts && newest.generationId !== backup.generationId;
   return {
     backup,
