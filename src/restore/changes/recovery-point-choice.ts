@@ -1,4 +1,5 @@
 /** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { isEligible } from '../../catalog/eligible.ts';
 import { findBackup, periodOf } from '../../catalog/find.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
@@ -15,7 +16,7 @@ import {
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
 import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { dataTimeMs, firstRevision, isChosenByTime } from '../../changes/recovery-window.ts';
+import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice } from '../choose-backup.ts';
@@ -204,7 +205,7 @@ function chooseByRevision(
   historyOf: (generationId: string) => History,
   options: ChooseRecoveryPointOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenRecoveryPoint },
 ): ChosenRecoveryPoint {
-  const counting = known.catalog.backups.filter(({ supersededBy }) => supersededBy === undefined);
+  const counting = backupsFor('generations', known.catalog.backups);
   const generationIds = [...new Set(counting.map((backup) => backup.generationId))].toReversed();
   for (const generationId of generationIds) {
     const { bases, segments } = historyOf(generationId);
@@ -232,7 +233,7 @@ async function chooseByTime(
 ): Promise<ChosenRecoveryPoint | undefined> {
   const timeMs = requestedTimeMs(time, options.now);
   // If the time of a backup is uncertain, so are the time marks of its revisions.
-  const own = known.catalog.backups.filter((backup) => isChosenByTime(backup) && backup.doubt === undefined);
+  const own = backupsFor('point-in-time', known.catalog.backups).filter(({ doubt }) => doubt === undefined);
   const generationId = own.findLast((backup) => backup.timeMs <= timeMs)?.generationId;
   if (generationId === undefined) return undefined;
   const history = historyOf(generationId);
