@@ -1,4 +1,5 @@
 /** Collects what a restore needs to validate the changes that it replays onto a backup. Pure. */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { RestorePath } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
@@ -26,8 +27,8 @@ export function recoveryPointOf(
     segments,
     revision,
     trust: known.trust,
-    later: known.backups.filter(
-      (backup) => backup.generationId === generationId && backup.suspect === undefined && BigInt(backup.manifest.revision) > newest,
+    later: backupsFor('reference', known.backups).filter(
+      (backup) => backup.generationId === generationId && BigInt(backup.manifest.revision) > newest,
     ),
     others: known.segments.filter(
       (each) =>
