@@ -1,8 +1,8 @@
 /** Collects the candidates from which lost data could be recovered. This module only reads. */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { isEligible } from '../../catalog/eligible.ts';
-import { isImported, type Catalog } from '../../catalog/types.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -45,7 +45,7 @@ export function survivorsIn({ members, quorum }: Pick<ClusterView, 'members' | '
 
 /** Returns the newest usable backup, and the latest point in time after it that the change log covers. */
 export function storedSources({ backups }: Pick<Catalog, 'backups'>, segments: readonly StoredSegment[]): DataSource[] {
-  const newest = backups.findLast((backup) => isEligible(backup) && !isImported(backup));
+  const newest = newestFor('restore', backups);
   if (newest === undefined) return [];
   const { id, generationId, manifest, asOfMs, copies } = newest;
   const backupIndex = manifest.history?.raftIndex;
