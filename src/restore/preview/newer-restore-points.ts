@@ -1,6 +1,6 @@
 /** Determines which newer data could be restored instead of the chosen data. This module is pure. */
-import { isEligible } from '../../catalog/eligible.ts';
-import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
+import { backupsFor } from '../../catalog/choice/selectors.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import { findRestorePath, restorableRanges } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { firstRevision, revisionClock } from '../../changes/recovery-window.ts';
@@ -22,7 +22,7 @@ export function newerRestorePoints(
   { backups }: Pick<Catalog, 'backups'>,
   segments: readonly StoredSegment[],
 ): NewerRestorePoint[] {
-  const usable = backups.filter((backup) => isEligible(backup) && !isImported(backup));
+  const usable = backupsFor('restore', backups);
   const newest = usable.at(-1)?.generationId ?? generationId;
   const pointInTime = lastRecorded(newest, usable, segments);
   const all = [
