@@ -1,6 +1,6 @@
 /** Opens a member's data, and offers the stored backups as bases for its raft log. */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
-import { isEligible } from '../../catalog/eligible.ts';
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, usageError } from '../../errors.ts';
 import { type NewestWrites, readNewestWrites } from '../from-member/continuity.ts';
@@ -30,8 +30,7 @@ export async function openMember(
 
 /** Lists the usable backups, newest first. */
 function basesIn(inputs: BackupInputs, context: JobContext): StoredBase[] {
-  // The log of a lagging member may continue no backup but its own.
-  const backups = inputs.catalog?.backups.filter((backup) => isEligible({ ...backup, behind: undefined })) ?? [];
+  const backups = backupsFor('raft-base', inputs.catalog?.backups ?? []);
   return backups.toReversed().map(({ id, manifest }) => ({
     id,
     clusterId: manifest.clusterId,
