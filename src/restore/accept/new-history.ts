@@ -1,4 +1,5 @@
 /** Checks whether the running cluster continues the stored backups, without taking a new backup. */
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
 import { isAnnounced } from '../../catalog/generations/announcements.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
@@ -32,7 +33,7 @@ export async function detectNewHistory(
   const reason = foreignHistoryReason(catalog, observedClusterOf(view), now.getTime());
   if (reason !== undefined) return { clusterId, reason };
   const current = generationFor(catalog, clusterId);
-  const newest = catalog.backups.findLast((backup) => backup.generationId === current?.id && backup.suspect === undefined);
+  const newest = newestFor('reference', catalog.backups, ({ generationId }) => generationId === current?.id);
   const [member] = chooseMembers(view, 'follower');
   if (newest === undefined || member === undefined || newest.manifest.clusterId !== clusterId) return undefined;
   const revision = await findLiveDifference(access, member.status.endpoint, newest.manifest, signal);
