@@ -1,11 +1,11 @@
 /** Finds the histories in the stores: the newest backup of a generation, and the change log after it. */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { isAccepted } from '../../catalog/generations/states.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import { unseenBackupsOf } from '../../catalog/generations/unseen.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
-import { holdsHistory } from '../../changes/newest-point.ts';
 import { readStoredChanges, type StoredChanges } from '../../changes/segments/stored-segments.ts';
 import { openGenerationsOf } from './account/generations.ts';
 import { undoneWithNewerData } from './account/undone.ts';
@@ -35,7 +35,7 @@ export async function listStoredData(catalog: Catalog, inputs: StoreInputs, sign
 
 /** Returns the newest backup of each history that no operator has given up, oldest first. */
 export function openBackupsOf(catalog: Catalog): Backup[] {
-  const counting = catalog.backups.filter((backup) => holdsHistory(backup) && backup.supersededBy === undefined);
+  const counting = backupsFor('lost-writes', catalog.backups);
   const unseen = unseenBackupsOf(catalog);
   const generations = catalog.generations.flatMap((generation) => {
     const newest = counting.findLast(({ generationId }) => generationId === generation.id);
@@ -56,7 +56,7 @@ export async function readUndoneCopies(stored: StoredData, keptRevision: bigint,
   const { catalog } = stored;
   const open = openBackupsOf(catalog).map((backup) => ({ clusterId: backup.manifest.clusterId, revision: lastRevisionOf(backup, stored) }));
   const copies = undoneWithNewerData(successionsOf(catalog), open, keptRevision).flatMap(({ successor, source }) => {
-    const first = catalog.backups.find((backup) => holdsHistory(backup) && backup.manifest.clusterId === successor);
+    const first = backupsFor('cluster-data', catalog.backups).find(({ manifest }) => manifest.clusterId === successor);
     return first === undefined ? [] : readStoredCopy(stored, first, BigInt(source.revision), signal);
   });
   return (await Promise.all(copies)).map((copy) => withHistory(copy, { remainsIn: 'that backup, which is of an undone recovery' }));
