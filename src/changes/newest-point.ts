@@ -1,4 +1,5 @@
 /** Finds the newest data that the stores have of one history. Pure. */
+import { newestFor } from '../catalog/choice/selectors.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { coverage, type Segment } from './segments/segments.ts';
 
@@ -16,7 +17,7 @@ export function holdsHistory(backup: Backup): boolean {
 
 /** The cluster may be superseded. */
 export function newestBackupOf({ backups }: Pick<Catalog, 'backups'>, clusterId: string): Backup | undefined {
-  return backups.findLast((backup) => holdsHistory(backup) && backup.manifest.clusterId === clusterId);
+  return newestFor('cluster-data', backups, ({ manifest }) => manifest.clusterId === clusterId);
 }
 
 /** Returns this backup with all of the change log that continues it. */
