@@ -1,7 +1,8 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
-import { isEligible, isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/eligible.ts';
+import { newestFor } from '../catalog/choice/selectors.ts';
+import { isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
-import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
@@ -102,7 +103,7 @@ async function readEvidence(member: LocalMember, probe: AddressProbe, context: R
   const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
   signal.throwIfAborted();
   const { membersOnDisk, staleMembers } = await readMembersOnDisk(member, disk, signal);
-  const newestBackup = inputs.catalog?.backups.findLast((each) => isEligible(each) && !isImported(each));
+  const newestBackup = newestFor('restore', inputs.catalog?.backups ?? []);
   const needsBackup = newestBackup !== undefined && !hasReached(newestBackup, member.identity?.clusterId, estimatedRevisionOf(disk));
   const [membersInBackup, configuredMembers] = await Promise.all([
     needsBackup ? readMembersOf(newestBackup, context) : [],
