@@ -1,5 +1,5 @@
 /** Collects the facts that advice is based on. */
-import { isEligible } from '../../catalog/eligible.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { currentGeneration } from '../../catalog/generations/states.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { withTimeout } from '../../util/timeouts.ts';
@@ -80,7 +80,7 @@ function unsearchedText(stores: readonly string[], catalog: SourceSearch['catalo
 /** Returns the backup that advice names, if it may lead back to one. */
 export async function collectBackupFacts({ by, stored }: CheckContext): Promise<KnownFacts> {
   const backups = by === 'schedule' ? undefined : await stored.read().catch(() => undefined);
-  return { newestBackup: backups?.catalog.backups.findLast(isEligible)?.id };
+  return { newestBackup: newestFor('restore', backups?.catalog.backups ?? [])?.id };
 }
 
 /** HashKV blocks writes on the member, so hashes are compared only if the members differ and no backup identifies the wrong one. */
