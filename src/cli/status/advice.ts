@@ -1,5 +1,5 @@
 /** Derives the next steps from the findings of `status`, using the same rules as `doctor`. */
-import { isEligible } from '../../catalog/eligible.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import type { JobContext } from '../../context.ts';
 import { advise, nextSteps } from '../../doctor/advice.ts';
 import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';
@@ -22,7 +22,7 @@ export async function adviseStatus(
   });
   const facts = await collectAdviceFacts({ cluster, view, context, maintenance: getMaintenance }, findings, {
     recorded: listed?.facts.disagreement,
-    newestBackup: listed?.catalog.backups.findLast(isEligible)?.id,
+    newestBackup: newestFor('restore', listed?.catalog.backups ?? [])?.id,
     ...newest,
   });
   const advised = advise(findings, facts);
