@@ -2,6 +2,7 @@
  * The recovery window: the points in time that backups and the change log can restore, and the gaps between them. It is
  * computed from the names of stored objects, so every host that can list the stores gets the same result.
  */
+import { backupsFor } from '../catalog/choice/selectors.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { compareBigints, partitionPoint } from '../util/values.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
@@ -51,7 +52,7 @@ type ListedSegment = Pick<Segment, 'generationId' | 'first' | 'last' | 'storedMs
 /** Returns undefined if no part of the change log is usable. */
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
   const all = generations.flatMap(({ id: generationId }) => {
-    const own = backups.filter((backup) => backup.generationId === generationId && isChosenByTime(backup));
+    const own = backupsFor('point-in-time', backups).filter((backup) => backup.generationId === generationId);
     return restorableRangesOf(
       generationId,
       own,
@@ -94,16 +95,16 @@ interface RestorableRange {
 }
 
 function restorableRangesOf(generationId: string, backups: readonly Backup[], segments: readonly ListedSegment[]): RestorableRange[] {
-  const bases = backups.filter(isBase).map(({ manifest }) => ({ revision: BigInt(manifest.revision), first: firstRevision(manifest) }));
+  const bases = backupsFor('restorable', backups).map(({ manifest }) => ({
+    revision: BigInt(manifest.revision),
+    first: firstRevision(manifest),
+  }));
   const covered = coverage(segments);
   const reaches = bases.map(({ revision, first }) => {
     const last = covered.find((span) => span.first <= revision + 1n && span.last > revision)?.last;
     return { first, last: last ?? revision, revision, recorded: last !== undefined };
   });
-  const clock = revisionClock(
-    backups.filter(({ suspect }) => suspect === undefined),
-    segments,
-  );
+  const clock = revisionClock(backupsFor('reference', backups), segments);
   // An idle cluster had its revision long before the backup, but `--at` needs a backup from before its time.
   const oldestBackupMs = backups.find(({ doubt }) => doubt === undefined)?.timeMs ?? 0;
   return coverage(reaches).map((range: RevisionRange) => {
