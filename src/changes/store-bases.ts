@@ -2,11 +2,12 @@
  * Each store with the change log must be able to restore the recovery window alone. Its retention rules do not know
  * that, so this finds the base backups that it lacks. Pure.
  */
+import { backupsFor, newestFor } from '../catalog/choice/selectors.ts';
 import { isIntendedFor, missingCopy, sourcesOf } from '../catalog/copies.ts';
 import { isRetiredOn } from '../catalog/lifecycle/retired.ts';
-import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';
-import { firstRevision, isBase, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
+import { firstRevision, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
 import { type KeptChanges, windowStart } from './retention.ts';
 import { coverage, type RevisionRange } from './segments/segments.ts';
 import { windowLimitsOf } from './window-limits.ts';
@@ -42,7 +43,7 @@ export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefin
  * could never be shortened.
  */
 function withNextBases(backups: readonly Backup[], { baseStores = [], holders = [], keepMs }: KeptChanges): readonly Backup[] {
-  const newest = backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined && isBase(backup));
+  const newest = newestFor('store-base', backups);
   if (newest === undefined || keepMs === undefined || baseStores.length === 0) return backups;
   const recent = backups.filter((backup) => backup.generationId === newest.generationId && newest.asOfMs - backup.asOfMs < keepMs / 2);
   const provided = new Set(recent.flatMap((backup) => [...sourcesOf(backup), ...(backup.baseFor ?? [])]));
@@ -92,9 +93,9 @@ export function lackingChanges(catalog: Catalog, changes: KeptChanges, nowMs: nu
 
 function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, nowMs: number): History[] {
   return [...Map.groupBy(all, ({ generationId }) => generationId)].flatMap(([generationId, segments]) => {
-    const bases = catalog.backups.flatMap((backup) => {
-      const { id, manifest, supersededBy, asOfMs: timeMs } = backup;
-      if (backup.generationId !== generationId || isImported(backup) || supersededBy !== undefined || !isBase(backup)) return [];
+    const bases = backupsFor('store-base', catalog.backups).flatMap((backup) => {
+      const { id, manifest, asOfMs: timeMs } = backup;
+      if (backup.generationId !== generationId) return [];
       return { id, backup, revision: BigInt(manifest.revision), first: firstRevision(manifest), good: true, timeMs };
     });
     const isReleased = catalog.generations.some((each) => each.id === generationId && each.isReleased);
