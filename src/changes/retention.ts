@@ -2,12 +2,13 @@
  * Retention for the change log. A backup is kept as long as a point in the recovery window needs it, and segments are
  * removed when no such point does.
  */
+import { backupsFor, isRestorableFrom } from '../catalog/choice/selectors.ts';
 import { isIdentifiedAs } from '../catalog/generations/owner.ts';
-import { type Catalog, isImported } from '../catalog/types.ts';
+import type { Catalog } from '../catalog/types.ts';
 import { type BaseBackup, neededBases } from '../retention/base-backups.ts';
 import { periodStart } from '../retention/period.ts';
 import { coverage, type Segment } from './segments/segments.ts';
-import { firstRevision, isBase, revisionClock } from './recovery-window.ts';
+import { firstRevision, revisionClock } from './recovery-window.ts';
 import { contestedIdsOf } from '../catalog/generations/successions.ts';
 import { foreignBackups } from '../catalog/generations/foreign.ts';
 
@@ -135,11 +136,11 @@ export function obsoleteDamagedSegments<S extends ListedSegment>(
 }
 
 function basesOn({ backups }: Catalog, store: string, generationId: string): BaseBackup[] {
-  return backups.flatMap((backup) => {
-    const { id, manifest, copies, suspect, asOfMs: timeMs } = backup;
+  return backupsFor('own', backups).flatMap((backup) => {
+    const { id, manifest, copies, asOfMs: timeMs } = backup;
     const copy = copies.find((each) => each.store === store);
-    if (backup.generationId !== generationId || isImported(backup) || copy?.manifest !== 'present' || copy.data !== 'present') return [];
-    const good = isBase({ suspect, copies: [copy] });
+    if (backup.generationId !== generationId || copy?.manifest !== 'present' || copy.data !== 'present') return [];
+    const good = isRestorableFrom(store, backup);
     return [{ id, revision: BigInt(manifest.revision), first: firstRevision(manifest), good, timeMs }];
   });
 }
@@ -160,11 +161,11 @@ export function windowStart(
   const { backups, generations } = catalog;
   const startMs = startOf(catalog, segments, keepMs, nowMs) - CLOCK_SKEW_MS;
   const later = generations.slice(generations.findIndex(({ id }) => id === generationId) + 1).map(({ id }) => id);
-  const isReplaced = backups.some(
-    (backup) => later.includes(backup.generationId) && !isImported(backup) && backup.doubt === undefined && backup.asOfMs <= startMs,
+  const isReplaced = backupsFor('own', backups).some(
+    (backup) => later.includes(backup.generationId) && backup.doubt === undefined && backup.asOfMs <= startMs,
   );
   if (isReplaced && !isIdentifiedAs(catalog.owner, generationId)) return undefined;
-  const own = backups.filter((backup) => backup.generationId === generationId && backup.suspect === undefined);
+  const own = backupsFor('reference', backups).filter((backup) => backup.generationId === generationId);
   return revisionClock(own, []).at(startMs) ?? 0n;
 }
 
