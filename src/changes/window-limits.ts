@@ -1,7 +1,8 @@
 /** Names the parts of the recovery window that `restore --at` may refuse: on this host, or from one store alone. Pure. */
+import { backupsFor } from '../catalog/choice/selectors.ts';
 import { sourcesOf } from '../catalog/copies.ts';
 import { unsignedBackups } from '../catalog/find.ts';
-import { type Backup, type Catalog, isImported, type Trust } from '../catalog/types.ts';
+import type { Backup, Catalog, Trust } from '../catalog/types.ts';
 import { timeOfId } from '../format/ids.ts';
 import { namedSignerOf } from '../format/sshsig.ts';
 import { recoveryWindow, type RecoveryWindow, type WindowLimit } from './recovery-window.ts';
@@ -23,7 +24,7 @@ export function windowLimitsOf(window: RecoveryWindow, catalog: Catalog, changes
 function unsignedLimitOf({ first, last }: RecoveryWindow, catalog: Catalog): WindowLimit | undefined {
   const { trust } = catalog;
   if (trust === undefined) return undefined;
-  const own = catalog.backups.filter((backup) => !isImported(backup) && backup.supersededBy === undefined);
+  const own = backupsFor('current', catalog.backups);
   const trustedTimes = own.filter((backup) => wasTakenWithTrustedKey(backup, trust)).map(({ timeMs }) => timeMs);
   const signedLaterTimes = own.filter((backup) => !wasTakenWithTrustedKey(backup, trust)).map(({ timeMs }) => timeMs);
   const unsignedTimes = unsignedBackups(catalog).flatMap((id) => timeOfId(id) ?? []);
