@@ -1,5 +1,6 @@
 /** Reads what a recorder must know about the cluster and its backups before it starts. */
 import { liveClusterOf } from '../probe-owner.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { identifyOwner } from '../../catalog/generations/identify.ts';
 import { detectGeneration, type DetectedGeneration } from '../../catalog/generations/continuity.ts';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
@@ -67,10 +68,7 @@ export async function readBackups(
   const generation = detectGeneration(identified, observed);
   if (generation.kind !== 'same') return { generation: generation.kind, backup: undefined };
   const { generationId } = generation;
-  const own = catalog.backups.filter(
-    (backup) => backup.generationId === generationId && backup.state !== 'damaged' && backup.suspect === undefined,
-  );
-  const newest = own.at(-1);
+  const newest = newestFor('readable', catalog.backups, (backup) => backup.generationId === generationId);
   return {
     generation: 'same',
     backup: newest && {
