@@ -11,6 +11,7 @@ import { createScratch } from '../archive/scratch.ts';
 import { createArchiveWriter } from '../archive/archive-writer.ts';
 import { createSpool } from '../archive/spool.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
+import { backupsFor } from '../catalog/choice/selectors.ts';
 import { hasCompleteCopy, sourcesOf } from '../catalog/copies.ts';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import { copySignatures, signObjects } from '../catalog/signing/sign-existing.ts';
@@ -95,8 +96,7 @@ export async function indexNewest(
     cache: catalogCache(context.config),
     timeoutMs: SLOW_STORE_TIMEOUT_MS,
   });
-  // The index of a suspect backup may be impossible to build, and would be retried forever.
-  const newest = backups.filter(({ state, suspect }) => state !== 'damaged' && suspect === undefined).slice(-NEWEST_INDEXED_BACKUPS);
+  const newest = backupsFor('readable', backups).slice(-NEWEST_INDEXED_BACKUPS);
   const lines: IndexLine[] = [];
   const unreachable = new Set<string>();
   for (const backup of newest.toReversed()) {
