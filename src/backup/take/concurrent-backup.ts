@@ -2,6 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
+import { isRestorableFrom } from '../../catalog/choice/selectors.ts';
 import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 
@@ -18,13 +19,10 @@ export function canReuseBackup(
 ): boolean {
   // Only a backup taken by this command records that the operator accepts the cluster.
   if (newest === undefined || accepts !== undefined) return false;
-  const { manifest, state, suspect, copies } = newest;
-  const isComplete = (store: string): boolean =>
-    copies.some((copy) => copy.store === store && copy.manifest === 'present' && copy.verified);
+  const { manifest, state } = newest;
   return (
     state === 'complete' &&
-    suspect === undefined &&
-    targetStoresOf({ backup }).every(isComplete) &&
+    targetStoresOf({ backup }).every((store) => isRestorableFrom(store, newest)) &&
     // An unreachable member may have had the newest revision.
     initialView.members.every(({ reachable }) => reachable) &&
     BigInt(manifest.revision) >= observedClusterOf(initialView).revision &&
