@@ -2,6 +2,7 @@
  * Chooses the source of a backup while members have diverged: a side that continues the backed-up history, and
  * otherwise the majority. The majority alone is not enough, because it may be the side that lost its data.
  */
+import { newestFor } from '../../../catalog/choice/selectors.ts';
 import { type Backup, type Catalog, isProved } from '../../../catalog/types.ts';
 import { WardenError } from '../../../errors.ts';
 import { labelOf } from '../../../etcd/cluster/cluster-view.ts';
@@ -24,7 +25,7 @@ export class SideChoice {
 
   constructor(sides: Divergence, { backups }: Pick<Catalog, 'backups'>, { generationId }: Pick<GenerationAssignment, 'generationId'>) {
     this.#sides = sides;
-    this.#reference = backups.findLast((backup) => backup.generationId === generationId && backup.suspect === undefined);
+    this.#reference = newestFor('reference', backups, (backup) => backup.generationId === generationId);
     const backedUp = BigInt(this.#reference?.manifest.revision ?? 0);
     this.#refuted = new Set(sides.filter(({ revision }) => revision < backedUp));
   }
