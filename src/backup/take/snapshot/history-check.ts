@@ -1,5 +1,6 @@
 /** Compares the records of a snapshot with those of the last backups. */
 import type { Bolt, Bucket } from '../../../boltdb/bolt.ts';
+import { backupsFor } from '../../../catalog/choice/selectors.ts';
 import { compareFingerprints, type Comparison, saltOf, takeFingerprints } from '../../../catalog/history/fingerprints.ts';
 import type { Backup, Catalog } from '../../../catalog/types.ts';
 import type { LastRecorded } from '../../../changes/last-recorded.ts';
@@ -182,9 +183,8 @@ function hasRestartedRaftLog({ revision, consistentIndex }: Head, before: Manife
 function comparableBackups({ backups }: Catalog, generationId: string): Backup[] {
   const own = backups.filter((backup) => backup.generationId === generationId);
   const discontinuity = own.findLastIndex(({ manifest }) => manifest.history?.relation === 'unknown');
-  return own
-    .slice(Math.max(0, discontinuity))
-    .filter(({ manifest, suspect }) => manifest.history !== undefined && suspect === undefined)
+  return backupsFor('reference', own.slice(Math.max(0, discontinuity)))
+    .filter(({ manifest }) => manifest.history !== undefined)
     .slice(-MAX_COMPARED_BACKUPS)
     .reverse();
 }
