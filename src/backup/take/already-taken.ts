@@ -1,4 +1,5 @@
 /** Avoids a second snapshot when another process has taken the requested backup. */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
@@ -20,7 +21,7 @@ export async function isSlotServed(run: BackupRun, catalog: Catalog, view: Clust
   const backups = backupsOfCluster(catalog, hex(view.clusterId));
   const slotMs = Date.parse(slot);
   const nowMs = context.now().getTime();
-  const isStored = backups.some(({ timeMs, state }) => state !== 'damaged' && timeMs >= slotMs && timeMs <= nowMs);
+  const isStored = backupsFor('intact', backups).some(({ timeMs }) => timeMs >= slotMs && timeMs <= nowMs);
   if (isStored) return true;
 
   // Query etcd, which may record a backup that the stores do not show yet. Stores without any backup are new, so the
