@@ -2,6 +2,7 @@
  * Removes files from stores that hold no backups. On the other stores, `removeBackup` removes them
  * with their backup.
  */
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import type { Clearance } from '../../catalog/removal/clearance.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -36,9 +37,7 @@ export async function pruneFilesOnlyStores(
     const parsed = parseKey(key);
     if (parsed !== undefined && 'id' in parsed) known.add(parsed.id);
   }
-  const verifiedMs =
-    catalog.backups.findLast(({ id, copies, doubt }) => known.has(id) && doubt === undefined && copies.some(({ verified }) => verified))
-      ?.timeMs ?? 0;
+  const verifiedMs = newestFor('restorable', catalog.backups, ({ id, doubt }) => known.has(id) && doubt === undefined)?.timeMs ?? 0;
   const nowMs = now().getTime();
   const sweepBeforeMs = nowMs - config.daemon.sweepAgeMs;
   const isWanted = keptByRetention(
