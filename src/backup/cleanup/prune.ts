@@ -1,4 +1,5 @@
 /** Removes the backups that no retention rule keeps, store by store, and then the change log segments that are no longer needed. */
+import { isRestorableFrom, newestFor } from '../../catalog/choice/selectors.ts';
 import type { CatalogCache } from '../../catalog/cache.ts';
 import type { Clearance } from '../../catalog/removal/clearance.ts';
 import { isPublished } from '../../catalog/removal/removal-guard.ts';
@@ -181,9 +182,9 @@ async function findGenerationsWithoutBackup(
 ): Promise<ReadonlySet<string>> {
   const gone = new Set<string>();
   for (const generationId of generationIds) {
-    const newest = backups.findLast((backup) => backup.generationId === generationId && backup.copies.some(({ verified }) => verified));
+    const newest = newestFor('restorable', backups, (backup) => backup.generationId === generationId);
     if (newest === undefined) continue;
-    const holders = stores.filter(({ name }) => newest.copies.some(({ store, verified }) => store === name && verified));
+    const holders = stores.filter(({ name }) => isRestorableFrom(name, newest));
     const found = await Promise.all(holders.map((store) => isPublished(store, cluster, newest.id, signal)));
     if (!found.includes(true)) gone.add(generationId);
   }
