@@ -1,6 +1,7 @@
 /** Finds what keeps intact backups from being a complete protection. Commands and the daemon report each limit as a finding. */
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { hasLapse, isEncrypted, type Lapse, LAPSES } from '../../catalog/safeguards.ts';
-import { type Backup, isImported, isProved } from '../../catalog/types.ts';
+import { type Backup, isProved } from '../../catalog/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { newerSchema, type Versioned } from '../../mvcc/schema.ts';
 import { plural } from '../../util/plural.ts';
@@ -30,7 +31,7 @@ export const MAX_UNPROVED_MS = 2 * 86_400_000;
 
 /** @param hasProofWindow undefined if the settings of the cluster are unknown */
 export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | undefined): BackupLimit[] {
-  const newest = backups.findLast((backup) => !isImported(backup) && backup.supersededBy === undefined && backup.state !== 'damaged');
+  const newest = newestFor('limits', backups);
   if (newest === undefined) return [];
   const { id, manifest, timeMs } = newest;
   const limits = [...lapseLimits(backups, newest), ...baseLimits(backups)];
