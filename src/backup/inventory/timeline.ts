@@ -1,5 +1,6 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
-import { isImported, isProved, type Catalog } from '../../catalog/types.ts';
+import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { isProved, type Catalog } from '../../catalog/types.ts';
 import { DAY_MS } from '../../util/units.ts';
 
 /** One day in UTC. The inventory omits days without a backup or drill. */
@@ -24,8 +25,7 @@ export function startOfDay(ms: number): number {
 export function timelineOf({ backups, drills: recorded }: Pick<Catalog, 'backups' | 'drills'>, nowMs: number): TimelineDay[] {
   const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
   const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
-  // Imported backups were taken by other tools.
-  const own = backups.filter((backup) => !isImported(backup));
+  const own = backupsFor('own', backups);
   const byDay = Map.groupBy(
     own.filter(({ timeMs }) => isShown(timeMs)),
     ({ timeMs }) => startOfDay(timeMs),
