@@ -1,4 +1,5 @@
 /** Finds the API server encryption keys that the kept backups need, and those that the API server has lost since. */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
@@ -23,7 +24,7 @@ interface Need {
 
 /** A backup that stores its encryption configuration does not depend on the API server's. */
 export async function reviewKeptKeys(all: readonly Backup[], cluster: ClusterConfig, signal: AbortSignal): Promise<KeptKeys> {
-  const backups = all.filter(({ state }) => state !== 'damaged');
+  const backups = backupsFor('intact', all);
   const needs = backups.flatMap((backup): Need[] => {
     const { configuration, keys = [] } = backup.manifest.kubernetes ?? {};
     const usable = keys.filter(({ key, fault }) => key !== undefined && fault === undefined);
