@@ -1,8 +1,8 @@
 /** Determines whether the newest changes that were stored can still be restored. Pure. */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';
-import { isBase } from '../../changes/recovery-window.ts';
 import { coverage } from '../../changes/segments/segments.ts';
 import { compareBigints } from '../../util/values.ts';
 
@@ -15,7 +15,7 @@ export interface ChangeLogBreak {
 }
 
 export function baseBackupsOf({ backups }: Catalog, generationId: string | undefined): Backup[] {
-  return backups.filter((backup) => backup.generationId === generationId && isBase(backup));
+  return backupsFor('restorable', backups).filter((backup) => backup.generationId === generationId);
 }
 
 /**
