@@ -2,9 +2,9 @@
  * Finds out from the stores whether a cluster that this host cannot reach still writes. Only growth that is observed
  * counts: a recent backup may be the last one of a dead cluster, and clocks can be wrong.
  */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
-import { isImported } from '../../catalog/types.ts';
 import { withChangesStores } from '../../changes/cluster-changes.ts';
 import { listSegments } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
@@ -96,8 +96,8 @@ async function readWrites(
   );
   const listed = results.flatMap((result) => (result instanceof Error ? [] : [result]));
   const own = listed.flatMap(({ store, backups }) =>
-    backups
-      .filter((each) => each.manifest.clusterId === clusterId && !isImported(each) && each.suspect === undefined)
+    backupsFor('own-reference', backups)
+      .filter((each) => each.manifest.clusterId === clusterId)
       .map((each) => ({ ...each, store })),
   );
   const generationId = own.toSorted((a, b) => a.asOfMs - b.asOfMs).at(-1)?.generationId;
