@@ -11,11 +11,12 @@ import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
 import { openFinishedSpool, type OpenArchive } from '../../archive/open.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf, loadSigner } from '../../catalog/signing/settings.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
-import { type Catalog, isImported } from '../../catalog/types.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { IMPORTED_GENERATION, newId } from '../../format/ids.ts';
@@ -180,7 +181,7 @@ const STORED_IN_PLAIN_TEXT = 'that backup is not encrypted: delete it, and impor
 function encryptionWarningOf({ backups }: Catalog, { recipients }: ImportRequest, inherited: readonly string[]): string | undefined {
   if (recipients.length > 0) return undefined;
   if (inherited.length > 0) return 'no recipients are set, so the backup is encrypted only for the identity that decrypted the file';
-  const newest = backups.findLast((backup) => !isImported(backup));
+  const newest = newestFor('own', backups);
   if (newest === undefined || !isEncrypted(newest)) return undefined;
   return 'not encrypted, unlike the other backups: delete it, and import it again with --recipients';
 }
