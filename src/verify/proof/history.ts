@@ -2,6 +2,7 @@
  * Derives the proof history from the stored backups: which members were queried, how long they took, which members
  * disagree, and which backups have no proof yet.
  */
+import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { errorDetails } from '../../errors.ts';
@@ -60,11 +61,11 @@ const MAX_PROVABLE_BACKUPS = 3;
 
 /** Backups of this generation that members may still confirm, newest first. */
 export function provableBackups(catalog: Pick<Catalog, 'backups'>, generationId: string | undefined): Backup[] {
-  return catalog.backups
+  return backupsFor('reference', catalog.backups)
     .filter((backup) => {
-      const { manifest, proof, suspect, copies } = backup;
+      const { manifest, proof, copies } = backup;
       const { unproved } = manifest;
-      const isOpen = proof === undefined && suspect === undefined && unproved !== undefined && !PERMANENT_UNPROVED_CODES.has(unproved.code);
+      const isOpen = proof === undefined && unproved !== undefined && !PERMANENT_UNPROVED_CODES.has(unproved.code);
       // Ignore the recorded code, because this version may know the schema.
       const isKnown = unprovableSchema(manifest) === undefined;
       return backup.generationId === generationId && isOpen && isKnown && copies.some(({ store }) => hasCompleteCopy(backup, store));
