@@ -1,6 +1,7 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
+import { latestToVerify } from '../../../catalog/choice/selectors.ts';
 import { findBackup, nothingFound, periodOf, idOfManifest } from '../../../catalog/find.ts';
-import { type Backup, type Catalog, isImported, type Anomaly } from '../../../catalog/types.ts';
+import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
 import { clusterText } from '../../../util/names.ts';
 import { command } from '../../../util/quote.ts';
@@ -127,12 +128,7 @@ async function verifyBackups(
 function selectBackups(catalog: Catalog, store: Store, reference: string | undefined, all: boolean): readonly Backup[] {
   const here = catalog.backups.filter(({ copies }) => copies.some((copy) => copy.store === store.name && copy.manifest === 'present'));
   if (all) return here;
-  // A damaged backup counts too. Otherwise a second run would verify an older backup and report success.
-  if (reference === undefined || reference === 'latest') {
-    const newest = here.findLast((backup) => !isImported(backup)) ?? here.at(-1);
-    // If that is a lagging member's backup, a restore uses the earlier one.
-    return here.filter((backup) => backup === newest || backup.id === newest?.behind);
-  }
+  if (reference === undefined || reference === 'latest') return latestToVerify(here);
   const { id } = findBackup(catalog, reference);
   return here.filter((backup) => backup.id === id);
 }
