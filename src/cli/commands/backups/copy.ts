@@ -1,8 +1,9 @@
 import type { CopyLine } from '../../../backup/transfer/copy.ts';
 import type { SegmentCopyLine } from '../../../backup/transfer/copy-segments.ts';
+import { backupsFor } from '../../../catalog/choice/selectors.ts';
 import { isAccepted } from '../../../catalog/generations/states.ts';
 import { findBackup } from '../../../catalog/find.ts';
-import { type Backup, type Catalog, isImported } from '../../../catalog/types.ts';
+import type { Backup, Catalog } from '../../../catalog/types.ts';
 import { usageError } from '../../../errors.ts';
 import { IMPORTED_GENERATION } from '../../../format/ids.ts';
 import type { Store } from '../../../store/types.ts';
@@ -103,7 +104,7 @@ function foreignClusterWarning(
   { id, generationId, manifest }: Backup,
   store: string,
 ): string | undefined {
-  const backupsOnStore = backups.filter((backup) => !isImported(backup) && backup.copies.some((copy) => copy.store === store));
+  const backupsOnStore = backupsFor('own', backups).filter((backup) => backup.copies.some((copy) => copy.store === store));
   const generationIds = new Set(backupsOnStore.map((backup) => backup.generationId));
   if (generationIds.size === 0 || generationIds.has(generationId) || generationId === IMPORTED_GENERATION) return undefined;
   const later = generations.findLast((each) => each.id === generationId || generationIds.has(each.id));
