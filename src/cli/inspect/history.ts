@@ -1,4 +1,5 @@
-import { type Backup, isImported } from '../../catalog/types.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
+import type { Backup } from '../../catalog/types.ts';
 import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
 import { errorDetails, type ErrorDetails, usageError, WardenError } from '../../errors.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
@@ -159,8 +160,10 @@ function backupsInGeneration({ catalog }: Sources, backup: Backup | undefined): 
  * they are not shown in the same table.
  */
 function formerBackup({ catalog }: Sources, backup: Backup | undefined): Backup | undefined {
-  return catalog?.backups.findLast(
-    (other) => other.generationId !== backup?.generationId && !isImported(other) && other.timeMs < (backup?.timeMs ?? Infinity),
+  return newestFor(
+    'own',
+    catalog?.backups ?? [],
+    (other) => other.generationId !== backup?.generationId && other.timeMs < (backup?.timeMs ?? Infinity),
   );
 }
 
