@@ -1,4 +1,5 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
+import { backupsFor, newestFor } from '../../catalog/choice/selectors.ts';
 import { absenceText } from '../../catalog/find.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
@@ -23,9 +24,9 @@ type ReportedDrill = Omit<DrillRecord, 'atMs'> & { readonly time: string };
  */
 export function protectionOf(catalog: Catalog, view?: ClusterView) {
   const { backups } = catalog;
-  const good = backups.filter(({ suspect, copies }) => suspect === undefined && copies.some(({ verified }) => verified));
+  const good = backupsFor('restorable', backups);
   const clusterId = view && hex(view.clusterId);
-  const latest = backupsOfCluster({ ...catalog, backups: good }, clusterId).findLast(({ behind }) => behind === undefined);
+  const latest = newestFor('status', backupsOfCluster(catalog, clusterId));
   const proved = backups.findLast(isProved);
   const disagreement = unrepaired(proofHistory(catalog, generationFor(catalog, clusterId)?.id).disagreement, view);
   return {
