@@ -1,4 +1,5 @@
 /** Reads revision timestamps and proof results from the stored backups. */
+import { newestFor } from '../catalog/choice/selectors.ts';
 import { currentGeneration } from '../catalog/generations/states.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
@@ -75,7 +76,7 @@ function storedTimesOf(catalog: Catalog): StoredTimes {
 }
 
 function newestVerified({ backups }: Catalog, generationId: string | undefined): StoredTimes['backup'] {
-  const found = backups.findLast((backup) => backup.generationId === generationId && backup.copies.some(({ verified }) => verified));
+  const found = newestFor('restorable', backups, (backup) => backup.generationId === generationId);
   if (found === undefined) return undefined;
   const { clusterId, revision, warnings } = found.manifest;
   const noSpace = warnings.some(({ code }) => code === 'nospace-armed');
