@@ -1,6 +1,7 @@
 /** Determines what uses the space in the database, from the key index of the newest backup. */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { isImported, type Backup } from '../../catalog/types.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
+import type { Backup } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { integer, list, record, text } from '../../format/json-readers.ts';
@@ -45,7 +46,7 @@ export async function loadContents(checkContext: CheckContext): Promise<Contents
 /** Backups of an earlier cluster are irrelevant to this one. */
 function newestOf({ catalog }: OpenedBackups, { view }: CheckContext): Backup | undefined {
   const clusterId = hex(view.clusterId);
-  return catalog.backups.findLast((backup) => !isImported(backup) && backup.state !== 'damaged' && backup.manifest.clusterId === clusterId);
+  return newestFor('quota-report', catalog.backups, ({ manifest }) => manifest.clusterId === clusterId);
 }
 
 async function readContents(backup: Backup, { stores }: OpenedBackups, { cluster, context }: CheckContext): Promise<Contents | undefined> {
