@@ -2,9 +2,10 @@
  * Compares the member list in the newest backup with the live list, without streaming a snapshot from a member. A
  * backup is older than the live list, so a list from before the backup shows whether a member has left since.
  */
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { absenceText } from '../../catalog/find.ts';
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { type Backup, isImported } from '../../catalog/types.ts';
+import type { Backup } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -80,13 +81,8 @@ async function findNewestBackup({ stored, view }: CheckContext): Promise<Backup 
   const read = await stored.read();
   if (read === undefined) return 'no store with backups is configured';
   const { catalog } = read;
-  const own = catalog.backups.filter((backup) => !isImported(backup) && backup.manifest.clusterId === hex(view.clusterId));
-  const intact = own.filter(({ state, behind }) => state !== 'damaged' && behind === undefined);
-  return (
-    intact.findLast(({ copies }) => copies.some(({ verified }) => verified)) ??
-    intact.at(-1) ??
-    absenceText(catalog, 'there is no backup of this cluster')
-  );
+  const newest = newestFor('upgrade-check', catalog.backups, ({ manifest }) => manifest.clusterId === hex(view.clusterId));
+  return newest ?? absenceText(catalog, 'there is no backup of this cluster');
 }
 
 /** Reads only a few database pages. */
