@@ -45,9 +45,9 @@ const MAX_LISTED = 3;
 export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
   requireOneSelector(selector);
   const { reference, revision } = selector;
-  const time = selector.at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
+  const time = timeIn(selector);
   if (time !== undefined) return chooseByTime(catalog, time, { revision, now, named: reference !== undefined });
-  if (selector.latest === true || reference === 'latest') {
+  if (asksForLatest(selector)) {
     requireLatestWithData(catalog);
     const chosen = explainChoice(catalog, newestGoodBackup(catalog), revision, catalog.backups);
     return { ...chosen, notes: [...newerUnsignedNotes(catalog, chosen.backup), ...chosen.notes] };
@@ -61,10 +61,25 @@ export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Da
     : { ...chosen, notes: [`${backup.id} is used because you specified it, although ${defect}`, ...chosen.notes] };
 }
 
-function requireOneSelector({ reference, latest, at, revision }: BackupSelector): void {
-  const selectorCount = [reference !== undefined, latest === true, at !== undefined].filter(Boolean).length;
+/** `--latest` and the argument `latest` mean the same. */
+export function asksForLatest({ latest, reference }: BackupSelector): boolean {
+  return latest === true || reference === 'latest';
+}
+
+/** Returns the time from `--at`, or from an argument that is a time. */
+export function timeIn({ at, reference }: BackupSelector): string | undefined {
+  return at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
+}
+
+/** Returns in how many ways the backup is specified. A revision is not counted. */
+export function selectorCountOf({ reference, latest, at }: BackupSelector): number {
+  return [reference !== undefined, latest === true, at !== undefined].filter(Boolean).length;
+}
+
+function requireOneSelector(selector: BackupSelector): void {
+  const selectorCount = selectorCountOf(selector);
   if (selectorCount > 1) throw usageError('the backup is specified in more than one way', 'give only one of ID, --latest and --at');
-  if (selectorCount === 0 && revision === undefined)
+  if (selectorCount === 0 && selector.revision === undefined)
     throw usageError(
       'no backup was specified',
       'give --latest, an ID from `etcd-warden list`, --at TIME, --revision N, or a file such as ./snapshot.db',

@@ -5,6 +5,7 @@ import type { JobContext } from '../../context.ts';
 import type { DataDirOptions, LogApplier } from '../from-member/data-dir-source.ts';
 import type { RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 import { patternOf } from '../build/targets.ts';
+import { asksForLatest } from '../choose-backup.ts';
 import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
@@ -57,7 +58,7 @@ export async function chooseData(
 
 export function asksForNewest({ source }: Pick<RestoreOptions, 'source'>): boolean {
   if ('file' in source || 'member' in source || source.revision !== undefined) return false;
-  return source.latest === true || source.reference === 'latest';
+  return asksForLatest(source);
 }
 
 /** @returns undefined while the cluster has quorum */

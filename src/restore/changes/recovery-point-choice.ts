@@ -1,7 +1,7 @@
 /** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
 import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { isEligible } from '../../catalog/eligible.ts';
-import { findBackup, periodOf } from '../../catalog/find.ts';
+import { findBackup } from '../../catalog/find.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import {
   findRestorePath,
@@ -19,7 +19,16 @@ import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../c
 import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { requestedTimeMs, type BackupSelector, chooseBackup, type ChosenBackup, explainChoice } from '../choose-backup.ts';
+import {
+  asksForLatest,
+  type BackupSelector,
+  chooseBackup,
+  type ChosenBackup,
+  explainChoice,
+  requestedTimeMs,
+  selectorCountOf,
+  timeIn,
+} from '../choose-backup.ts';
 import type { LeftOut } from '../plan/types.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
@@ -137,10 +146,6 @@ export function trustInChanges({ trust }: Pick<Catalog, 'trust'>): Trust | undef
   return trust?.except.length === 0 ? trust : undefined;
 }
 
-function timeIn({ at, reference }: BackupSelector): string | undefined {
-  return at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
-}
-
 async function choose(
   catalog: Catalog,
   selector: BackupSelector,
@@ -153,7 +158,7 @@ async function choose(
     const chosen = chooseBackup(catalog, selector, now);
     return { ...chosen, notes: [...notes, ...chosen.notes], recoveryPoint: undefined, timeBracket: undefined };
   };
-  const selectorCount = [reference !== undefined, selector.latest === true, selector.at !== undefined].filter(Boolean).length;
+  const selectorCount = selectorCountOf(selector);
   if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (time !== undefined && revision !== undefined))
     return asBackup();
   const stored = await readStoredChanges(stores, catalog.cluster, signal);
@@ -164,7 +169,7 @@ async function choose(
   const known = { catalog, segments };
   const historyOf = (generationId: string, among?: readonly Backup[]): History => historyIn(known, generationId, among);
   if (time !== undefined) return (await chooseByTime(known, time, historyOf, options)) ?? asBackup(missing);
-  if (selector.latest === true || reference === 'latest') {
+  if (asksForLatest(selector)) {
     const chosen = asBackup();
     const history = historyOf(chosen.backup.generationId);
     const later = revision === undefined ? laterChangesNotes(chosen.backup, history) : [];
