@@ -110,6 +110,16 @@ export function winnerOf({ predecessor, successor, contested, choice, withdrawn 
   return contested === true ? undefined : successor;
 }
 
+/** Returns the record of a recovery during which the predecessor has kept its quorum. */
+export function asContested(succession: Succession): Succession {
+  return { ...succession, contested: true };
+}
+
+/** Returns the record of a recovery that is undone. */
+export function asWithdrawn(succession: Succession): Succession {
+  return { ...succession, withdrawn: true };
+}
+
 /** Returns the record with a choice that overrides all earlier ones. */
 export function withChoice(succession: Succession, clusterId: string, now: Date, reason?: string): Succession {
   const why = reason === undefined ? {} : { reason: sanitizeText(reason) };
