@@ -1,9 +1,9 @@
 /** Prepares and runs `recover --join` on this host. */
+import { graphOf } from '../../format/succession-graph.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { Step } from '../../step.ts';
 import { hasApiServer } from '../decide/order.ts';
 import type { JoinDecision } from '../decide/types.ts';
-import { recoveriesLeadingTo } from '../decide/ancestors.ts';
 import { listOldData, locateOldData } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
 import { checkJoin, type JoinCheck, joinSteps, readJoinLoss } from '../join.ts';
@@ -40,7 +40,7 @@ export async function prepareJoin(
   const member = unfinished?.member ?? host.member;
   const newRun = async (): Promise<JoinJournal> => {
     // After a take-back, the old data was not read again.
-    const origins = recoveriesLeadingTo(member.identity?.clusterId, unfinished?.earlier ?? []);
+    const origins = graphOf(unfinished?.earlier ?? []).ancestryOf(member.identity?.clusterId).records;
     const earlier = [...(situation ?? recorded).successions, ...origins, ...(last === undefined ? [] : withdrawnOf(last))];
     return { ...(await newJournal(member, earlier, context.now())), mode: 'join', joining: { host: joinHost, endpoint } };
   };
