@@ -6,7 +6,8 @@ import { probeCluster } from '../etcd/cluster/probe.ts';
 import { NO_QUORUM_CODES } from '../etcd/error-causes.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ListedMember } from '../etcd/types.ts';
-import type { Succession } from '../format/succession.ts';
+import { asWithdrawn, type Succession } from '../format/succession.ts';
+import { graphOf } from '../format/succession-graph.ts';
 import { transferLeadershipFrom } from '../member/leadership-transfer.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { removeMember } from '../member/requests.ts';
@@ -23,7 +24,6 @@ import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
 import { isTakenBack, recordedIn } from './decide/progress.ts';
 import type { Observation, OldCluster, OldMember } from './decide/types.ts';
-import { recoveriesLeadingTo } from './decide/ancestors.ts';
 import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
@@ -179,9 +179,10 @@ async function putBack(journal: SavedJournal, { signal }: RecoverContext): Promi
 
 /** Returns the records of the recoveries that were undone on this host, which the stores may not know yet. */
 export function withdrawnOf(journal: SavedJournal): Succession[] {
-  const isUndone = journal.mode === 'rebuild' && isTakenBack(journal);
-  const own = isUndone ? (journal.successions ?? []).map((each) => ({ ...each, withdrawn: true as const })) : [];
-  return [...journal.earlier.filter(({ withdrawn }) => withdrawn === true), ...own];
+  const isOwnUndone = journal.mode === 'rebuild' && isTakenBack(journal);
+  const own = isOwnUndone ? (journal.successions ?? []).map(asWithdrawn) : [];
+  const earlier = graphOf(journal.earlier).linksIn('undone');
+  return [...earlier.map(({ record }) => record), ...own];
 }
 
 async function startOld(journal: SavedJournal, request: UndoRequest, context: RecoverContext): Promise<StepNote[]> {
@@ -227,7 +228,7 @@ async function refuseSecondQuorum(journal: SavedJournal, request: UndoRequest, c
   const joinedPeer = there && (await fetchPeerClusterId(there, member, signal));
   const firstMember = await probeFirstMember(journal, left, probe, signal);
   // The stores may have missed the recovery that built the old cluster, which relates it to its rivals.
-  const origins = recoveriesLeadingTo(cluster.clusterId, journal.earlier);
+  const origins = graphOf(journal.earlier).ancestryOf(cluster.clusterId).records;
   const successions = [...recorded.successions, ...origins, ...withdrawnOf(journal)];
   const observed = await probe.observe([cluster], [], { ...recorded, successions });
   const isForced = isSet(await serviceOf(member).readLaunch(signal), 'force-new-cluster');
