@@ -4,7 +4,8 @@ import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { findMemberDirectory } from '../../data-dir/member-directory.ts';
 import { ownKey } from '../../etcd/kv/own-keys.ts';
-import { decodeSuccessions, type Succession, successionsAround } from '../../format/succession.ts';
+import { decodeSuccessions, type Succession } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
 import { readNewestValue } from '../../mvcc/newest-value.ts';
 import type { KeyOptions } from '../../backup/succession/in-etcd.ts';
@@ -19,7 +20,7 @@ export async function readSuccessionsOnDisk(
   const key = Buffer.from(ownKey(keyPrefix, 'succession'));
   try {
     const value = await withFile(database, async (file) => readNewestValue(await openBolt(file, signal), key, signal));
-    return value === undefined ? [] : successionsAround(decodeSuccessions(value), clusterId);
+    return value === undefined ? [] : graphOf(decodeSuccessions(value)).familyOf(clusterId).records;
   } catch {
     signal.throwIfAborted();
     return [];
