@@ -10,12 +10,13 @@ import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { isKnownTo, MAX_RECORDS_IN_ETCD, mergeSuccessions, type Succession, successionsAround, winnerOf } from '../../format/succession.ts';
+import { asContested, isKnownTo, MAX_RECORDS_IN_ETCD, type Succession } from '../../format/succession.ts';
+import { graphOf, linkOf } from '../../format/succession-graph.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { compareNames } from '../../util/values.ts';
 import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest.ts';
 import { findDisputes } from './disputes.ts';
-import { type KeyOptions, readSuccession, writeSuccessions } from './in-etcd.ts';
+import { type KeyOptions, readSuccession, recordsConcerning, writeSuccessions } from './in-etcd.ts';
 import { dialable, type MemberResponse, probeAddresses } from './member-responses.ts';
 import type { Side, SuccessionState } from './types.ts';
 import { expectedVoters, readAcceptedSize } from './voters.ts';
@@ -43,19 +44,63 @@ const READ_TIMEOUT_MS = 3_000;
 export async function assessSuccession(
   access: ClusterAccess,
   view: ClusterView,
-  { keyPrefix, stored, votersBefore, votersReached, acceptedIds = [], contactMs }: AssessOptions,
+  options: AssessOptions,
   context: Pick<JobContext, 'signal' | 'now'>,
 ): Promise<SuccessionState> {
   const { signal } = context;
   const clusterId = hex(view.clusterId);
-  const limited = (): KeyOptions => ({ keyPrefix, signal: abortAfter(contactMs ?? READ_TIMEOUT_MS, signal) });
+  const { own, others } = await probeFamily(access, view, options, signal);
+  const memberResponses = [...own, ...others.filter((each) => each.clusterId !== clusterId)];
+  const merged = recordsConcerning(clusterId, [...options.stored, ...memberResponses.flatMap(({ records = [] }) => records)]);
+  const { records, uncertain } = await probeContests(access, merged, [...own, ...others], context);
+
+  const familyIds = graphOf(records).clusterIds;
+  const isRelated = (each: MemberResponse): boolean => each.clusterId === clusterId || familyIds.has(each.clusterId);
+  const related = memberResponses.filter(isRelated);
+  const unrelated = memberResponses.filter((each) => !isRelated(each));
+  const voters = await readMissingVoters(access, { view, endpoint: own[0]?.endpoint, records }, options, signal);
+  const disputes = await findDisputes(access, { view, unrelated, acceptedIds: options.acceptedIds ?? [] }, signal);
+  signal.throwIfAborted();
+  return {
+    clusterId,
+    records,
+    uncertain,
+    sides: Array.from(
+      Map.groupBy(related, (each) => each.clusterId),
+      ([id, members]) => sideOf(id, members, view, records),
+    ),
+    uninformed: [...new Set(related.filter((each) => lacksRecords(each, records)).map((each) => each.clusterId))],
+    disputes,
+    unrelated: unrelated.filter((each) => each.records !== undefined).map((each) => each.endpoint),
+    voters,
+  };
+}
+
+interface FamilyResponses {
+  /** The members in the view, the most recent first. */
+  readonly own: readonly MemberResponse[];
+  /** Whatever responds at the other addresses that the view and the records name. */
+  readonly others: readonly MemberResponse[];
+}
+
+/** Reads the records of this cluster, and probes the addresses where its predecessors and successors may run. */
+async function probeFamily(
+  access: ClusterAccess,
+  view: ClusterView,
+  options: AssessOptions,
+  signal: AbortSignal,
+): Promise<FamilyResponses> {
+  const { keyPrefix, stored, contactMs } = options;
+  const clusterId = hex(view.clusterId);
   const statuses = statusesOf(view).toSorted((a, b) => Number(b.raftAppliedIndex - a.raftAppliedIndex));
   const endpoint = statuses[0]?.endpoint;
-  const served = endpoint === undefined ? undefined : await readSuccession(access, endpoint, limited()).catch(() => undefined);
+  const served =
+    endpoint === undefined ? undefined : await readSuccession(access, endpoint, limitedRead(options, signal)).catch(() => undefined);
   const own = statuses.map((status): MemberResponse => {
     return { endpoint: status.endpoint, clusterId, memberId: hex(status.memberId), status, records: served?.records };
   });
-  const known = successionsAround(mergeSuccessions([...stored, ...(served?.records ?? [])]), clusterId);
+
+  const known = recordsConcerning(clusterId, [...stored, ...(served?.records ?? [])]);
   const responding = view.strays.map((stray) => stray.endpoint);
   const urls = addressesToAsk(access, view, known);
   const others = await probeAddresses(access, urls, { keyPrefix, signal, contactMs, responding });
@@ -63,39 +108,51 @@ export async function assessSuccession(
   const withStatus = [...own, ...others].filter(({ status }) => status !== undefined);
   const hasSlowVoters = known.filter(canBeContested).some((each) => lacksRunningVoters(withStatus, each));
   if (hasSlowVoters && contactMs === undefined) others.push(...(await probeSlowMembers(access, urls, others, { keyPrefix, signal })));
-  const foreign = others.filter((each) => each.clusterId !== clusterId);
-  const memberResponses = [...own, ...foreign];
-  const merged = successionsAround(mergeSuccessions([...stored, ...memberResponses.flatMap(({ records = [] }) => records)]), clusterId);
+  return { own, others };
+}
+
+/** Marks the records whose old cluster has kept its quorum as contested, and lists those for which that is uncertain. */
+async function probeContests(
+  access: ClusterAccess,
+  records: readonly Succession[],
+  memberResponses: readonly MemberResponse[],
+  context: Pick<JobContext, 'signal' | 'now'>,
+): Promise<Pick<SuccessionState, 'records' | 'uncertain'>> {
   const kept = await Promise.all(
-    merged.map(async (each) => canBeContested(each) && probeKeptQuorum(access, each, [...own, ...others], context)),
+    records.map(async (each) => canBeContested(each) && probeKeptQuorum(access, each, memberResponses, context)),
   );
-  const records = merged.map((each, index): Succession => (kept[index] === true ? { ...each, contested: true } : each));
-  const isRelated = (each: MemberResponse): boolean =>
-    each.clusterId === clusterId || records.some((one) => [one.predecessor, one.successor].includes(each.clusterId));
-  const related = memberResponses.filter(isRelated);
-  const lacksRecords = ({ records: held }: MemberResponse): boolean =>
-    held !== undefined && records.slice(-MAX_RECORDS_IN_ETCD).some((each) => !isKnownTo(held, each));
-  const sizes = { restored: votersBefore, reached: votersReached };
-  const isSmaller = endpoint !== undefined && view.listed !== undefined && view.voters < expectedVoters(records, clusterId, sizes);
-  const before = isSmaller
-    ? expectedVoters(records, clusterId, { ...sizes, accepted: await readAcceptedSize(access, endpoint, limited()) })
-    : 0;
-  const unrelated = foreign.filter((each) => !isRelated(each));
-  const disputes = await findDisputes(access, { view, unrelated, acceptedIds }, signal);
-  signal.throwIfAborted();
   return {
-    clusterId,
-    records,
-    uncertain: merged.flatMap(({ id }, index) => (kept[index] === undefined ? [id] : [])),
-    sides: Array.from(
-      Map.groupBy(related, (each) => each.clusterId),
-      ([id, members]) => sideOf(id, members, view, records),
-    ),
-    uninformed: [...new Set(related.filter(lacksRecords).map((each) => each.clusterId))],
-    disputes,
-    unrelated: unrelated.filter((each) => each.records !== undefined).map((each) => each.endpoint),
-    voters: view.voters < before ? { now: view.voters, before } : undefined,
+    records: records.map((each, index) => (kept[index] === true ? asContested(each) : each)),
+    uncertain: records.filter((_, index) => kept[index] === undefined).map(({ id }) => id),
   };
+}
+
+/** @returns undefined unless the cluster has fewer voters than before its restore, and than an operator has accepted */
+async function readMissingVoters(
+  access: ClusterAccess,
+  {
+    view,
+    endpoint,
+    records,
+  }: { readonly view: ClusterView; readonly endpoint: string | undefined; readonly records: readonly Succession[] },
+  options: AssessOptions,
+  signal: AbortSignal,
+): Promise<SuccessionState['voters']> {
+  if (endpoint === undefined || view.listed === undefined) return undefined;
+  const clusterId = hex(view.clusterId);
+  const sizes = { restored: options.votersBefore, reached: options.votersReached };
+  if (view.voters >= expectedVoters(records, clusterId, sizes)) return undefined;
+  const accepted = await readAcceptedSize(access, endpoint, limitedRead(options, signal));
+  const before = expectedVoters(records, clusterId, { ...sizes, accepted });
+  return view.voters < before ? { now: view.voters, before } : undefined;
+}
+
+function limitedRead({ keyPrefix, contactMs = READ_TIMEOUT_MS }: AssessOptions, signal: AbortSignal): KeyOptions {
+  return { keyPrefix, signal: abortAfter(contactMs, signal) };
+}
+
+function lacksRecords({ records: held }: MemberResponse, records: readonly Succession[]): boolean {
+  return held !== undefined && records.slice(-MAX_RECORDS_IN_ETCD).some((each) => !isKnownTo(held, each));
 }
 
 /**
@@ -123,7 +180,7 @@ export async function informSides(
 }
 
 function canBeContested(record: Succession): boolean {
-  return winnerOf(record) === record.successor && record.choice === undefined;
+  return linkOf(record).state === 'in-force' && record.choice === undefined;
 }
 
 /** Without discovery, only configured endpoints are dialed. */
