@@ -5,7 +5,8 @@
  */
 import { refused, type WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
+import { mergeSuccessions, type Succession } from '../../format/succession.ts';
+import { isReversed, isUndone, linkOf } from '../../format/succession-graph.ts';
 import type { Store } from '../../store/types.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import type { StoresContext } from './in-stores.ts';
@@ -66,16 +67,16 @@ export async function findJoinRefusal(
   ]);
   const copies = [succession, ...stored.records, ...memberResponses.flatMap(({ records = [] }) => records)];
   const merged = mergeSuccessions(copies).find(({ id }) => id === succession.id)!;
-  const { predecessor, successor, host, choice, withdrawn } = merged;
-  const winner = winnerOf(merged);
-  if (winner === predecessor) {
-    const why = withdrawn === true ? 'was undone' : `was overruled: an operator accepted the old cluster ${predecessor}`;
+  const { predecessor, successor, host, choice } = merged;
+  const link = linkOf(merged);
+  if (isReversed(link)) {
+    const why = isUndone(link) ? 'was undone' : `was overruled: an operator accepted the old cluster ${predecessor}`;
     return refused(
       `the recovery on ${host} ${why}`,
       `keep this member as it is, and run \`etcd-warden recover --undo\` on the hosts of cluster ${successor}`,
     );
   }
-  const kept = winner === undefined || (choice === undefined && (await probeKeptQuorum(access, merged, memberResponses, context)));
+  const kept = link.state === 'contested' || (choice === undefined && (await probeKeptQuorum(access, merged, memberResponses, context)));
   if (kept === false) return undefined;
   return refused(
     `the old cluster ${predecessor} ${kept === true ? 'kept' : 'may have kept'} its quorum during the recovery on ${host}, so the recovery may have been the mistake`,
