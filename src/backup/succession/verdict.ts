@@ -1,5 +1,6 @@
 /** Decides from the records which of the running clusters counts. Pure. */
-import { type Succession, successionsAround, supersededBy, winnerOf, withChoice } from '../../format/succession.ts';
+import { type Succession, withChoice } from '../../format/succession.ts';
+import { graphOf, isUndone } from '../../format/succession-graph.ts';
 import type { SuccessionState } from './types.ts';
 
 export type SuccessionVerdict =
@@ -9,26 +10,28 @@ export type SuccessionVerdict =
   | { readonly kind: 'settled'; readonly winner: string };
 
 /** Two recoveries of the same cluster that both run are contested too: neither record supersedes the other's successor. */
-export function successionVerdictOf({ clusterId, records: recorded, uncertain, sides }: SuccessionState): SuccessionVerdict {
-  const records = recorded.map((each): Succession => (uncertain.includes(each.id) ? { ...each, contested: true } : each));
-  const undecided = records
-    .filter((each) => winnerOf(each) === undefined)
-    .flatMap(({ predecessor, successor }) => [predecessor, successor]);
-  const winnerFor = (id: string): string => supersededBy(records, id) ?? id;
+export function successionVerdictOf({ clusterId, records, uncertain, sides }: SuccessionState): SuccessionVerdict {
+  const graph = graphOf(records).withSuspectedContests(uncertain);
+  const undecided = graph.linksIn('contested').flatMap(({ predecessor, successor }) => [predecessor, successor]);
+  const winnerFor = (id: string): string => graph.supersededBy(id) ?? id;
   const rivals = new Set([...undecided, clusterId, ...sides.map((side) => side.clusterId)].map(winnerFor));
   return rivals.size > 1 ? { kind: 'contested', rivals: [...rivals] } : { kind: 'settled', winner: winnerFor(clusterId) };
 }
 
-/** Returns the records with the choices that make this cluster supersede all others. A withdrawal stays final. */
+/**
+ * Returns the records with the choices that make this cluster supersede all others: each link goes to the end that is
+ * nearer to it. An undo stays final.
+ * @param records merged
+ */
 export function withWinner(records: readonly Succession[], winner: string, now: Date, reason?: string): Succession[] {
-  const chosen = new Map<string, Succession>();
-  const reached = new Set([winner]);
-  for (const nearer of reached)
-    for (const each of records.filter(({ id, predecessor, successor }) => !chosen.has(id) && [predecessor, successor].includes(nearer))) {
-      chosen.set(each.id, each.withdrawn === true || each.choice?.clusterId === nearer ? each : withChoice(each, nearer, now, reason));
-      reached.add(each.predecessor).add(each.successor);
-    }
-  return records.map((each) => chosen.get(each.id) ?? each);
+  const graph = graphOf(records);
+  const nearestFirst = [...graph.familyByDistanceFrom(winner)];
+  return graph.links.map((link) => {
+    const { predecessor, successor, record } = link;
+    const nearer = nearestFirst.find((id) => id === predecessor || id === successor);
+    if (nearer === undefined || isUndone(link)) return record;
+    return record.choice?.clusterId === nearer ? record : withChoice(record, nearer, now, reason);
+  });
 }
 
 /**
@@ -39,8 +42,7 @@ export function overruledBy(
   winner: string,
   known: { readonly records: readonly Succession[]; readonly running: readonly string[] },
 ): string[] {
-  const { records, running } = known;
-  const related = new Set(successionsAround(records, winner).flatMap(({ predecessor, successor }) => [predecessor, successor]));
-  related.delete(winner);
-  return [...related].filter((id) => running.includes(id) || supersededBy(records, id) !== winner);
+  const graph = graphOf(known.records);
+  const relatives = [...graph.familyOf(winner).clusterIds].filter((id) => id !== winner);
+  return relatives.filter((id) => known.running.includes(id) || graph.supersededBy(id) !== winner);
 }
