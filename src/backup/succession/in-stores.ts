@@ -10,7 +10,8 @@ import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { checksPrefix } from '../../format/object-keys.ts';
-import { isKnownTo, mergeSuccessions, type Succession, winnerOf } from '../../format/succession.ts';
+import { isKnownTo, mergeSuccessions, type Succession } from '../../format/succession.ts';
+import { linkOf } from '../../format/succession-graph.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
@@ -75,7 +76,7 @@ async function publishTo(store: Store, cluster: string, records: readonly Succes
     const clusterId = succession.successor;
     const isAnnounced = announcementsIn(present.facts).some((each) => each.clusterId === clusterId);
     // Releases that do not know successions accept the new cluster by this fact.
-    if (!isAnnounced && winnerOf(succession) === clusterId)
+    if (!isAnnounced && linkOf(succession).state === 'in-force')
       await writeGenerationFact(
         [store],
         cluster,
