@@ -1,6 +1,6 @@
 /** Assesses a cluster for a command that has listed the stores. The daemon has only an inventory, and does not load the catalog. */
 import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
-import { clusterIdsIn, successionsOf } from '../../catalog/generations/successions.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { newestBackupOf, newestPointAfter } from '../../changes/newest-point.ts';
 import type { Segment } from '../../changes/segments/segments.ts';
@@ -9,6 +9,7 @@ import type { JobContext } from '../../context.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { assessSuccession } from './assess.ts';
 import type { SuccessionState } from './types.ts';
 
@@ -31,6 +32,6 @@ export async function assessStored(
   const state = await assessSuccession(accessOf(cluster), view, options, context);
   if (catalog === undefined || state.records.length === 0) return state;
   const segments = await listSegments();
-  const backups = [...clusterIdsIn(state.records)].flatMap((clusterId) => newestBackupOf(catalog, clusterId) ?? []);
+  const backups = [...graphOf(state.records).clusterIds].flatMap((clusterId) => newestBackupOf(catalog, clusterId) ?? []);
   return { ...state, stored: Object.fromEntries(backups.map((backup) => [backup.manifest.clusterId, newestPointAfter(backup, segments)])) };
 }
