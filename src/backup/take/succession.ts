@@ -1,14 +1,14 @@
 /** Applies to a backup what is known about recoveries of its cluster. */
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
-import { relativesOf, successionsOf } from '../../catalog/generations/successions.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { supersededBy } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import type { Store } from '../../store/types.ts';
 
 /**
@@ -37,7 +37,7 @@ export async function learnSuccessions(
 
 export function supersededWarning(catalog: Catalog, view: ClusterView): string | undefined {
   const clusterId = hex(view.clusterId);
-  const winner = supersededBy(successionsOf(catalog), clusterId);
+  const winner = graphOf(successionsOf(catalog)).supersededBy(clusterId);
   return winner && `cluster ${clusterId} is superseded by cluster ${winner}, so this backup does not become \`latest\``;
 }
 
@@ -49,16 +49,17 @@ export interface Relatives {
 }
 
 export function runningRelatives(catalog: Catalog, view: ClusterView, access: ClusterAccess): Relatives {
-  const relatives = relativesOf(catalog, hex(view.clusterId));
+  const graph = graphOf(successionsOf(catalog));
+  const relatives = graph.familyOf(hex(view.clusterId)).clusterIds;
   const strays = view.strays.filter(
     ({ clusterId, endpoint }) =>
       clusterId !== view.clusterId &&
       relatives.has(hex(clusterId)) &&
-      supersededBy(successionsOf(catalog), hex(clusterId)) === undefined &&
+      !graph.isSuperseded(hex(clusterId)) &&
       credentialsOf(access).endpoints.some(({ url }) => url === endpoint),
   );
   return {
     endpoints: Array.from(Map.groupBy(strays, ({ clusterId }) => clusterId).values(), (own) => own.map(({ endpoint }) => endpoint)),
-    isSuperseded: supersededBy(successionsOf(catalog), hex(view.clusterId)) !== undefined,
+    isSuperseded: graph.isSuperseded(hex(view.clusterId)),
   };
 }
