@@ -23,7 +23,7 @@
  */
 import { MAX_EARLIER_GENERATIONS } from '../../format/manifest.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
-import { type Succession, supersededBy } from '../../format/succession.ts';
+import { graphOf, type SuccessionGraph } from '../../format/succession-graph.ts';
 import { isCertainlyBefore } from '../history/order.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
 import { announcedStartOf, announcementsIn, firstBackupsOf, isRestore } from './announcements.ts';
@@ -40,12 +40,12 @@ type First = Pick<Backup, 'id' | 'generationId' | 'timeMs' | 'manifest' | 'doubt
  * @param facts oldest first
  */
 export function generationsOf(backups: readonly First[], facts: readonly GenerationFact[]): Generation[] {
-  const records = successionsOf({ facts });
+  const graph = graphOf(successionsOf({ facts }));
   const releasedIds = new Set(factsOfKind(facts, 'release').map(({ generationId }) => generationId));
   const confirmedIds = confirmedIdsOf(backups, facts);
   const firsts = firstBackupsOf(backups);
   const started = ownStartsOf(backups, facts);
-  const own = withWinnerLast(started, records);
+  const own = withWinnerLast(started, graph);
 
   const lastConfirmed = started.findLastIndex(({ generationId }) => confirmedIds.has(generationId));
   const decisions = facts.filter((fact) => !isRestore(fact));
@@ -55,7 +55,7 @@ export function generationsOf(backups: readonly First[], facts: readonly Generat
   function stateOf(first: First): GenerationState {
     if (isImported(first)) return 'imported';
     if (!own.includes(first)) return 'clone';
-    const isSuperseded = supersededBy(records, first.manifest.clusterId) !== undefined;
+    const isSuperseded = graph.isSuperseded(first.manifest.clusterId);
     if (started.indexOf(first) > lastConfirmed && !isSuperseded) return 'unaccepted';
     if (first === own.at(-1)) return 'active';
 
@@ -94,8 +94,8 @@ function ownStartsOf(backups: readonly First[], facts: readonly GenerationFact[]
 }
 
 /** The generation of a superseded cluster is not the current one, even if it started last. */
-function withWinnerLast(started: readonly First[], records: readonly Succession[]): readonly First[] {
-  const winnerOver = (first: First | undefined): string | undefined => first && supersededBy(records, first.manifest.clusterId);
+function withWinnerLast(started: readonly First[], graph: SuccessionGraph): readonly First[] {
+  const winnerOver = (first: First | undefined): string | undefined => first && graph.supersededBy(first.manifest.clusterId);
   const winnerId = winnerOver(started.at(-1));
   const hasWinnerBackup = started.some(({ manifest }) => manifest.clusterId === winnerId);
   const current = started.findLast((first) => winnerOver(first) === undefined);
