@@ -2,7 +2,8 @@
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { type Succession, winnerOf } from '../../format/succession.ts';
+import type { Succession } from '../../format/succession.ts';
+import { graphOf, isReversed, isUndone } from '../../format/succession-graph.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import type { Side, SuccessionState } from '../../backup/succession/types.ts';
 import { successionVerdictOf } from '../../backup/succession/verdict.ts';
@@ -93,15 +94,16 @@ function unidentified(finding: Finding, endpoint: string): Finding {
 
 function superseded(state: SuccessionState, side: Side, winner: string, hasStore: boolean): Finding {
   const { clusterId } = side;
-  const own = state.records.find((each) => each.successor === clusterId && winnerOf(each) === each.predecessor);
-  const lost = own ?? state.records.findLast((each) => each.predecessor === clusterId && winnerOf(each) === each.successor)!;
+  const graph = graphOf(state.records);
+  const own = graph.linksTo(clusterId).find(isReversed);
+  const lost = (own ?? graph.linksFrom(clusterId).findLast((link) => link.state === 'in-force')!).record;
   const recovery = recoveryText(lost);
-  const why = own === undefined ? `since ${recovery}` : `because ${recovery} was ${own.withdrawn === true ? 'undone' : 'overruled'}`;
+  const why = own === undefined ? `since ${recovery}` : `because ${recovery} was ${isUndone(own) ? 'undone' : 'overruled'}`;
   const winning = state.sides.find((each) => each.clusterId === winner);
   const isOwn = clusterId === state.clusterId;
   const pods = statefulSetOf(lost);
   const ownPods = statefulSetAt(side.members.map(({ endpoint }) => endpoint));
-  const ways = own === undefined ? joinSteps(state, side, winner, pods) : undoSteps(side, own);
+  const ways = own === undefined ? joinSteps(state, side, winner, pods) : undoSteps(side, own.record);
   return {
     code: isOwn ? 'cluster-superseded' : 'superseded-running',
     subject: namesOf(side),
@@ -146,15 +148,17 @@ function goneSteps({ clusterId, stored }: SuccessionState, winner: string, pods:
 }
 
 function contested(state: SuccessionState, rivals: readonly string[], hasStore: boolean): Finding {
-  const disputed = state.records.findLast((each) => winnerOf(each) === undefined || state.uncertain.includes(each.id));
-  const kept = disputed?.contested === true ? 'kept' : 'may have kept';
+  const graph = graphOf(state.records);
+  const link = graph.links.findLast((each) => each.state === 'contested' || state.uncertain.includes(each.record.id));
+  const disputed = link?.record;
+  const kept = link?.state === 'contested' ? 'kept' : 'may have kept';
   const cause =
     disputed === undefined
       ? `clusters ${rivals.join(' and ')} both come from recoveries of the same cluster`
       : `cluster ${disputed.predecessor} ${kept} its quorum during ${recoveryText(disputed)}`;
   const running = state.sides.filter(({ clusterId }) => rivals.includes(clusterId));
   // Retention sees only the records, so it does not know of an uncertain contest or of two running successors.
-  const isProtected = state.records.some((each) => winnerOf(each) === undefined);
+  const isProtected = graph.linksIn('contested').length > 0;
   const hold: Step = {
     title: 'hold these backups, because retention continues',
     commands: [],
