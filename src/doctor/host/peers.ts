@@ -7,7 +7,8 @@ import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { mergeSuccessions, type Succession, supersededBy } from '../../format/succession.ts';
+import { mergeSuccessions, type Succession } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import { findLocalConnection, type LocalConnection } from '../../platform/instances/connection.ts';
 import { readText } from '../../platform/instances/files.ts';
@@ -99,7 +100,7 @@ export async function probeOthers(
   const hasLeader = ({ clusterId, status }: MemberResponse): boolean =>
     isOwnCluster(clusterId) && status !== undefined && status.leader !== 0n;
   const records = mergeSuccessions([...inStores, ...memberResponses.flatMap((each) => each.records ?? [])]);
-  const clusterId = identity && supersededBy(records, identity.clusterId);
+  const clusterId = identity && graphOf(records).supersededBy(identity.clusterId);
   const host = records.findLast(({ successor }) => successor === clusterId)?.host;
   const inQuorum = [...memberResponses.filter(hasLeader), ...(view === undefined ? [] : healthyOf(view))].flatMap(
     ({ endpoint }) => endpoint ?? [],
