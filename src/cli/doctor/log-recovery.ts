@@ -3,9 +3,10 @@ import type { LogReport } from '../../doctor/log/read.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
-import { type Succession, successionsAround } from '../../format/succession.ts';
+import type { Succession } from '../../format/succession.ts';
 import { assessSuccession } from '../../backup/succession/assess.ts';
 import { peekSuccessions } from '../../backup/succession/in-stores.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Invocation } from '../command.ts';
 
@@ -18,7 +19,9 @@ export async function deferToRecovery({ findings, members }: LogReport, invocati
   const records = await findRecords(invocation);
   const recovery = members
     .flatMap(({ cluster, foreignContacts }) =>
-      successionsAround(records, cluster).filter((each) => foreignContacts.has(each.predecessor) || foreignContacts.has(each.successor)),
+      graphOf(records)
+        .familyOf(cluster)
+        .records.filter((each) => foreignContacts.has(each.predecessor) || foreignContacts.has(each.successor)),
     )
     .at(-1);
   if (recovery === undefined) return findings;
