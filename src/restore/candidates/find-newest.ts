@@ -13,6 +13,7 @@ import { asError } from '../../errors.ts';
 import { probeEndpoints } from '../../etcd/cluster/address-probes.ts';
 import { type PortState, probePort } from '../../etcd/cluster/port-state.ts';
 import { hex } from '../../etcd/ids.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { listInstances } from '../../platform/instances/list.ts';
@@ -22,8 +23,8 @@ import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { rankSources } from './rank.ts';
 import { inspectDisk, findDiskLocations, mergeSources, storedSources, survivorsIn } from './collect.ts';
 import type { DataSource, DiskLocation, RankedSources } from './types.ts';
-import { clusterIdsIn, successionsOf } from '../../catalog/generations/successions.ts';
-import { type Succession, supersededBy } from '../../format/succession.ts';
+import { successionsOf } from '../../catalog/generations/successions.ts';
+import type { Succession } from '../../format/succession.ts';
 
 export interface SourceSearch {
   /** Used to probe which members are still running. Not needed if `view` is given. */
@@ -72,7 +73,7 @@ export async function findNewestData(search: SourceSearch, signal: AbortSignal):
   // Rank them, with what the stores know about restores and recoveries.
   const restores = restoreRecordsIn(catalog?.everyRestore ?? catalog?.facts ?? []);
   const records = catalog === undefined ? [] : successionsOf(catalog);
-  const restored = new Set([...restores.map(({ clusterId }) => clusterId), ...clusterIdsIn(records)]);
+  const restored = new Set([...restores.map(({ clusterId }) => clusterId), ...graphOf(records).clusterIds]);
   const ranked = rankSources(
     sources.map((source) => withSuccessionChecked(source, records)),
     restored,
@@ -104,7 +105,7 @@ function withSuccessionChecked(source: DataSource, records: readonly Succession[
   const { kind, clusterId, doubts } = source;
   const isStored = kind === 'backup' || kind === 'changes';
   if (isStored || clusterId === undefined) return source;
-  const winner = supersededBy(records, clusterId);
+  const winner = graphOf(records).supersededBy(clusterId);
   if (winner === undefined) return source;
   return { ...source, doubts: [...doubts, `its cluster ${clusterId} is superseded by cluster ${winner}`], unfit: true };
 }
