@@ -1,12 +1,12 @@
 /** Decides which cluster of a recovery `accept-cluster` keeps, and records that choice. */
-import { clusterIdsIn } from '../../catalog/generations/successions.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, usageError, WardenError } from '../../errors.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { type Succession, supersededBy } from '../../format/succession.ts';
+import type { Succession } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import type { LossAccount } from '../loss/account/types.ts';
 import { readChoiceLoss } from '../loss/acceptance.ts';
 import type { Store } from '../../store/types.ts';
@@ -64,10 +64,11 @@ export async function planChoice(request: ChoiceRequest, context: JobContext): P
   const state = view && (await assessSuccession(access, view, { keyPrefix: settings.keyPrefix, stored }, context));
   const known = state === undefined || state.records.length === 0 ? stored : state.records;
 
-  const winner = clusterId === undefined ? state && runningChoice(state, access) : namedChoice(clusterId, clusterIdsIn(known));
+  const winner = clusterId === undefined ? state && runningChoice(state, access) : namedChoice(clusterId, graphOf(known).clusterIds);
   if (winner === undefined) return undefined;
   const records = withWinner(known, winner, context.now(), request.reason);
-  const instead = supersededBy(records, winner);
+  const graph = graphOf(records);
+  const instead = graph.supersededBy(winner);
   if (instead !== undefined)
     throw refused(
       `the recovery that created cluster ${winner} was undone`,
@@ -76,7 +77,7 @@ export async function planChoice(request: ChoiceRequest, context: JobContext): P
 
   const sides = state?.sides ?? [];
   const loss = await readChoiceLoss({ winner, records: known, sides, access }, { stores, cluster, settings }, context);
-  const superseded = [...clusterIdsIn(records)].filter((id) => supersededBy(records, id) === winner);
+  const superseded = [...graph.clusterIds].filter((id) => graph.supersededBy(id) === winner);
   return { winner, superseded, loss, records, sides };
 }
 
@@ -90,7 +91,7 @@ export async function recordChoice(
   context: JobContext,
 ): Promise<RecordedChoice> {
   const { access, settings, stores, cluster } = request;
-  const writable = sides.filter(({ clusterId, quorum }) => quorum !== false && clusterIdsIn(records).has(clusterId));
+  const writable = sides.filter(({ clusterId, quorum }) => quorum !== false && graphOf(records).clusterIds.has(clusterId));
   const uninformed = writable.map(({ clusterId }) => clusterId);
   const [clusterFailures, storeOutcomes] = await Promise.all([
     informSides(access, { records, sides: writable, uninformed }, { keyPrefix: settings.keyPrefix, signal: context.signal }),
@@ -120,7 +121,7 @@ function runningChoice(state: SuccessionState, access: ClusterAccess): string | 
   if (verdict.kind === 'settled' && verdict.winner === clusterId) return undefined;
   const keep = command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
   throw refused(
-    `cluster ${clusterId} is superseded by cluster ${supersededBy(state.records, clusterId)}`,
+    `cluster ${clusterId} is superseded by cluster ${graphOf(state.records).supersededBy(clusterId)}`,
     `\`etcd-warden doctor\` shows how to join that cluster. To give it up and keep this one instead, run \`${keep}\``,
   );
 }
