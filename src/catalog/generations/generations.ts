@@ -45,6 +45,7 @@
  * turns the result into the clearance that every removal needs. Foreign backups are pinned by src/backup/cleanup/verdicts.ts,
  * and their change log by src/changes/retention.ts. src/retention applies the rules.
  */
+import { graphOf } from '../../format/succession-graph.ts';
 import { withImportTimes } from '../history/import-times.ts';
 import { withLaggingMarked } from '../history/lagging.ts';
 import { sortByDataAge } from '../history/order.ts';
@@ -79,8 +80,8 @@ function inOrder(listed: readonly Listed[], facts: readonly GenerationFact[]): B
 
 /** Each mark depends on those before it: a superseded backup, for example, makes no later one look emptied. */
 function withMarks(ordered: readonly Backup[], facts: readonly GenerationFact[]): Backup[] {
-  const records = successionsOf({ facts });
-  const withSuperseded = ordered.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, records) }));
+  const graph = graphOf(successionsOf({ facts }));
+  const withSuperseded = ordered.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, graph) }));
   const withClones = withClonesMarked(withSuperseded, facts);
   const withLagging = withLaggingMarked(withClones);
   return withEmptiedMarked(withLagging, confirmedIdsOf(ordered, facts));
