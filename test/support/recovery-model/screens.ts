@@ -1,5 +1,6 @@
 /** The accounts that the modelled commands show, and the acknowledged writes that each of them covers. */
-import { mergeSuccessions, winnerOf } from '../../../src/format/succession.ts';
+import { mergeSuccessions } from '../../../src/format/succession.ts';
+import { graphOf, isReversed } from '../../../src/format/succession-graph.ts';
 import { accountOf, unreadable } from '../../../src/restore/loss/account/account.ts';
 import { type Digests, evidenceOf } from '../../../src/restore/loss/account/evidence.ts';
 import { openGenerationsOf } from '../../../src/restore/loss/account/generations.ts';
@@ -78,7 +79,7 @@ export function inUndoneBackups(world: World, kept: Data): Seen[] {
 
 export function isOverruled({ store }: World, { clusterId }: Data): boolean {
   const records = mergeSuccessions(store.records);
-  return records.some((each) => each.successor === clusterId && winnerOf(each) === each.predecessor);
+  return graphOf(records).linksTo(clusterId).some(isReversed);
 }
 
 function openBackupsOf(world: World): Data[] {
