@@ -1,6 +1,7 @@
 /** What operators and hypervisors do between the runs of `recover`. */
-import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
+import { mergeSuccessions } from '../../../src/format/succession.ts';
 import { overruledBy, withWinner } from '../../../src/backup/succession/verdict.ts';
+import { graphOf } from '../../../src/format/succession-graph.ts';
 import { responds } from './facts.ts';
 import { atAddress, excuseDestroyed, inStore, inUndoneBackups, onDisk, type Seen, showAccount, silentCluster } from './screens.ts';
 import { replaceData, start } from './steps.ts';
@@ -102,7 +103,7 @@ export function acceptCluster(world: World, host: Host): boolean {
   if (data === undefined || !host.reachesStore || world.quorumOf(host) === undefined) return false;
   const responding = world.hosts.filter((each) => responds(host, each));
   const records = mergeSuccessions([...world.store.records, ...responding.flatMap((each) => each.data!.records)]);
-  if (supersededBy(records, data.clusterId) === undefined) {
+  if (!graphOf(records).isSuperseded(data.clusterId)) {
     const isFullyAccepted = world.store.accepted.has(generationOf(data)) && !world.seenBackups.has(generationOf(data));
     if (isFullyAccepted) return false;
     showAccount(world, data, inStore(world, true));
@@ -112,7 +113,7 @@ export function acceptCluster(world: World, host: Host): boolean {
     return true;
   }
   const chosen = withWinner(records, data.clusterId, new Date(0));
-  if (supersededBy(chosen, data.clusterId) !== undefined) return false;
+  if (graphOf(chosen).isSuperseded(data.clusterId)) return false;
   const losers = overruledBy(data.clusterId, { records, running: responding.map((each) => each.data!.clusterId) });
   const sideOf = (clusterId: string): Seen => {
     const member = responding.find((each) => each.data!.clusterId === clusterId);
@@ -180,7 +181,7 @@ export function removeOthers(world: World, host: Host): void {
  */
 export function settle(world: World, host: Host): boolean {
   const data = host.data!;
-  const isSuperseded = supersededBy(mergeSuccessions([...world.store.records, ...data.records]), data.clusterId) !== undefined;
+  const isSuperseded = graphOf(mergeSuccessions([...world.store.records, ...data.records])).isSuperseded(data.clusterId);
   world.note(`${host.name}# ${isSuperseded ? 'accept-cluster --cluster-id; ' : ''}doctor`);
   if (isSuperseded && !acceptCluster(world, host)) return false;
   // Without a rollback or manual work, the screens of `recover` must be enough.
