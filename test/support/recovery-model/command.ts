@@ -1,6 +1,6 @@
 /** Runs one `recover` on a modelled host, through the real decision and the real order of steps. */
 import { WardenError } from '../../../src/errors.ts';
-import { supersededBy } from '../../../src/format/succession.ts';
+import { graphOf } from '../../../src/format/succession-graph.ts';
 import { decide, type Plan } from '../../../src/recover/decide/decide.ts';
 import { joinHostOf, joinStartOf } from '../../../src/recover/decide/join.ts';
 import { findUndeclared, lostAfterResume, othersOf, resolveLost } from '../../../src/recover/decide/members.ts';
@@ -8,7 +8,6 @@ import { findNewerMember } from '../../../src/recover/decide/newer-data.ts';
 import { joinOrder, rebuildOrder, takeBackOrder, undoOrder } from '../../../src/recover/decide/order.ts';
 import { hasStoppedHost, mayBeInUse, WAITING_STEP } from '../../../src/recover/decide/progress.ts';
 import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecision } from '../../../src/recover/decide/types.ts';
-import { recoveriesLeadingTo } from '../../../src/recover/decide/ancestors.ts';
 import { givenUpByUndo } from '../../../src/recover/decide/undo.ts';
 import { describe, observe, readSituation, readStore, responds, revisionOf, withdrawnOn, withPeersIdentified } from './facts.ts';
 import { atAddress, declaredLost, inStore, onDisk, onDisks, type Seen, showAccount, showLaterWrites, silentCluster } from './screens.ts';
@@ -88,7 +87,7 @@ function planOn(run: Run, command: Command): Planned {
     diagnosis: () => ({ fault: undefined }),
     writes: () => ({ writing: undefined }),
     source(facts) {
-      const isOwnUsable = data !== undefined && supersededBy(facts.situation!.successions, data.clusterId) === undefined;
+      const isOwnUsable = data !== undefined && !graphOf(facts.situation!.successions).isSuperseded(data.clusterId);
       const isBackupNewer = backup?.clusterId === data?.clusterId && backup !== undefined && revisionOf(backup) > revisionOf(data!);
       const byId = run.hasStore ? world.store.backups.find((each) => world.idOf(each) === command.named) : undefined;
       const named = command.named === LATEST ? catalog.latest() : byId;
@@ -171,7 +170,7 @@ function* execute(
       ]);
       last!.state = 'undoing';
       yield* perform(run, last!, takeBackOrder(shape(last!), last!));
-      earlier.push(...recoveriesLeadingTo(last!.old?.clusterId, last!.earlier));
+      earlier.push(...graphOf(last!.earlier).ancestryOf(last!.old?.clusterId).records);
     }
     const joining = { host: joinHostOf(facts.command), endpoint: plan.endpoint };
     const journal: ModelJournal =
