@@ -1,6 +1,7 @@
 /** What `recover` can find out from one modelled host. */
 import { standingClaimsOf } from '../../../src/format/claim.ts';
-import { mergeSuccessions, type Succession, supersededBy } from '../../../src/format/succession.ts';
+import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
+import { graphOf } from '../../../src/format/succession-graph.ts';
 import { lateListIn } from '../../../src/recover/decide/late-members.ts';
 import { isTakenBack } from '../../../src/recover/decide/progress.ts';
 import type { Observation, OldCluster, OldMember, SituationFacts } from '../../../src/recover/decide/types.ts';
@@ -67,7 +68,7 @@ export function revisionOf({ writes }: Data): bigint {
 
 /** If the cluster of its data is silent, `recover` takes a working cluster that lists this host for its own. */
 function findDisplacing(world: World, viewer: Host, successions: readonly Succession[]): Data | undefined {
-  const isCurrent = ({ clusterId }: Data): boolean => supersededBy(successions, clusterId) === undefined;
+  const isCurrent = ({ clusterId }: Data): boolean => !graphOf(successions).isSuperseded(clusterId);
   if (viewer.data === undefined || viewer.data.members.length < 2 || !isCurrent(viewer.data)) return undefined;
   const working = world.quorums().flatMap(([leader]) => (responds(viewer, leader!) ? leader!.data! : []));
   return working.find((data) => isCurrent(data) && data.members.some(({ name }) => name === viewer.name));
@@ -88,7 +89,7 @@ export function readSituation(
   const recorded = data === undefined || isServed ? given : { ...given, successions: [...given.successions, ...data.records] };
   const successions = mergeSuccessions([...recorded.successions, ...responding.flatMap((host) => host.data!.records)]);
   const running = responding.find((host) =>
-    data === undefined ? supersededBy(successions, host.data!.clusterId) === undefined : host.data!.clusterId === data.clusterId,
+    data === undefined ? !graphOf(successions).isSuperseded(host.data!.clusterId) : host.data!.clusterId === data.clusterId,
   )?.data;
   const displacing = running === undefined ? findDisplacing(world, viewer, successions) : undefined;
   const { clusterId, members = world.initial } = running ?? displacing ?? data ?? newest ?? {};
@@ -99,7 +100,7 @@ export function readSituation(
   const isBehind = (of: Data): boolean => revisionOf(of) > reported && (data === undefined || revisionOf(of) > revisionOf(data));
   const isUnexplained =
     backup !== undefined &&
-    supersededBy(successions, backup.clusterId) !== clusterId &&
+    graphOf(successions).supersededBy(backup.clusterId) !== clusterId &&
     (backup.clusterId !== clusterId || isBehind(backup));
   const unlisted = world.initial.filter(({ name }) => members.every((seat) => seat.name !== name));
   const differs = data !== undefined && backup?.clusterId === data.clusterId && backup.history !== data.history;
