@@ -1,6 +1,7 @@
 /** One seeded story: disasters, operators who type any command on any host, and then an operator who follows the advice. */
 import { WardenError } from '../../../src/errors.ts';
-import { mergeSuccessions, supersededBy } from '../../../src/format/succession.ts';
+import { mergeSuccessions } from '../../../src/format/succession.ts';
+import { graphOf } from '../../../src/format/succession-graph.ts';
 import { effectiveRunOf, isUnfinished } from '../../../src/recover/decide/progress.ts';
 import type { Command, CommandMode } from '../../../src/recover/decide/types.ts';
 import { seeded } from '../random.ts';
@@ -278,7 +279,7 @@ export class Story {
       const isNew =
         data!.history > last.history &&
         (world.isManual || world.store.backups.length > 0) &&
-        supersededBy(mergeSuccessions(world.store.records), data!.clusterId) === undefined;
+        !graphOf(mergeSuccessions(world.store.records)).isSuperseded(data!.clusterId);
       if (reachesStore && (continues || isNew) && world.chance(20)) backUp(world, data!);
     }
   }
