@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { sampleSuccession } from '../../../test/support/backups/successions.ts';
-import { type Succession, supersededBy } from '../../format/succession.ts';
+import type { Succession } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { successionVerdictOf, withWinner } from './verdict.ts';
 import { expectedVoters } from './voters.ts';
 
@@ -37,7 +38,7 @@ test.each(['a', 'b', 'c'])('a choice of cluster %s supersedes all others, in a c
     [ab, ac],
   ]) {
     const chosen = withWinner(records, winner, new Date(0));
-    expect(['a', 'b', 'c'].map((id) => supersededBy(chosen, id) ?? id)).toEqual([winner, winner, winner]);
+    expect(['a', 'b', 'c'].map((id) => graphOf(chosen).supersededBy(id) ?? id)).toEqual([winner, winner, winner]);
   }
 });
 
