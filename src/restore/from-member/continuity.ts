@@ -7,13 +7,12 @@ import { hash } from 'node:crypto';
 import { type OpenFile, openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision, isTombstone, mainOf } from '../../mvcc/revision.ts';
 import type { SnapshotSummary } from '../build/snapshot-summary.ts';
 import { type Deletion, type EntryWrites, isDeleted, type Put, writesOf } from './entry-writes.ts';
 import { readRaftLog } from './raft-log.ts';
-
-export type Continuity = { readonly kind: 'same' } | { readonly kind: 'other' | 'unknown'; readonly reason: string };
 
 export interface StoredWrite {
   readonly key: Buffer;
@@ -61,7 +60,7 @@ export async function checkContinuity(
   applied: number,
   { summary: { head, auth }, newest }: { readonly summary: SnapshotSummary; readonly newest: NewestWrites },
   signal: AbortSignal,
-): Promise<Continuity> {
+): Promise<HistoryComparison> {
   const { compactRevision, term, alarms } = head;
   const database = { ...newest, compactRevision, term, mayRejectPuts: auth || alarms.length > 0 };
   return compareWrites(readBackward(walDir, applied, signal), database);
@@ -92,7 +91,7 @@ async function* readBackward(walDir: string, applied: number, signal: AbortSigna
 export async function compareWrites(
   entries: AsyncIterable<EntryWrites> | Iterable<EntryWrites>,
   database: DatabaseState,
-): Promise<Continuity> {
+): Promise<HistoryComparison> {
   const comparison = new WriteComparison(database);
   let hasEntries = false;
   for await (const entry of entries) {
@@ -104,7 +103,7 @@ export async function compareWrites(
     const mismatch = comparison.compare(entry);
     if (mismatch !== undefined) return mismatch;
   }
-  if (!hasEntries) return { kind: 'unknown', reason: 'the log does not reach back to the last entry of the database' };
+  if (!hasEntries) return unknownBecause('no-overlap', 'the log does not reach back to the last entry of the database');
   return comparison.verdict();
 }
 
@@ -137,7 +136,7 @@ class WriteComparison {
   }
 
   /** @returns undefined if the entry agrees with the database */
-  compare(entry: EntryWrites): Continuity | undefined {
+  compare(entry: EntryWrites): HistoryComparison | undefined {
     const next = this.#nextRevision();
     const wroteNext = next !== undefined && next.writes.every((write) => explains(entry, write));
     const mismatch = wroteNext ? this.#match(entry, next.writes) : this.#skip(entry, next?.revision);
@@ -147,25 +146,25 @@ class WriteComparison {
   }
 
   /** Decides after the last entry. */
-  verdict(): Continuity {
+  verdict(): HistoryComparison {
     const unmatched = this.#nextRevision();
     const hasEvidence = this.#matchedRevisionsWithPut > 0;
     if (unmatched === undefined) {
-      if (hasEvidence || this.#unexplainedEntries === 0) return { kind: 'same' };
+      if (hasEvidence || this.#unexplainedEntries === 0) return SAME_HISTORY;
     } else {
       // The oldest revisions may be older than the log. The log then has hardly any writes before the last match.
-      if (hasEvidence && this.#unexplainedEntries <= this.#matchedRevisionsWithPut) return { kind: 'same' };
+      if (hasEvidence && this.#unexplainedEntries <= this.#matchedRevisionsWithPut) return SAME_HISTORY;
     }
-    return { kind: 'unknown', reason: `the log does not have the writes of revision ${unmatched?.revision ?? 1n}` };
+    return unknownBecause('ambiguous', `the log does not have the writes of revision ${unmatched?.revision ?? 1n}`);
   }
 
   /** Counts an entry that wrote the next revision. */
-  #match(entry: EntryWrites, writes: readonly StoredWrite[]): Continuity | undefined {
+  #match(entry: EntryWrites, writes: readonly StoredWrite[]): HistoryComparison | undefined {
     // Distrust writes without a record if an election came before them: histories can only diverge at a new term.
     const isNewestRevision = this.#matchedRevisions === 0;
     const hasWritesInLaterTerm = this.#idleTerm !== undefined && this.#idleTerm !== entry.term;
     if (isNewestRevision && hasWritesInLaterTerm)
-      return { kind: 'unknown', reason: 'the log has writes after an election, and the database has no record of them' };
+      return unknownBecause('ambiguous', 'the log has writes after an election, and the database has no record of them');
 
     this.#matchedRevisions += 1;
     this.#unexplainedEntries = 0;
@@ -175,7 +174,7 @@ class WriteComparison {
   }
 
   /** Checks that an entry may have left no record. */
-  #skip(entry: EntryWrites, nextRevision: bigint | undefined): Continuity | undefined {
+  #skip(entry: EntryWrites, nextRevision: bigint | undefined): HistoryComparison | undefined {
     // Compaction removes the record of a put that a later write has superseded.
     const isCompacted = (nextRevision ?? 0n) < this.#database.compactRevision;
     const missingPuts = isCompacted ? entry.puts.filter((put) => !this.#later.supersede(put)) : entry.puts;
