@@ -28,21 +28,21 @@ describe('the etcd that a backup belongs to', () => {
   test('is distinguished by the random identity key from a cluster with the same keys', async () => {
     expect(await check(etcdWith(['a', 'one'], ['b', 'two'], [String(identity), 'aa']))).toEqual({
       kind: 'other',
-      why: '/etcd-warden/identity has not been written since the backup, but differs',
+      reason: '/etcd-warden/identity has not been written since the backup, but differs',
     });
   });
 
   test('is distinguished from a different cluster even without the identity key', async () => {
-    expect(await check(etcdWith(['b', 'two']))).toEqual({ kind: 'other', why: 'b has not been written since the backup, but differs' });
+    expect(await check(etcdWith(['b', 'two']))).toEqual({ kind: 'other', reason: 'b has not been written since the backup, but differs' });
     expect(await check(etcdWith(['a', 'one'], ['b', 'two'], ['c', '']))).toEqual({
       kind: 'other',
-      why: '/etcd-warden/identity is missing',
+      reason: '/etcd-warden/identity is missing',
     });
-    expect(await check(etcdWith(['a', 'ONE']))).toEqual({ kind: 'other', why: 'a has not been written since the backup, but differs' });
+    expect(await check(etcdWith(['a', 'ONE']))).toEqual({ kind: 'other', reason: 'a has not been written since the backup, but differs' });
   });
 
   test('is unknown if all keys have changed since the backup', async () => {
-    expect(await check(etcdWith(['x', ''], ['y', ''], ['z', ''], ['a', 'one']))).toEqual({ kind: 'unknown' });
-    expect(await check(etcdWith())).toEqual({ kind: 'unknown' });
+    expect(await check(etcdWith(['x', ''], ['y', ''], ['z', ''], ['a', 'one']))).toMatchObject({ kind: 'unknown', cause: 'no-overlap' });
+    expect(await check(etcdWith())).toMatchObject({ kind: 'unknown', cause: 'no-overlap' });
   });
 });

@@ -5,17 +5,17 @@
  */
 import { WardenError } from '../errors.ts';
 import { keyText, type KeysClient, type LiveKey } from '../etcd/kv/keys-client.ts';
+import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../format/history-comparison.ts';
 import { displayKey } from './display/text.ts';
 import { changeAt } from './revisions.ts';
 import type { KeyDirectory, KeyEntry } from './types.ts';
 
-export type SameEtcd =
-  | { readonly kind: 'same' }
-  | { readonly kind: 'other'; readonly why: string }
-  /** All compared keys have changed since the backup. */
-  | { readonly kind: 'unknown' }
-  /** The user may not read the compared keys. If `identity` is set, permission to read that key is enough. */
-  | { readonly kind: 'denied'; readonly identity: Buffer | undefined };
+export type SameEtcd = HistoryComparison & {
+  /** Set after a denied comparison, if permission to read this key is enough. */
+  readonly identity?: Buffer;
+};
+
+const DENIED = unknownBecause('denied', 'this user may not read the keys that would show it');
 
 export interface SameEtcdRequest {
   readonly directory: KeyDirectory;
@@ -35,10 +35,10 @@ export async function checkSameEtcd(request: SameEtcdRequest): Promise<SameEtcd>
   const bySample = await compareKeys(request, KEYS_READ).catch(undefinedIfDenied);
   if (bySample !== undefined) return bySample;
   const { directory, identity, signal } = request;
-  if ((await directory.find(identity, signal)) === undefined) return { kind: 'denied', identity: undefined };
+  if ((await directory.find(identity, signal)) === undefined) return DENIED;
   const byIdentity = await compareKeys(request, 1).catch(undefinedIfDenied);
-  if (byIdentity === undefined) return { kind: 'denied', identity };
-  return byIdentity.kind === 'unknown' ? { kind: 'denied', identity: undefined } : byIdentity;
+  if (byIdentity === undefined) return { ...DENIED, identity };
+  return byIdentity.kind === 'unknown' ? DENIED : byIdentity;
 }
 
 function undefinedIfDenied(error: unknown): undefined {
@@ -66,14 +66,14 @@ async function compareKeys({ directory, revision, live, identity, signal }: Same
     if (now === undefined || now.modRevision > revision) continue;
     const compared =
       values < VALUES_COMPARED ? await isUnchanged(entry, now, directory, revision, signal) : matchesRevision(entry, now, revision);
-    if (!compared) return { kind: 'other', why: `${displayKey(entry.key)} has not been written since the backup, but differs` };
+    if (!compared) return { kind: 'other', reason: `${displayKey(entry.key)} has not been written since the backup, but differs` };
     values += 1;
     same = true;
   }
-  if (!same) return { kind: 'unknown' };
+  if (!same) return unknownBecause('no-overlap', 'all compared keys have changed since the backup');
   // Different clusters often start with the same keys. The identity key, however, is only ever deleted together with all other keys.
-  if (own !== undefined && !present.has(keyText(identity))) return { kind: 'other', why: `${displayKey(identity)} is missing` };
-  return { kind: 'same' };
+  if (own !== undefined && !present.has(keyText(identity))) return { kind: 'other', reason: `${displayKey(identity)} is missing` };
+  return SAME_HISTORY;
 }
 
 function matchesRevision(entry: KeyEntry, now: LiveKey, revision: bigint): boolean {

@@ -8,6 +8,7 @@ import { KeysClient } from '../../etcd/kv/keys-client.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { unknownBecause } from '../../format/history-comparison.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
@@ -139,10 +140,11 @@ async function checkSameHistory(
   signal: AbortSignal,
 ): Promise<SameEtcd> {
   const manifest = snapshot.backup?.manifest;
-  if (manifest?.clusterId !== hex(view.clusterId)) return { kind: 'unknown' };
+  if (manifest?.clusterId !== hex(view.clusterId))
+    return unknownBecause('not-compared', 'the snapshot does not have the ID of this cluster');
   const revision = BigInt(manifest.revision);
   const { revision: reached } = observedClusterOf(view);
-  if (reached < revision) return { kind: 'other', why: `the cluster is at revision ${reached}, the backup at ${revision}` };
+  if (reached < revision) return { kind: 'other', reason: `the cluster is at revision ${reached}, the backup at ${revision}` };
   return checkSameEtcd({ directory, revision, live, identity: Buffer.from(ownKey(keyPrefix, 'identity')), signal });
 }
 

@@ -48,12 +48,16 @@ export function historyProblem(
   { acceptCluster }: Permissions,
 ): WardenError | undefined {
   if (acceptCluster || clusterOfBackup(backup) === undefined) return undefined;
-  if (same.kind === 'denied') return comparisonDenied(name, same.identity);
+  if (isDenied(same)) return comparisonDenied(name, same.identity);
   if (same.kind !== 'other') return undefined;
   return refused(
-    `${name} and the endpoints have the same cluster ID but belong to different etcd clusters: ${same.why}`,
+    `${name} and the endpoints have the same cluster ID but belong to different etcd clusters: ${same.reason}`,
     'check --endpoints; if they are correct, add --accept-cluster',
   );
+}
+
+function isDenied(same: SameEtcd): boolean {
+  return same.kind === 'unknown' && same.cause === 'denied';
 }
 
 function comparisonDenied(source: string, identity: Buffer | undefined): WardenError {
@@ -106,10 +110,10 @@ export function warningsOf(
     [from !== undefined && from !== live, differentClusters(from ?? '', live)],
     [from === live && same.kind === 'other', 'the backup and the endpoints have the same cluster ID but belong to different etcd clusters'],
     [
-      from === live && same.kind === 'unknown',
+      from === live && same.kind === 'unknown' && !isDenied(same),
       'the backup may be from a different etcd cluster: all compared keys have changed since the backup',
     ],
-    [same.kind === 'denied', 'the backup may be from a different etcd cluster: this user may not read the keys that would show it'],
+    [isDenied(same), 'the backup may be from a different etcd cluster: this user may not read the keys that would show it'],
     [backup?.suspect !== undefined, `the backup is suspect: ${backup?.suspect}`],
     [kubernetes.keys > 0, `Kubernetes: ${KUBERNETES}`],
     [
