@@ -34,7 +34,7 @@ export const PURPOSES = {
     marks: { imported: NO, clone: NO, superseded: NO, suspect: LAST, emptied: NO, lagging: NO, damaged: NO, unverified: LAST },
   },
   'read-by-time': {
-    use: 'a time in those commands, and `latest` if all backups are imported or damaged',
+    use: 'a time instead of an ID in those commands, and `latest` if all backups are imported or damaged',
     why: 'An imported snapshot can be the only data from that time.',
     marks: { imported: YES, clone: NO, superseded: NO, suspect: LAST, emptied: NO, lagging: NO, damaged: NO, unverified: LAST },
   },
@@ -49,7 +49,7 @@ export const PURPOSES = {
     marks: { imported: NO, clone: YES, superseded: YES, suspect: NO, emptied: YES, lagging: NO, damaged: NO, unverified: NO },
   },
   'scheduled-verify': {
-    use: 'the copy that the daemon verifies first on each store',
+    use: 'the copy that every scheduled verification includes, on each store',
     why: 'A restore uses neither an imported nor a lagging backup.',
     marks: { imported: LAST, clone: YES, superseded: YES, suspect: YES, emptied: YES, lagging: LAST, damaged: YES, unverified: YES },
   },
@@ -71,8 +71,8 @@ export const PURPOSES = {
     marks: { imported: NO, clone: YES, superseded: YES, suspect: YES, emptied: YES, lagging: YES, damaged: YES, unverified: YES },
   },
   current: {
-    use: 'the backups of the running cluster, and of the cluster that counts if none was probed',
-    why: 'A backup of another cluster does not protect this one.',
+    use: 'the backups of the running cluster, and the unsigned part of the recovery window',
+    why: 'A backup of another cluster does not protect this one. A cluster that is identified as a clone or an earlier generation has the backups of that generation instead.',
     marks: { imported: NO, clone: NO, superseded: NO, suspect: YES, emptied: YES, lagging: YES, damaged: YES, unverified: YES },
   },
   related: {
@@ -93,18 +93,18 @@ export const PURPOSES = {
 
   // What the stores have.
   intact: {
-    use: 'whether a slot of the schedule has its backup, and which encryption keys backups need',
+    use: "the daemon's newest backup, which serves a slot of the schedule, and the encryption keys that backups need",
     why: 'A backup that exists needs no repeat, and can be restored by its ID.',
     marks: { imported: YES, clone: YES, superseded: YES, suspect: YES, emptied: YES, lagging: YES, damaged: NO, unverified: YES },
   },
   restorable: {
-    use: 'the age of the newest and the oldest backup, guards of pruning and maintenance, and bases in a given generation',
+    use: 'the age of verified backups, the guards of pruning and maintenance, and the base backups of a given generation',
     why: 'An operator can restore any verified backup by its ID.',
     marks: { imported: YES, clone: YES, superseded: YES, suspect: NO, emptied: YES, lagging: YES, damaged: NO, unverified: NO },
   },
   readable: {
     use: 'the backups that get a key index, and the one after which the change log starts',
-    why: 'The index of a suspect backup may be impossible to build, and would be retried forever. Its revision may be wrong too.',
+    why: 'The revision of a suspect backup may be wrong. Its index may be impossible to build, and would be retried forever.',
     marks: { imported: YES, clone: YES, superseded: YES, suspect: NO, emptied: YES, lagging: YES, damaged: NO, unverified: YES },
   },
 

@@ -1,0 +1,40 @@
+import { test } from 'vitest';
+import { expectGenerated } from '../../../test/support/generated-page.ts';
+import { type Mark, MARK_NAMES, MARKS } from './marks.ts';
+import { LAST, NO, PURPOSES, type Tolerance } from './purposes.ts';
+
+function listOf(marks: Readonly<Record<Mark, Tolerance>>, tolerance: Tolerance): string {
+  return MARK_NAMES.filter((mark) => marks[mark] === tolerance).join(', ');
+}
+
+const MARK_ROWS = MARK_NAMES.map((mark) => `| ${mark} | ${MARKS[mark].meaning} |`);
+const PURPOSE_ROWS = Object.values(PURPOSES).map(
+  ({ use, why, marks }) => `| ${use} | ${listOf(marks, NO)} | ${listOf(marks, LAST)} | ${why} |`,
+);
+
+const PAGE = `# Which backup counts
+
+A command that gets no backup ID chooses the newest backup that is good enough for its purpose. So \`latest\` can be a different backup for \`restore\` than for \`export\`. An ID selects its backup, whatever marks it has. This page is generated from \`src/catalog/choice\` by \`npm run generate\`.
+
+Newest means by the time of the data, not by revision, because a restore can lower the revision. With [trusted keys](signing.md), a backup without a trusted signature never counts.
+
+## Marks
+
+| mark | meaning |
+|---|---|
+${MARK_ROWS.join('\n')}
+
+## Purposes
+
+A last resort is chosen only if no better backup counts. Marks that a row does not name make no difference. The first rows say what the commands mean by \`latest\`.
+
+| purpose | never counts | last resort | why |
+|---|---|---|---|
+${PURPOSE_ROWS.join('\n')}
+
+If the cluster has [lost its data](backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups-reference.md#retention-rules) has its own rules.
+`;
+
+test('the manual shows the table of purposes', () => {
+  expectGenerated('docs/backup-choice.md', PAGE);
+});
