@@ -42,6 +42,15 @@ test('a missing voter hides its certificate, but not the quota', () => {
   expect(isUnchecked('quota-near', observed(1))).toBe(false);
 });
 
+// The checks measure the disk, the directories and the version only of a member that runs.
+test.each(['member-disk-low', 'member-disk-filling', 'data-dir-changes', 'shared-device', 'stored-members-differ'])(
+  '%s is not resolved when its member goes down',
+  (code) => {
+    expect(isUnchecked(code, observed(1))).toBe(true);
+    expect(isUnchecked(code, observed(0))).toBe(false);
+  },
+);
+
 test('a cluster that refuses connections is no longer reported as out of reach', () => {
   const failedProbe = { endpoints: [], error: new Error('connection refused') };
   expect(isUnchecked('cluster-unreachable', { observation: undefined, failedProbe })).toBe(false);

@@ -393,7 +393,7 @@ export const BACKUP_FINDINGS = {
     behavior: {
       scope: 'store',
       foundBy: 'doctor',
-      needs: ['quorum', 'any-store'],
+      needs: ['every-voter', 'any-store'],
       standby: false,
       notify: 'if-lasting',
       alert: 'active-daemon',

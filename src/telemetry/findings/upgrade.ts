@@ -13,7 +13,7 @@ export const UPGRADE_FINDINGS = {
     title: 'an upgrade to etcd 3.6 would change the membership',
     why: 'etcd 3.6 reads the member list from its database, where the list is wrong. The cluster is not affected until that upgrade.',
     act: 'First upgrade all members to the latest etcd 3.5 release, which corrects the list. Do not upgrade directly to 3.6.',
-    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'member-returns': {
     verdict: 'bad',
