@@ -1,6 +1,11 @@
 import { expect, test } from 'vitest';
+import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { clusterConfig, clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { inventoryOf } from '../../backup/inventory/inventory.ts';
+import { readCatalog } from '../../catalog/read.ts';
+import { WardenError } from '../../errors.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { awaitsRecheck, uncheckedIn } from './unchecked.ts';
 
@@ -24,6 +29,35 @@ test('a store that cannot be listed hides only its own problems', () => {
   expect(isUnchecked('verification-failed', { inventory }, { subjects: ['disk'] })).toBe(false);
   expect(isUnchecked('too-old', { inventory })).toBe(false);
 });
+
+test('an unsigned backup in one store is not resolved while only the other store can be listed', async () => {
+  const [disk, bucket] = [memoryStore('disk'), memoryStore('bucket')];
+  const { id } = seedBackup([bucket]);
+  const list = async () => {
+    const catalog = await readCatalog([disk, bucket], 'prod', {
+      signal: new AbortController().signal,
+      trust: { keys: new Set(['a key']), except: [] },
+    });
+    return inventoryOf(catalog, ['disk', 'bucket'], { policy: clusterConfig().retention, now: new Date(NOW) });
+  };
+  expect((await list()).unsigned).toEqual([id]);
+
+  bucket.fail('list', new WardenError('timeout', 'no response'));
+  const inventory = await list();
+  expect(inventory.unsigned).toBeUndefined();
+  expect(isUnchecked('backup-unsigned', { inventory })).toBe(true);
+});
+
+// Only one store may be full, or have the backups in question.
+test.each(['time-doubtful', 'store-filling', 'encryption-stopped', 'encryption-key-removed', 'writes-left-behind'])(
+  '%s is resolved only after a listing of all stores',
+  (code) => {
+    const listed = { store: 'disk', newestVerifiedMs: NOW, missing: 0 };
+    const unlisted = { ...listed, store: 'bucket', error: { code: 'store-unavailable', message: 'down' } } as const;
+    expect(isUnchecked(code, { inventory: inventoryResult(NOW, { stores: [listed, unlisted] }) })).toBe(true);
+    expect(isUnchecked(code, { inventory: inventoryResult(NOW, { stores: [listed] }) })).toBe(false);
+  },
+);
 
 test('a check that is turned off keeps no problem open', () => {
   expect(isUnchecked('full-of-data', {}, { cron: '0 * * * *' })).toBe(true);

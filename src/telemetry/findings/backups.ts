@@ -39,7 +39,7 @@ export const BACKUP_FINDINGS = {
     title: 'some backups have wrong timestamps',
     why: 'A clock was wrong, or a member was lagging. `prune` keeps these backups longer, and a restore by time does not select them.',
     act: 'Correct the clock on the host that takes the backups. `etcd-warden list` shows when the data is actually from. The finding clears when these backups are removed.',
-    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['any-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'newest-suspect': {
     verdict: 'bad',
@@ -152,7 +152,7 @@ export const BACKUP_FINDINGS = {
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',
-      needs: ['any-store', 'step:space-forecast'],
+      needs: ['its-store', 'step:space-forecast'],
       standby: false,
       notify: 'if-lasting',
       alert: 'active-daemon',
@@ -178,14 +178,14 @@ export const BACKUP_FINDINGS = {
     title: 'some backups have no trusted signature',
     why: 'Restores and retention ignore these backups. If they are not yours, another user or process can write to the store.',
     act: "Review the backups with `etcd-warden list`. If they are yours, run `etcd-warden sign`. Otherwise rotate the store's credentials.",
-    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['any-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'encryption-stopped': {
     verdict: 'warn',
     title: 'backups are in plain text, although earlier ones were encrypted',
     why: 'Anyone who can read the store can read all data in them, including Secrets.',
     act: 'Set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
-    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['any-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'signing-stopped': {
     verdict: 'warn',
@@ -223,7 +223,7 @@ export const BACKUP_FINDINGS = {
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',
-      needs: ['any-store', 'step:kept-keys'],
+      needs: ['its-store', 'step:kept-keys'],
       standby: false,
       notify: 'if-lasting',
       alert: 'active-daemon',
@@ -340,7 +340,7 @@ export const BACKUP_FINDINGS = {
       'Run `etcd-warden doctor`, which names the backup. Unless it is emptied, or a copied VM took it, go back to it, or copy its keys with `get --put`.',
       'To give those writes up, run `etcd-warden accept-cluster`.',
     ),
-    behavior: { scope: 'backups', foundBy: 'doctor', needs: ['quorum', 'any-store'], standby: false, notify: 'if-lasting', alert: 'none' },
+    behavior: { scope: 'backups', foundBy: 'doctor', needs: ['quorum', 'its-store'], standby: false, notify: 'if-lasting', alert: 'none' },
   },
   'changes-behind': {
     verdict: 'warn',
