@@ -8,7 +8,7 @@ import { assessCluster } from '../../doctor/assessment/assess.ts';
 import { asError } from '../../errors.ts';
 import { backupFactsOf, type BackupStatus } from './backup-facts.ts';
 import type { ClusterContext } from './context.ts';
-import { isTime, stateFile, type StateFile, type StoreIds } from './state-files.ts';
+import { isTime, clusterStateFile, type StateFile, type StoreIds } from './state-files.ts';
 
 export interface ProtectionState {
   /** Whether the backups are healthy. The state file stores the field under this name. */
@@ -77,7 +77,7 @@ function changedMs({ newestComplete, maxAgeMs }: Facts, inOrder: boolean, nowMs:
 }
 
 export function protectionStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<ProtectionState | undefined> {
-  return stateFile<ProtectionState | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
+  return clusterStateFile<ProtectionState | undefined>(join(stateDir, 'protection', `${cluster}.json`), cluster, {
     storeIds,
     empty: undefined,
     encode: (state) => ({ ...state }),

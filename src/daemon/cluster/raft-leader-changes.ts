@@ -14,7 +14,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { DAY_MS, HOUR_MS } from '../../util/units.ts';
 import { isRecord } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
-import { isTime, stateFile, type StateFile } from './state-files.ts';
+import { isTime, clusterStateFile, type StateFile } from './state-files.ts';
 
 export interface LeaderChange {
   /** When the daemon observed the change, in Unix milliseconds. */
@@ -188,7 +188,7 @@ export function countChanges({ changes }: LeaderHistory, nowMs: number): LeaderC
 }
 
 export function leaderHistoryFile(stateDir: string, cluster: string): StateFile<LeaderHistory> {
-  return stateFile(join(stateDir, 'leaders', `${cluster}.json`), cluster, {
+  return clusterStateFile(join(stateDir, 'leaders', `${cluster}.json`), cluster, {
     empty: EMPTY_HISTORY,
     encode: ({ last, changes }) => ({ last: last ?? null, changes }),
     decode: ({ last, changes }) => {

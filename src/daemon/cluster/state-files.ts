@@ -29,7 +29,7 @@ const SCHEMA = 1;
 const MAX_FILE_LENGTH = 256 * 1024;
 
 export function slotStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<SlotState> {
-  return stateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
+  return clusterStateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
     storeIds,
     empty: EMPTY_SLOT_STATE,
     encode: ({ handled, lastDueMs }) => ({ handled, lastDueMs: lastDueMs ?? null }),
@@ -41,7 +41,7 @@ export function slotStateFile(stateDir: string, cluster: string, storeIds?: Stor
 }
 
 export function drillStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<DrillState> {
-  return stateFile(join(stateDir, 'drills', `${cluster}.json`), cluster, {
+  return clusterStateFile(join(stateDir, 'drills', `${cluster}.json`), cluster, {
     storeIds,
     empty: new Map(),
     encode: (state) => ({ stores: [...state.values()] }),
@@ -58,7 +58,7 @@ interface Codec<State> {
   readonly decode: (value: Readonly<Record<string, unknown>>) => State | undefined;
 }
 
-export function stateFile<State>(path: string, cluster: string, { storeIds, empty, encode, decode }: Codec<State>): StateFile<State> {
+export function clusterStateFile<State>(path: string, cluster: string, { storeIds, empty, encode, decode }: Codec<State>): StateFile<State> {
   return {
     async read() {
       let text: string;

@@ -8,7 +8,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clock } from '../clock.ts';
-import { type StateFile, stateFile } from '../cluster/state-files.ts';
+import { type StateFile, clusterStateFile } from '../cluster/state-files.ts';
 import { type Change, DAEMON_SUFFIX, type Entry, isSameEntry, withChanges } from './records.ts';
 
 export type RecordClient = typeof import('./etcd-records.ts');
@@ -57,7 +57,7 @@ export class RecordKeeper {
     this.#context = context;
     this.#ownRecord = context.sender + DAEMON_SUFFIX;
     const path = join(context.stateDir, 'notified', 'daemon', `${cluster.name}.json`);
-    this.#file = stateFile(path, cluster.name, {
+    this.#file = clusterStateFile(path, cluster.name, {
       empty: EMPTY_STATE,
       encode: (state) => state,
       decode: (value) => orUndefined(() => readLocalState(value, '')),

@@ -14,7 +14,7 @@ import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import { decodeNotices, readNotices, type SentNotice } from '../../notify/sent-notice.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orUndefined } from '../../util/fallback.ts';
-import { stateFile } from '../cluster/state-files.ts';
+import { clusterStateFile } from '../cluster/state-files.ts';
 
 /** Without quorum, a request would otherwise delay the notification by the full request timeout. */
 const ETCD_TIMEOUT_MS = 5_000;
@@ -29,7 +29,7 @@ export async function updateSentNotices(cluster: ClusterConfig, sender: string, 
   const { config, logger, now } = context;
   if (!config.notify.receivers.some(({ kind }) => kind === 'alertmanager')) return updateInEtcd(cluster, sender, context, update);
   const path = join(config.stateDir, 'notified', `${encodeURIComponent(`${cluster.name}/${sender}`)}.json`);
-  const file = stateFile<readonly SentNotice[]>(path, cluster.name, {
+  const file = clusterStateFile<readonly SentNotice[]>(path, cluster.name, {
     empty: [],
     encode: (alerts) => ({ alerts }),
     decode: ({ alerts }) => orUndefined(() => readNotices(alerts, '')),
