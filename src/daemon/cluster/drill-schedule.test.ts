@@ -4,7 +4,8 @@ import { WardenError } from '../../errors.ts';
 import { failedDrill, type DrillSummary, type DrillRecord } from '../../verify/drill-summary.ts';
 import { overdueMs } from '../../verify/drill-summary.ts';
 import { DrillSchedule, mergeDrillHistories, withKnownDrills } from './drill-schedule.ts';
-import type { DrillState, StateFile } from './state-files.ts';
+import type { StateFile } from '../../store/local/state-file.ts';
+import type { DrillState } from './state-files.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 
 const HOUR = 3_600_000;
@@ -43,6 +44,7 @@ function fakeStateFile(start: DrillState = new Map(), problem?: string): StateFi
     written,
     read: () => Promise.resolve({ state: start, problem }),
     write: (state) => Promise.resolve(void written.push(new Map(state))),
+    remove: () => Promise.resolve(),
   };
 }
 
@@ -211,6 +213,7 @@ describe('drills', () => {
     const state = {
       read: () => Promise.resolve({ state: new Map(), problem: 'torn' }),
       write: () => Promise.reject(new Error('full')),
+      remove: () => Promise.resolve(),
       written: [],
     };
     const { it, logged } = await drills(config(['local']), state);

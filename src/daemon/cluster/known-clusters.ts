@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { NO_CLUSTER } from '../jobs/registry.ts';
-import { clusterStateFile, type StateFile } from './state-files.ts';
+import type { StateFile } from '../../store/local/state-file.ts';
+import { clusterStateFile } from './state-files.ts';
 
 /** Persists the names of the watched clusters. Otherwise a restarted daemon would not notice a cluster that has lost all its backups. */
 export function knownClustersFile(stateDir: string): StateFile<readonly string[]> {

@@ -8,7 +8,8 @@ import { assessCluster } from '../../doctor/assessment/assess.ts';
 import { asError } from '../../errors.ts';
 import { backupFactsOf, type BackupStatus } from './backup-facts.ts';
 import type { ClusterContext } from './context.ts';
-import { isTime, clusterStateFile, type StateFile, type StoreIds } from './state-files.ts';
+import type { StateFile } from '../../store/local/state-file.ts';
+import { isTime, clusterStateFile, type StoreIds } from './state-files.ts';
 
 export interface ProtectionState {
   /** Whether the backups are healthy. The state file stores the field under this name. */

@@ -14,7 +14,8 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { DAY_MS, HOUR_MS } from '../../util/units.ts';
 import { isRecord } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
-import { isTime, clusterStateFile, type StateFile } from './state-files.ts';
+import type { StateFile } from '../../store/local/state-file.ts';
+import { isTime, clusterStateFile } from './state-files.ts';
 
 export interface LeaderChange {
   /** When the daemon observed the change, in Unix milliseconds. */

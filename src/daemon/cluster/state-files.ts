@@ -3,20 +3,10 @@
  * missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
  */
 import { join } from 'node:path';
-import { asError } from '../../errors.ts';
-import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { type StateFile, stateFile } from '../../store/local/state-file.ts';
 import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
-import { tryParseJson } from '../../util/fallback.ts';
-import { isErrno } from '../../util/errno.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
-
-export interface StateFile<State> {
-  /** @returns the empty state if the file cannot be used; `problem` gives the reason */
-  read(): Promise<{ readonly state: State; readonly problem: string | undefined }>;
-  /** @throws the file system error */
-  write(state: State): Promise<void>;
-}
 
 /** Returns `storeIdsOf` for the stores of the cluster, which a reload can change. */
 export type StoreIds = () => readonly string[];
@@ -27,6 +17,8 @@ export type DrillState = ReadonlyMap<string, DrillSummary>;
 const SCHEMA = 1;
 /** A file has a few hundred bytes per store. */
 const MAX_FILE_LENGTH = 256 * 1024;
+const OTHER_STORES =
+  'describes other stores, which is expected after a store has moved. If two daemons run on this host, give each its own stateDir';
 
 export function slotStateFile(stateDir: string, cluster: string, storeIds?: StoreIds): StateFile<SlotState> {
   return clusterStateFile(join(stateDir, 'schedule', `${cluster}.json`), cluster, {
@@ -58,30 +50,17 @@ interface Codec<State> {
   readonly decode: (value: Readonly<Record<string, unknown>>) => State | undefined;
 }
 
-export function clusterStateFile<State>(path: string, cluster: string, { storeIds, empty, encode, decode }: Codec<State>): StateFile<State> {
-  return {
-    async read() {
-      let text: string;
-      try {
-        text = await readSmallFile(path);
-      } catch (error) {
-        const isMissing = isErrno(error, 'ENOENT');
-        return { state: empty, problem: isMissing ? undefined : `${path} cannot be read: ${asError(error).message}` };
-      }
-      const value = text.length > MAX_FILE_LENGTH ? undefined : tryParseJson(text);
-      if (isRecord(value) && areOtherStores(value['storeIds'], storeIds?.() ?? []))
-        return {
-          state: empty,
-          problem: `${path} describes other stores, which is expected after a store has moved. If two daemons run on this host, give each its own stateDir`,
-        };
-      const state = isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined;
-      return { state: state ?? empty, problem: state === undefined ? `${path} is damaged or from a different version` : undefined };
-    },
-    write: (state) =>
-      replaceSmallFile(path, `${JSON.stringify({ schema: SCHEMA, cluster, storeIds: storeIds?.(), ...encode(state) })}\n`, {
-        synced: true,
-      }),
-  };
+/** The file also names its schema, its cluster and that cluster's stores. */
+export function clusterStateFile<State>(path: string, cluster: string, codec: Codec<State>): StateFile<State> {
+  const { storeIds, empty, encode, decode } = codec;
+  return stateFile(path, {
+    empty,
+    synced: true,
+    maxLength: MAX_FILE_LENGTH,
+    encode: (state) => ({ schema: SCHEMA, cluster, storeIds: storeIds?.(), ...encode(state) }),
+    decode: (value) => (isRecord(value) && value['schema'] === SCHEMA && value['cluster'] === cluster ? decode(value) : undefined),
+    mismatchOf: (value) => (isRecord(value) && areOtherStores(value['storeIds'], storeIds?.() ?? []) ? OTHER_STORES : undefined),
+  });
 }
 
 /** A store that was added or removed does not count. Files of 1.5.0 and earlier name no stores. */
