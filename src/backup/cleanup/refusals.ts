@@ -1,11 +1,10 @@
 /** Keeps in the state directory that a backup of this host was refused as another cluster's. */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { concerns, type Refusal } from '../../catalog/generations/refusal.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { readSmallFile, replaceSmallFile, withIoSlot } from '../../store/local/small-file.ts';
+import { type StateFile, stateFile } from '../../store/local/state-file.ts';
 import { isRecord } from '../../util/values.ts';
 
 /** A name has one refusal for each set of stores. */
@@ -19,12 +18,8 @@ export function refusalsPath({ config }: StateContext, cluster: string): string 
 
 /** @returns oldest first; none if the file is missing or unreadable */
 export async function readRefusals(cluster: string, context: StateContext): Promise<Refusal[]> {
-  try {
-    const stored: unknown = JSON.parse(await readSmallFile(refusalsPath(context, cluster)));
-    return Array.isArray(stored) ? stored.filter(isRefusal) : [];
-  } catch {
-    return [];
-  }
+  const { state } = await refusalsFile(refusalsPath(context, cluster)).read();
+  return state;
 }
 
 /** Replaces an earlier refusal for these stores. Never rejects. */
@@ -41,14 +36,24 @@ export async function clearRefusals(catalog: Catalog, context: StateContext): Pr
   if (others.length < earlier.length) await writeRefusals(catalog.cluster, others, context);
 }
 
-async function writeRefusals(cluster: string, refusals: readonly Refusal[], context: StateContext): Promise<void> {
+async function writeRefusals(cluster: string, refusals: Refusal[], context: StateContext): Promise<void> {
   const path = refusalsPath(context, cluster);
+  const file = refusalsFile(path);
   try {
-    if (refusals.length === 0) await withIoSlot(path, () => rm(path, { force: true }));
-    else await replaceSmallFile(path, `${JSON.stringify(refusals)}\n`, { synced: true });
+    if (refusals.length === 0) await file.remove();
+    else await file.write(refusals);
   } catch (error) {
     context.logger.warn({ path, err: asError(error) }, 'cannot update the record of refused backups, which `prune` relies on');
   }
+}
+
+function refusalsFile(path: string): StateFile<Refusal[]> {
+  return stateFile<Refusal[]>(path, {
+    empty: [],
+    synced: true,
+    encode: (refusals) => refusals,
+    decode: (value) => (Array.isArray(value) ? value.filter(isRefusal) : undefined),
+  });
 }
 
 function isRefusal(value: unknown): value is Refusal {
