@@ -2,12 +2,11 @@
  * Keeps in the state directory that scheduled backups fail, for `status` and `doctor`. The stores show that only once
  * the newest backup is too old, and the same backup may work in root's shell.
  */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, errorDetails } from '../errors.ts';
 import { integer, onlyTrue, optional, record, text } from '../format/json-readers.ts';
 import { sanitizeText } from '../format/manifest.ts';
-import { readSmallFile, replaceSmallFile, withIoSlot } from '../store/local/small-file.ts';
+import { type StateFile, stateFile } from '../store/local/state-file.ts';
 import type { Logger } from '../telemetry/logger.ts';
 
 export interface FailedAttempts {
@@ -44,22 +43,20 @@ const readFields = record<FailedAttempts>({
 
 /** @returns undefined also if the file is unreadable or damaged */
 export async function readFailedAttempts(stateDir: string, cluster: string): Promise<FailedAttempts | undefined> {
-  try {
-    return readFields(JSON.parse(await readSmallFile(pathOf(stateDir, cluster))), '');
-  } catch {
-    return undefined;
-  }
+  const { state } = await attemptsFile(pathOf(stateDir, cluster)).read();
+  return state;
 }
 
 /** Never rejects. */
 export async function recordAttempt({ stateDir, cluster, atMs, isService, error }: Attempt, logger: Logger): Promise<void> {
   const failure = error && errorDetails(error);
   if (failure !== undefined && POSTPONING_CODES.has(failure.code)) return;
-  const before = await readFailedAttempts(stateDir, cluster);
+  const path = pathOf(stateDir, cluster);
+  const file = attemptsFile(path);
+  const { state: before } = await file.read();
   // A run in root's shell says nothing about the service.
   if (before?.isService === true && !isService) return;
 
-  const path = pathOf(stateDir, cluster);
   try {
     if (failure !== undefined) {
       const after: FailedAttempts = {
@@ -70,11 +67,20 @@ export async function recordAttempt({ stateDir, cluster, atMs, isService, error 
         hint: failure.hint && sanitizeText(failure.hint),
         isService: isService || undefined,
       };
-      await replaceSmallFile(path, `${JSON.stringify(after)}\n`, { synced: false });
-    } else if (before !== undefined) await withIoSlot(path, () => rm(path, { force: true }));
+      await file.write(after);
+    } else if (before !== undefined) await file.remove();
   } catch (thrown) {
     logger.warn({ path, err: asError(thrown) }, 'cannot save the outcome of the backup for `status` and `doctor`');
   }
+}
+
+function attemptsFile(path: string): StateFile<FailedAttempts | undefined> {
+  return stateFile<FailedAttempts | undefined>(path, {
+    empty: undefined,
+    synced: false,
+    encode: (attempts) => attempts,
+    decode: (value) => readFields(value, ''),
+  });
 }
 
 function pathOf(stateDir: string, cluster: string): string {
