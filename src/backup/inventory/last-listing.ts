@@ -11,7 +11,7 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { decimal, id, integer, lineage, list, oneOf, onlyTrue, optional, record, text } from '../../format/json-readers.ts';
 import { fromStoredNames, toStoredNames, type WithStoredNames } from '../../format/stored-names.ts';
-import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { type StateFile, stateFile } from '../../store/local/state-file.ts';
 import type { StoreContents, StoreLoss } from './losses.ts';
 
 export interface LastListing {
@@ -72,46 +72,19 @@ const readFields = record<StoredListing>({
 
 /** A file that is missing, damaged or about other stores counts as empty. */
 export async function readLastListing(cluster: ClusterConfig, { config, now }: Pick<JobContext, 'config' | 'now'>): Promise<LastListing> {
-  try {
-    const {
-      schema,
-      stores,
-      locations = [],
-      contents,
-      newestChange,
-      losses,
-    } = readFields(JSON.parse(await readSmallFile(pathOf(cluster, config))), '');
-    const isUnchanged = stores === digestOfStores(cluster, config);
-    const newNames = isUnchanged ? new Map<string, string>() : newNamesOf(locations, locationsOf(cluster, config));
-    if (schema !== SCHEMA || newNames === undefined) return NO_LISTING;
-    const renamed = <T extends { readonly store: string }>(entry: T): T => ({ ...entry, store: newNames.get(entry.store) ?? entry.store });
-    const isRecent = ({ foundMs }: StoreLoss): boolean => Math.abs(now().getTime() - foundMs) < LOSS_REPORTED_MS;
-    return {
-      contents: contents.map(fromStoredNames).map(renamed),
-      newestChange: newestChange && fromStoredNames(newestChange),
-      losses: losses.filter(isRecent).map(renamed),
-    };
-  } catch {
-    return NO_LISTING;
-  }
+  const { state: listing } = await listingFile(cluster, config).read();
+  const isRecent = ({ foundMs }: StoreLoss): boolean => Math.abs(now().getTime() - foundMs) < LOSS_REPORTED_MS;
+  return { ...listing, losses: listing.losses.filter(isRecent) };
 }
 
 /** Never rejects. */
 export async function saveListing(
-  { contents, newestChange, losses }: LastListing,
+  listing: LastListing,
   cluster: ClusterConfig,
   { config, logger }: Pick<JobContext, 'config' | 'logger'>,
 ): Promise<void> {
-  const stored: StoredListing = {
-    schema: SCHEMA,
-    stores: digestOfStores(cluster, config),
-    locations: locationsOf(cluster, config),
-    contents: contents.map(toStoredNames),
-    newestChange: newestChange && toStoredNames(newestChange),
-    losses,
-  };
   try {
-    await replaceSmallFile(pathOf(cluster, config), `${JSON.stringify(stored)}\n`, { synced: false });
+    await listingFile(cluster, config).write(listing);
   } catch (error) {
     logger.warn({ err: asError(error) }, 'cannot save the listing of the stores, so the next one cannot report deleted backups');
   }
@@ -125,8 +98,38 @@ export async function forgetBackup(backupId: string, cluster: ClusterConfig, con
   await saveListing({ ...listing, contents }, cluster, context);
 }
 
-function pathOf({ name }: ClusterConfig, { stateDir }: Config): string {
-  return join(stateDir, 'listings', `${name}.json`);
+function listingFile(cluster: ClusterConfig, config: Config): StateFile<LastListing> {
+  return stateFile(join(config.stateDir, 'listings', `${cluster.name}.json`), {
+    empty: NO_LISTING,
+    synced: false,
+    encode: (listing) => encodeListing(listing, cluster, config),
+    decode: (value) => decodeListing(value, cluster, config),
+  });
+}
+
+function encodeListing({ contents, newestChange, losses }: LastListing, cluster: ClusterConfig, config: Config): StoredListing {
+  return {
+    schema: SCHEMA,
+    stores: digestOfStores(cluster, config),
+    locations: locationsOf(cluster, config),
+    contents: contents.map(toStoredNames),
+    newestChange: newestChange && toStoredNames(newestChange),
+    losses,
+  };
+}
+
+/** Gives the stores their present names. */
+function decodeListing(value: unknown, cluster: ClusterConfig, config: Config): LastListing | undefined {
+  const { schema, stores, locations = [], contents, newestChange, losses } = readFields(value, '');
+  const isUnchanged = stores === digestOfStores(cluster, config);
+  const newNames = isUnchanged ? new Map<string, string>() : newNamesOf(locations, locationsOf(cluster, config));
+  if (schema !== SCHEMA || newNames === undefined) return undefined;
+  const renamed = <T extends { readonly store: string }>(entry: T): T => ({ ...entry, store: newNames.get(entry.store) ?? entry.store });
+  return {
+    contents: contents.map(fromStoredNames).map(renamed),
+    newestChange: newestChange && fromStoredNames(newestChange),
+    losses: losses.map(renamed),
+  };
 }
 
 function digestOfStores(cluster: ClusterConfig, { stores }: Config): string {
