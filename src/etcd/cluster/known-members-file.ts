@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { hostname, uptime } from 'node:os';
 import { join, resolve } from 'node:path';
 import { decimal, hexId, integer, list, optional, record, text } from '../../format/json-readers.ts';
-import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { type StateFile, stateFile } from '../../store/local/state-file.ts';
 import { readBootIdentity } from '../../store/temporary-files.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
@@ -58,19 +58,25 @@ export function fallbackDelayMsOf(access: ClusterAccess): number {
 
 /** Returns undefined if the file is missing, damaged or from a different version. */
 export async function readKnownMembers(path: string, signal: AbortSignal | undefined): Promise<KnownMembers | undefined> {
-  try {
-    const content = await raceTimeout(FILE_TIMEOUT_MS, signal, () => readSmallFile(path));
-    const { schema, ...known } = readContent(JSON.parse(content), '');
-    return schema === SCHEMA ? known : undefined;
-  } catch {
-    return undefined;
-  }
+  const found = await raceTimeout(FILE_TIMEOUT_MS, signal, () => knownMembersFile(path).read()).catch(() => undefined);
+  return found?.state;
 }
 
 /** @throws the file system error */
 export function writeKnownMembers(path: string, known: KnownMembers, signal: AbortSignal): Promise<void> {
-  const content = `${JSON.stringify({ schema: SCHEMA, ...known })}\n`;
-  return raceTimeout(FILE_TIMEOUT_MS, signal, () => replaceSmallFile(path, content, { synced: true }));
+  return raceTimeout(FILE_TIMEOUT_MS, signal, () => knownMembersFile(path).write(known));
+}
+
+function knownMembersFile(path: string): StateFile<KnownMembers | undefined> {
+  return stateFile<KnownMembers | undefined>(path, {
+    empty: undefined,
+    synced: true,
+    encode: (known) => ({ schema: SCHEMA, ...known }),
+    decode(value) {
+      const { schema, ...known } = readContent(value, '');
+      return schema === SCHEMA ? known : undefined;
+    },
+  });
 }
 
 /** A copied VM has the file of its original, and may have its host name too. Only the boot always differs. */
