@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { decimal, hexId, integer, list, oneOf, record, text } from '../format/json-readers.ts';
-import { readSmallFile, replaceSmallFile } from '../store/local/small-file.ts';
+import { stateFile } from '../store/local/state-file.ts';
 import type { RevisionMark } from './planner/types.ts';
 import type { Samples } from './types.ts';
 
@@ -72,13 +72,20 @@ function thinned(sizes: Samples['sizes'], nowMs: number): Samples['sizes'] {
 }
 
 export function samplesFile(stateDir: string, cluster: string): SamplesFile {
-  const path = join(stateDir, 'samples', `${cluster}.json`);
+  const file = stateFile(join(stateDir, 'samples', `${cluster}.json`), {
+    empty: NO_SAMPLES,
+    // Without fsync, a power loss costs at most a few samples.
+    synced: false,
+    maxLength: MAX_FILE_BYTES,
+    encode: (samples) => encodeSamples(samples, cluster),
+    decode: (value) => decodeSamples(value, cluster),
+  });
+  const read = async (): Promise<Samples> => (await file.read()).state;
   return {
-    read: () => readSamples(path, cluster),
+    read,
     async add(sample) {
-      const samples = withSample(await readSamples(path, cluster), sample);
-      // Without fsync, a power loss costs at most a few samples.
-      await replaceSmallFile(path, `${JSON.stringify(encodeSamples(samples, cluster))}\n`, { synced: false });
+      const samples = withSample(await read(), sample);
+      await file.write(samples);
       return samples;
     },
   };
@@ -105,15 +112,9 @@ const readContent = record<Samples & { readonly schema: number; readonly cluster
   }, MAX_FILE_BYTES),
 });
 
-async function readSamples(path: string, name: string): Promise<Samples> {
-  try {
-    const content = await readSmallFile(path);
-    if (content.length > MAX_FILE_BYTES) return NO_SAMPLES;
-    const { schema, cluster, ...samples } = readContent(JSON.parse(content), '');
-    return schema === SCHEMA && cluster === name ? samples : NO_SAMPLES;
-  } catch {
-    return NO_SAMPLES;
-  }
+function decodeSamples(value: unknown, name: string): Samples | undefined {
+  const { schema, cluster, ...samples } = readContent(value, '');
+  return schema === SCHEMA && cluster === name ? samples : undefined;
 }
 
 /** Rows are shorter than objects, and the daemon writes the file every few minutes. */
