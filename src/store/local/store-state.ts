@@ -10,6 +10,7 @@ import { isRecord } from '../../util/values.ts';
 import { compareKeys } from '../keys.ts';
 import type { DiskIdentity } from './identity.ts';
 import { readSmallFile, replaceSmallFile } from './small-file.ts';
+import { stateFile } from './state-file.ts';
 
 const SCHEMA = 1;
 /** The newest keys of each directory are enough to recognize the directory and to name missing backups. */
@@ -49,22 +50,19 @@ export interface StoreStateFile {
 /** @param path the path of the store */
 export function openStoreState(stateDir: string, path: string): StoreStateFile {
   const name = join(stateDir, 'stores', createHash('sha256').update(path).digest('hex').slice(0, 32));
-  const file = `${name}.json`;
+  const file = stateFile<StoreState | undefined>(`${name}.json`, {
+    empty: undefined,
+    synced: true,
+    maxLength: MAX_CHARACTERS,
+    encode: (state) => ({ schema: SCHEMA, path, ...state }),
+    decode: (value) => decode(value, path),
+  });
   return {
     stateDir,
-    async read() {
-      try {
-        const text = await readSmallFile(file);
-        return text.length > MAX_CHARACTERS ? undefined : decode(JSON.parse(text), path);
-      } catch {
-        return undefined; // missing, damaged, or owned by another user
-      }
-    },
-    async write(state) {
-      // A full or read-only disk must not stop backups.
-      await replaceSmallFile(file, `${JSON.stringify({ schema: SCHEMA, path, ...state })}\n`, { synced: true }).catch(() => undefined);
-    },
-    forget: () => rm(file, { force: true }),
+    read: async () => (await file.read()).state,
+    // A full or read-only disk must not stop backups.
+    write: (state) => file.write(state).catch(() => undefined),
+    forget: () => rm(`${name}.json`, { force: true }),
     async isNew(message) {
       const lastMessageFile = `${name}.said`;
       if ((await readSmallFile(lastMessageFile).catch(() => undefined)) === message) return false;
