@@ -12,7 +12,7 @@ import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { readRunningLoss, withStoredData } from '../../restore/loss/acceptance.ts';
+import { compareRunningCluster, withStoredData } from '../../restore/loss/acceptance.ts';
 import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';
 import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { reportOf } from '../report.ts';
@@ -47,9 +47,9 @@ export async function findWritesLeftBehind(
   if (open.length === 0 || isExplained || !hasOneHistory(subject)) return [];
   return withStoredData({ ...backups, settings: cluster }, context, async (stored) => {
     if (effort === 'routine' && open.every((backup) => isFarPastOwn(backup, stored, view))) return [];
-    const { givenUp } = await readRunningLoss(stored, view, access, context.signal);
+    const { loss } = await compareRunningCluster(stored, view, access, context.signal);
     return open.flatMap((backup): Finding[] => {
-      const lacking = givenUp.find(({ name }) => name === backup.id);
+      const lacking = loss.givenUp.find(({ name }) => name === backup.id);
       if (lacking === undefined) return [];
       // Compaction often prevents the comparison with the cluster's own backups, and with those of a cluster that it has replaced.
       const needsProof = isOwn(backup, catalog, view) || unseenBackupsOf(catalog).includes(backup);

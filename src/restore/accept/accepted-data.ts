@@ -9,17 +9,15 @@ import { readAccount, readNewestFingerprints } from '../loss/compare.ts';
 import { readClusterCopy } from '../loss/copies.ts';
 import type { DataCopy } from '../loss/types.ts';
 
-/** @returns undefined if no voter responds */
+/** @returns undefined if no voter has responded */
 export async function readDataToAccept(
-  { cluster }: Catalog,
-  { view, access }: ProbedCluster,
+  running: DataCopy,
+  identity: { readonly cluster: string; readonly clusterId: string },
   signal: AbortSignal,
 ): Promise<AcceptedData | undefined> {
-  const running = await readClusterCopy(view, access, signal);
   const { revision } = running.history;
   if (revision === undefined) return undefined;
-  const salt = saltOf({ cluster, clusterId: hex(view.clusterId) });
-  return { revision, records: await readNewestFingerprints(running, salt, signal) };
+  return { revision, records: await readNewestFingerprints(running, saltOf(identity), signal) };
 }
 
 /** Whether an acceptance still waits for its first backup, and the cluster has the data that was accepted. */

@@ -17,7 +17,13 @@ import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { LossAccount } from '../loss/account/types.ts';
-import { type ListedStores, readGenerationLoss, readRunningLoss, withStoredData } from '../loss/acceptance.ts';
+import {
+  compareRunningCluster,
+  type ListedStores,
+  readGenerationLoss,
+  type RunningComparison,
+  withStoredData,
+} from '../loss/acceptance.ts';
 import { withStores } from '../../store/stores.ts';
 import { clusterText } from '../../util/names.ts';
 import { abortAfter, withTimeout } from '../../util/timeouts.ts';
@@ -87,7 +93,7 @@ export async function planAcceptance(request: AcceptanceRequest, context: JobCon
 
   if (probe.kind === 'running' && probe.next !== undefined && isMeant(probe.next, catalog)) {
     if (await checkPendingAcceptance(catalog, probe, context.signal)) return { kind: 'pending', next: probe.next };
-    return planRunning(request, probe, probe.next, context);
+    return planRunning(request, await compareWithStores(request, probe, context), probe.next, context);
   }
   const hasUnseenBackups = unseenBackupsOf(catalog).length > 0;
   if (!areAccepted || hasUnseenBackups) return planStored(request, probe, context);
@@ -116,7 +122,8 @@ export function readLossOfFlag(settings: ClusterConfig, context: JobContext): Pr
       const access = accessOf(settings);
       const catalog = await readTrustedCatalog(stores, settings.name, limited);
       const view = await probeCluster(access, { signal, logger });
-      return readLoss({ stores, catalog, settings }, { view, access }, limited);
+      const { loss } = await compareWithStores({ stores, catalog, settings }, { view, access }, limited);
+      return loss;
     });
   return withTimeout(PROBE_TIMEOUT_MS, context.signal, read).catch(() => undefined);
 }
@@ -142,12 +149,12 @@ async function probeRunningCluster({ settings, catalog, hasNamedEndpoints }: Acc
 /** As after a restore, the generation gets its ID only with its first backup. */
 async function planRunning(
   request: AcceptanceRequest,
-  running: ProbedCluster,
+  { running, loss }: RunningComparison,
   next: NewHistory,
   context: JobContext,
 ): Promise<RunningPlan> {
   const { catalog, reason } = request;
-  const [data, loss] = await Promise.all([readDataToAccept(catalog, running, context.signal), readLoss(request, running, context)]);
+  const data = await readDataToAccept(running, { cluster: catalog.cluster, clusterId: next.clusterId }, context.signal);
   const fact = {
     kind: 'advance-acceptance',
     clusterId: next.clusterId,
@@ -171,7 +178,7 @@ async function planStored(request: AcceptanceRequest, probe: Probe, context: Job
   // A running cluster has far more records to compare than a manifest.
   const loss =
     probe.kind === 'running' && uncertainIds.length === 0
-      ? await readLoss(request, probe, context)
+      ? (await compareWithStores(request, probe, context)).loss
       : await withStoredData(request, context, (stored) => readGenerationLoss(stored, newest, context.signal));
   const fact = { kind: 'acceptance', generationId, clusterId, backup: newest.id, reason } as const;
   return { kind: 'stored', uncertainIds, warnings, fact, loss };
@@ -189,12 +196,13 @@ async function planRollbackInChangeLog(request: AcceptanceRequest, running: Prob
   const clusterId = hex(running.view.clusterId);
   const isComparable = running.view.quorum && clusterId === newestGenerationOf(catalog).clusterId;
   if (!isComparable || isAnnounced(catalog, clusterId)) return nothing;
-  const plan = await planRunning(request, running, { clusterId, reason: 'it does not continue the change log' }, context);
-  return plan.loss.verdict === 'lost' ? plan : nothing;
+  const comparison = await compareWithStores(request, running, context);
+  if (comparison.loss.verdict !== 'lost') return nothing;
+  return planRunning(request, comparison, { clusterId, reason: 'it does not continue the change log' }, context);
 }
 
-function readLoss(stores: ListedStores, { view, access }: ProbedCluster, context: JobContext): Promise<LossAccount> {
-  return withStoredData(stores, context, (stored) => readRunningLoss(stored, view, access, context.signal));
+function compareWithStores(stores: ListedStores, { view, access }: ProbedCluster, context: JobContext): Promise<RunningComparison> {
+  return withStoredData(stores, context, (stored) => compareRunningCluster(stored, view, access, context.signal));
 }
 
 function noBackupError(catalog: Catalog): WardenError {

@@ -39,15 +39,23 @@ export async function withStoredData<T>(
   );
 }
 
+export interface RunningComparison {
+  /** The cluster as it was compared. */
+  readonly running: DataCopy;
+  readonly loss: LossAccount;
+}
+
 /** Compares the running cluster with every stored history that no operator has given up. */
-export async function readRunningLoss(
+export async function compareRunningCluster(
   stored: StoredData,
   view: ClusterView,
   access: ClusterAccess,
   signal: AbortSignal,
-): Promise<LossAccount> {
+): Promise<RunningComparison> {
   const inStores = await readStoredCopies(stored, openBackupsOf(stored.catalog), signal);
-  return readAccount(await readClusterCopy(view, access, signal), inStores, signal);
+  // The cluster is read last. Otherwise the change log could be ahead of it.
+  const running = await readClusterCopy(view, access, signal);
+  return { running, loss: await readAccount(running, inStores, signal) };
 }
 
 /** @param newest the newest backup of the generation that is accepted */
