@@ -35,5 +35,6 @@ test.each<[string, string, string | undefined, bigint, boolean]>([
   writeFileSync(join(root, moved, 'snap/db'), '');
   writeFileSync(join(root, wal, '0-0.wal'), encodeWal({ id: 1n }, { clusterId, members: [] }, '3.6'));
   const member = { dataDir: join(root, 'data'), walDir: walDir && join(root, walDir), hasData: true };
-  expect(await detectDeletedOldData({ member, movedBefore: [], stamp: '', successor: 'bb' })).toBe(isDeleted);
+  const data = { member, movedBefore: [], stamp: '', successor: 'bb' };
+  expect(await detectDeletedOldData(await locateOldData(data), data)).toBe(isDeleted);
 });

@@ -45,15 +45,24 @@ export async function locateOldData({ member, movedBefore }: MovedData): Promise
   return locateSetAside(member, (paths) => paths.find((path) => isNew(path, movedBefore) && !path.includes(ROLLED_BACK)));
 }
 
-/** Whether the data that was moved first is the new cluster's: someone has deleted the old data between two runs. */
-export async function detectDeletedOldData(moved: MovedData): Promise<boolean> {
-  const first = await locateOldData(moved);
+/**
+ * Whether the data that was moved first is the new cluster's: someone has deleted the old data between two runs.
+ * @param first the result of {@link locateOldData}
+ */
+export async function detectDeletedOldData(first: DataPaths | undefined, { member, successor }: MovedData): Promise<boolean> {
   if (first === undefined) return false;
-  const walDir = first.walDir ?? ((await isMemberDirectory(first.dataDir)) ? join(first.dataDir, 'wal') : walDirectoryOf(first));
+  const walDir = await locateWal(first);
   // The old WAL may have been missing, or may be unreadable.
-  if (walDir === moved.member.walDir) return false;
-  const ofSuccessor = await listWalOf(walDir, moved.successor).catch(() => []);
+  if (walDir === member.walDir) return false;
+  const ofSuccessor = await listWalOf(walDir, successor).catch(() => []);
   return ofSuccessor.length > 0;
+}
+
+/** Of a mounted data directory, only `member` is moved aside. */
+async function locateWal(setAside: DataPaths): Promise<string> {
+  if (setAside.walDir !== undefined) return setAside.walDir;
+  const isOnlyMember = await isMemberDirectory(setAside.dataDir);
+  return isOnlyMember ? join(setAside.dataDir, 'wal') : walDirectoryOf(setAside);
 }
 
 /** Returns where an undo has moved the new data. */

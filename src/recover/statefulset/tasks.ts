@@ -258,8 +258,10 @@ async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild },
   await releaseVolume(context.member);
   await setRemovalLogAside(context.member);
   const built = await buildMember({ ...moved, rebuild, loss: move.loss }, context.request, context);
-  if (await detectDeletedOldData({ ...moved, successor: built.record.clusterId })) return { ...built, oldData: [], setAside: undefined };
-  return { ...built, oldData: await listOldData(moved), setAside: await locateOldData(moved) };
+  const setAside = await locateOldData(moved);
+  const isDeleted = await detectDeletedOldData(setAside, { ...moved, successor: built.record.clusterId });
+  if (isDeleted) return { ...built, oldData: [], setAside: undefined };
+  return { ...built, oldData: await listOldData(moved), setAside };
 }
 
 function owing({ owesStores = false }: BuiltCluster, notes: StepNote[]): { readonly owesStores: boolean; readonly notes: StepNote[] } {
