@@ -48,13 +48,12 @@ export function unseenMembersOf(journal: ModelRebuild, { world, host, hasStore }
   const backup = hasStore ? world.store.backups.at(-1) : undefined;
   const inBackup = rebuild.clusters.some(({ clusterId }) => clusterId === backup?.clusterId) ? (backup?.members ?? []) : [];
   const seen = [...(journal.seen ?? []), ...inBackup];
-  const seats = [...rebuild.clusters.flatMap(({ members }) => members), ...seen];
   const isShown = ({ name, data }: Host): boolean => {
     // A learner that starts on an empty directory votes again, as its initial flags say.
     const hasStartedEmpty = journal.old !== undefined && data !== undefined && data.history > journal.old.history;
     const isLearner = rebuild.clusters[0]!.members.some((seat) => seat.name === name && seat.learner);
     if (isLearner && hasStartedEmpty) return false;
-    return seats.some((seat) => seat.name === name);
+    return isListed(journal, { name }) || seen.some((seat) => seat.name === name);
   };
   const unseen = world.hosts.filter((each) => !reaches(host, each) && !isShown(each));
   return unseen.flatMap(({ data }) => data ?? []).filter((data) => rebuild.clusters.some(({ clusterId }) => clusterId === data.clusterId));
