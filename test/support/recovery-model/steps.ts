@@ -201,7 +201,9 @@ function* startWithoutRival(journal: ModelRebuild, run: Run): Work {
     if (gate.action === 'go') {
       if (hasLostClusterReturned(journal, run)) world.endGuarantee('false declaration');
       endSuperseded(journal, world);
-      checkRivals(journal, reachedStore, stored, run);
+      checkRivals({ journal, reachedStore, stored }, run);
+      if (isUnawareOfUndo(journal, reachedStore, run)) world.unawareOfUndo.add(journal.successor!);
+      world.successors.set(journal.successor!, { host, reachedStore, isEnded: false });
       world.unseenBy.set(journal.successor!, unseen);
       journal.mayHaveServed = true;
       yield;
@@ -228,56 +230,85 @@ function endSuperseded({ rebuild }: ModelRebuild, { successors }: World): void {
   for (const [id, other] of successors) other.isEnded ||= rebuild.clusters.some(({ clusterId }) => clusterId === id);
 }
 
+/** A recovery that is about to start its successor. */
+interface Starting {
+  readonly journal: ModelRebuild;
+  readonly reachedStore: boolean;
+  /** What it has read from the store. */
+  readonly stored: Recorded;
+}
+
 /** Judges a start by what the model knows, without the product's rules for rivals. */
-function checkRivals({ successor, rebuild, earlier }: ModelRebuild, reachedStore: boolean, stored: Recorded, { world, host }: Run): void {
-  const superseded = rebuild.clusters.map(({ clusterId }) => clusterId);
-  const asked = othersOf(rebuild.clusters).map(({ name }) => world.host(name));
-  for (const [id, other] of world.successors) {
-    if (id === successor || other.isEnded) continue;
-    const isSeen = asked.some(
-      (each) => (responds(host, each) && each.data!.clusterId === id) || (reaches(host, each) && each.claim?.successor === id),
-    );
-    const isRelated = world.store.claims.some(
-      (claim) => claim.successor === id && claim.predecessors.some((each) => superseded.includes(each)),
-    );
-    // A rival can claim after this host has read the store only if its operator has declared this cluster lost.
-    const hasDeclaredThis = world.store.claims.some((claim) => claim.successor === id && claim.predecessors.includes(successor!));
-    const wasRead = stored.claims.some((claim) => claim.successor === id);
-    if (hasDeclaredThis && !wasRead && !isSeen && world.limits.has('false declaration')) continue;
-    const isStored = reachedStore && other.reachedStore;
-    const records = [...earlier, ...stored.successions];
-    // An undo may start a member without a quorum, even if another host has recovered the undone cluster meanwhile.
-    const isWritable = world.quorums().some(([first]) => first!.data!.clusterId === id);
-    const origins = isWritable || other.undoneSuccessor === undefined ? [id] : [id, other.undoneSuccessor];
-    if (isStored && !isSeen && origins.some((origin) => followsOtherSuccessor(origin, other, superseded, records))) continue;
-    // After a manual restore, a successor may be that of a cluster with another ID.
-    if ((isSeen || isStored) && (isRelated || !world.isManual)) world.fail(`${host.name} starts a successor, although it can see ${id}`);
-    world.note(`nothing connects ${host.name} with ${id}`);
-    world.endGuarantee('unconnected hosts');
+function checkRivals(starting: Starting, run: Run): void {
+  for (const [id, other] of run.world.successors) {
+    const isRival = id !== starting.journal.successor && !other.isEnded;
+    if (isRival) checkRival(id, other, starting, run);
   }
-  const undone = superseded.filter((id) => world.undone.has(id));
-  const isUndoStored = reachedStore && world.store.records.some((each) => each.withdrawn === true && undone.includes(each.successor));
-  const seesFirstCluster = superseded.includes('c0') || asked.some((each) => responds(host, each) && each.data!.clusterId === 'c0');
-  if (undone.length > 0 && !isUndoStored && !seesFirstCluster) world.unawareOfUndo.add(successor!);
-  const isFirstClusterSilent = world.hosts.every((each) => !responds(host, each) || each.data!.clusterId !== 'c0');
-  const hasJoinerGoneBack = superseded.some((id) => world.undoneByJoiner.has(id));
-  if (hasJoinerGoneBack && isFirstClusterSilent && !seesFirstCluster) world.unawareOfUndo.add(successor!);
-  world.successors.set(successor!, { host, reachedStore, isEnded: false });
+}
+
+function checkRival(id: string, rival: Successor, starting: Starting, { world, host }: Run): void {
+  const { journal, reachedStore } = starting;
+  const showsRival = (other: Host): boolean => servesCluster(host, other, id) || (reaches(host, other) && other.claim?.successor === id);
+  const isSeen = askedHostsOf(journal, world).some(showsRival);
+  const isStored = reachedStore && rival.reachedStore;
+  if (!isSeen && hasClaimedLate(id, starting, world)) return;
+  if (!isSeen && isStored && followsOtherSuccessor(id, rival, starting, world)) return;
+
+  // After a manual restore, a successor may be that of a cluster with another ID.
+  const isRelated = !world.isManual || supersededIdsOf(journal).some((each) => hasClaimed(id, each, world));
+  if ((isSeen || isStored) && isRelated) world.fail(`${host.name} starts a successor, although it can see ${id}`);
+  world.note(`nothing connects ${host.name} with ${id}`);
+  world.endGuarantee('unconnected hosts');
+}
+
+/** A rival can claim after this host has read the store only if its operator has declared this cluster lost. */
+function hasClaimedLate(id: string, { journal, stored }: Starting, world: World): boolean {
+  const wasRead = stored.claims.some((claim) => claim.successor === id);
+  return hasClaimed(id, journal.successor, world) && !wasRead && world.limits.has('false declaration');
+}
+
+function hasClaimed(successor: string, predecessor: string | undefined, { store }: World): boolean {
+  return store.claims.some((claim) => claim.successor === successor && claim.predecessors.some((each) => each === predecessor));
 }
 
 /**
  * An undo takes back only its own recovery. If the records have another successor, of which that recovery did not know, a
  * host may recover that one. The story must still have at most one writable cluster.
  */
-function followsOtherSuccessor(
-  id: string,
-  { knownToUndo }: Successor,
-  superseded: readonly (string | undefined)[],
-  records: readonly Succession[],
-): boolean {
-  if (knownToUndo === undefined) return false;
-  const heir = supersededBy(mergeSuccessions(records), id);
-  return heir !== undefined && superseded.includes(heir) && !knownToUndo.includes(heir);
+function followsOtherSuccessor(id: string, { undoneRecovery: undone }: Successor, { journal, stored }: Starting, world: World): boolean {
+  if (undone === undefined) return false;
+  // An undo may start a member without a quorum, even if another host has recovered the undone cluster meanwhile.
+  const isWritable = world.quorums().some(([first]) => first!.data!.clusterId === id);
+  const origins = isWritable || undone.successor === undefined ? [id] : [id, undone.successor];
+  const records = mergeSuccessions([...journal.earlier, ...stored.successions]);
+  const heirs = origins.flatMap((origin) => supersededBy(records, origin) ?? []);
+  const knownToUndo = [undone.successor, ...undone.superseded];
+  return heirs.some((heir) => supersededIdsOf(journal).includes(heir) && !knownToUndo.includes(heir));
+}
+
+/** Whether an undo has brought the first cluster back, and nothing that this recovery has read shows it. */
+function isUnawareOfUndo(journal: ModelRebuild, reachedStore: boolean, { world, host }: Run): boolean {
+  const superseded = supersededIdsOf(journal);
+  const servesFirstCluster = (other: Host): boolean => servesCluster(host, other, 'c0');
+  if (superseded.includes('c0') || askedHostsOf(journal, world).some(servesFirstCluster)) return false;
+
+  const undone = superseded.filter((id) => world.undone.has(id));
+  const isUndoStored = reachedStore && world.store.records.some((each) => each.withdrawn === true && undone.includes(each.successor));
+  if (undone.length > 0 && !isUndoStored) return true;
+  const hasJoinerGoneBack = superseded.some((id) => world.undoneByJoiner.has(id));
+  return hasJoinerGoneBack && !world.hosts.some(servesFirstCluster);
+}
+
+function supersededIdsOf({ rebuild }: ModelRebuild): (string | undefined)[] {
+  return rebuild.clusters.map(({ clusterId }) => clusterId);
+}
+
+function askedHostsOf({ rebuild }: ModelRebuild, world: World): Host[] {
+  return othersOf(rebuild.clusters).map(({ name }) => world.host(name));
+}
+
+function servesCluster(viewer: Host, host: Host, clusterId: string): boolean {
+  return responds(viewer, host) && host.data!.clusterId === clusterId;
 }
 
 export function readTarget({ world, host }: Run, endpoint: string, old: Data | undefined, known: readonly Succession[]): Target {
@@ -369,8 +400,7 @@ function reviveCluster(world: World, { successor, owesStores, rebuild }: ModelRe
   world.successors.set(clusterId, {
     ...ended,
     isEnded: false,
-    undoneSuccessor: successor,
-    knownToUndo: [successor, ...rebuild.clusters.map((each) => each.clusterId)],
+    undoneRecovery: { successor, superseded: rebuild.clusters.map((each) => each.clusterId) },
     reachedStore: ended.reachedStore && owesStores !== true && !isOverruled(world, old),
   });
 }

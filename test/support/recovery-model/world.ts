@@ -71,10 +71,8 @@ export interface Successor {
   isEnded: boolean;
   /** Its own recovery was undone, so the undo of a later one does not make it count again. */
   isUndone?: boolean;
-  /** If an undo has brought it back: the cluster that the undone recovery had built. */
-  readonly undoneSuccessor?: string | undefined;
-  /** If an undo has brought it back: the clusters that the undone recovery had built and superseded. */
-  readonly knownToUndo?: readonly (string | undefined)[];
+  /** Set if an undo has brought it back: the clusters that the undone recovery had built and superseded. */
+  readonly undoneRecovery?: { readonly successor: string | undefined; readonly superseded: readonly (string | undefined)[] };
 }
 
 export type Limit = 'false declaration' | 'unconnected hosts' | 'unseen members' | 'destroyed writes' | 'omitted members';
