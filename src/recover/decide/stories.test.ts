@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { acceptCluster, backUp, ManualOperator, startOn } from '../../../test/support/recovery-model/by-hand.ts';
+import { OWN_DATA } from '../../../test/support/recovery-model/command.ts';
 import { checkLosses } from '../../../test/support/recovery-model/screens.ts';
 import { Script } from '../../../test/support/recovery-model/script.ts';
 import { type Fault, parseCommand } from '../../../test/support/recovery-model/simulate.ts';
-
-const OWN_DATA = '--from-data-dir /data';
 
 /** Recovers the cluster on n1, and lets these hosts join. */
 function recoverOnN1(script: Script, joining: readonly string[]): string {
@@ -86,7 +85,7 @@ describe('after an undo that reached no store', () => {
     leaveN2Behind(script);
     script.suffer('n1', 'is lost');
     script.recover('n3', `${OWN_DATA} --lost n1,n2`);
-    Object.assign(script.world.host('n2'), { isUp: true, isDead: false });
+    script.revive('n2');
     expect(script.recover('n2')).toContain('--join n3');
     script.recover('n2', '--join n3');
     expect(script.writable()).toEqual(['n2,n3']);
@@ -182,7 +181,7 @@ test('a host that has left since the backup does not count on its old vote', () 
   const script = new Script(2);
   script.suffer('n2', 'loses its disk');
   recoverOnN1(script, ['n2']);
-  script.world.store.backups.push({ ...script.world.host('n1').data! });
+  script.world.store.backups.push(script.copyData('n1'));
   script.recover('n2', '--undo');
   script.suffer('n2', 'changes sides');
   expect(script.recover('n2')).toContain('add --lost n1');
@@ -399,7 +398,7 @@ describe('the undo of a host that has joined through another one, which has left
 
 test('a silent member of a cluster that the store has missed is not taken for one of the backed-up cluster', () => {
   const script = new Script(4);
-  script.world.store.backups.push({ ...script.world.host('n1').data! });
+  script.world.store.backups.push(script.copyData('n1'));
   script.suffer('n1', 'toggles the store');
   recoverOnN1(script, ['n2', 'n3', 'n4']);
   for (const name of ['n1', 'n2']) script.suffer(name, 'is lost');
@@ -412,7 +411,7 @@ test('a silent member of a cluster that the store has missed is not taken for on
 
 test('a stopped member of a recovery that the store has missed is not sent to the backed-up cluster', () => {
   const script = new Script(3);
-  script.world.store.backups.push({ ...script.world.host('n1').data! });
+  script.world.store.backups.push(script.copyData('n1'));
   script.suffer('n1', 'toggles the store');
   script.suffer('n3', 'loses power');
   recoverOnN1(script, ['n2']);
@@ -548,7 +547,7 @@ test('a member of an undone recovery joins a later one that has not heard of it'
 
 test('the backups of emptied members do not outvote the only original data after an undone recovery', () => {
   const script = new Script(3);
-  const backUp = (): number => script.world.store.backups.push({ ...script.world.host('n1').data! });
+  const backUp = (): number => script.world.store.backups.push(script.copyData('n1'));
   backUp();
   script.suffer('n3', 'sees the others emptied');
   backUp();
@@ -629,14 +628,11 @@ test('it is a false declaration if a recovery is declared lost between its last 
 
 test('the host that runs the command stays on if only its journal names the lost cluster', () => {
   const script = new Script(1);
-  const { world } = script;
-  const host = world.host('n1');
-  const original = { ...host.data! };
-  script.recover('n1', '--from-data-dir /data');
+  const original = script.copyData('n1');
+  script.recover('n1', OWN_DATA);
   const replaced = script.clusterOn('n1');
-  world.isManual = world.isTampered = true;
-  Object.assign(host.data!, original);
-  script.recover('n1', `--from-data-dir /data --lost ${replaced}`);
+  script.overwriteData('n1', original);
+  script.recover('n1', `${OWN_DATA} --lost ${replaced}`);
   expect(script.writable()).toEqual(['n1']);
 });
 
@@ -711,17 +707,17 @@ test('a recovery from a backup claims the earlier clusters that only this backup
   script.suffer('n2', 'is lost');
   script.recover('n3', '--lost n2');
   expect(script.writable()).toEqual(['n3']);
-  expect(script.recover('n1', '--from-data-dir /data')).toContain(`cluster ${script.clusterOn('n3')} has superseded this one`);
+  expect(script.recover('n1', OWN_DATA)).toContain(`cluster ${script.clusterOn('n3')} has superseded this one`);
 });
 
 test('an undo that starts a cluster in --lost, on a host that is cut off, makes that declaration false', () => {
   const script = new Script(2);
   script.suffer('n1', 'changes sides');
-  script.recover('n2', '--from-data-dir /data');
+  script.recover('n2', OWN_DATA);
   const declared = script.clusterOn('n2');
   script.suffer('n2', 'toggles the store');
-  script.recover('n2', '--from-data-dir /data');
-  script.recover('n1', `--from-data-dir /data --lost ${declared}`, ({ isHeld }) => isHeld);
+  script.recover('n2', OWN_DATA);
+  script.recover('n1', `${OWN_DATA} --lost ${declared}`, ({ isHeld }) => isHeld);
   script.recover('n2', '--undo');
   expect([script.clusterOn('n2'), ...script.world.limits]).toEqual([declared]);
   script.proceed('n1');
@@ -821,7 +817,7 @@ test('a cluster that an earlier recovery has declared lost is a rival when it re
   script.suffer('n1', 'loses power');
   script.recover('n2', `${OWN_DATA} --lost ${returned},n1`);
   script.suffer('n2', 'stops etcd');
-  Object.assign(script.world.host('n1'), { isUp: true, isDead: false });
+  script.revive('n1');
   script.story.check();
   expect(script.recover('n2', OWN_DATA)).toContain(`cluster ${returned} runs on n1 and may accept writes`);
   expect(script.writable()).toEqual(['n1']);

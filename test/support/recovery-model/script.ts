@@ -1,7 +1,7 @@
 /** Tells one story move by move, under the rules of the simulation. It keeps its meaning when the random stories change. */
 import { seeded } from '../random.ts';
 import { type Fault, parseCommand, Story } from './simulate.ts';
-import { type Host, World } from './world.ts';
+import { type Data, type Host, World } from './world.ts';
 
 /** Enough for all steps of a command, and too few for the timeout of one that waits. */
 const MOVES = 40;
@@ -42,6 +42,22 @@ export class Script {
       this.story.advance(host);
       this.story.check();
     }
+  }
+
+  /** Boots a host, even one that was declared lost. */
+  revive(name: string): void {
+    Object.assign(this.world.host(name), { isUp: true, isDead: false });
+  }
+
+  copyData(name: string): Data {
+    return { ...this.world.host(name).data! };
+  }
+
+  /** An operator manually replaces the content of the data directory. */
+  overwriteData(name: string, data: Data): void {
+    this.world.isManual = true;
+    this.world.isTampered = true;
+    Object.assign(this.world.host(name).data!, data);
   }
 
   clusterOn(name: string): string {
