@@ -1,7 +1,7 @@
 // @programs etcd-3.6
 /** Follows the printed advice as an operator without etcd knowledge would. `npm run soak -- --advice` covers more cases. */
 import { expect, test } from 'vitest';
-import { variants } from '../../../tools/programs.ts';
+import { isEveryVariantTested, variants } from '../../../tools/programs.ts';
 import { fullOfHistory } from '../../support/advice/disasters/full-of-history.ts';
 import { hostOff } from '../../support/advice/disasters/host-off.ts';
 import { learnerEndpoint } from '../../support/advice/disasters/learner-endpoint.ts';
@@ -26,10 +26,12 @@ for (const disasters of variants(
     expect(violations, entries.join('\n')).toEqual([]);
   });
 
-// With this seed, the first member survives.
-for (const seed of variants([], [4]))
-  test.concurrent('the printed commands help if the only running member is not among the endpoints', async () => {
-    const { violations, entries } = await runScenario([wrongEndpoint, quorumLost], seeded(seed));
+const FIRST_MEMBER_SURVIVES_SEED = 4;
+
+test
+  .runIf(isEveryVariantTested())
+  .concurrent('the printed commands help if the only running member is not among the endpoints', async () => {
+    const { violations, entries } = await runScenario([wrongEndpoint, quorumLost], seeded(FIRST_MEMBER_SURVIVES_SEED));
     expect(violations, entries.join('\n')).toEqual([]);
     expect(entries).toContain("each member's host$ systemctl start --no-block etcd -> 0");
   });
