@@ -8,7 +8,7 @@ import type { ObjectInfo, Store } from '../store/types.ts';
 import type { CachedObjects, CatalogCache } from './cache.ts';
 import { openReader, type ReaderOptions } from './small-objects.ts';
 import type { Anomaly } from './types.ts';
-import { readStoreIdentity } from './checks/store-identity.ts';
+import { addressIdentityOf, readStoreIdentity } from './checks/store-identity.ts';
 
 type NewerSchema = Extract<DecodedManifest, { readonly kind: 'newer-schema' }>;
 
@@ -33,6 +33,7 @@ export interface FoundCheck {
 
 export interface StoreScan {
   readonly store: string;
+  /** It names the directory only if the store has drill records, because nothing else is compared with that. */
   readonly identity: StoreIdentity;
   /** Manifests by backup ID. */
   readonly manifests: ReadonlyMap<string, FoundManifest>;
@@ -136,7 +137,9 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
     if (result instanceof Error) report(info, 'unreadable-check', result.message);
     else acceptances.push(result);
   }
-  const identity = await readStoreIdentity(store, cluster, signal);
+  signal.throwIfAborted();
+  const hasDrills = checks.some(({ kind }) => kind === 'drill');
+  const identity = hasDrills ? await readStoreIdentity(store, cluster, signal) : addressIdentityOf(store);
   return { store: store.name, identity, manifests, data, indexes, files, checks, acceptances, anomalies, cacheable };
 }
 

@@ -7,8 +7,12 @@ import type { Store } from '../../store/types.ts';
 export async function readStoreIdentity(store: Store, cluster: string, signal: AbortSignal): Promise<StoreIdentity> {
   const directory = await store.identifyDirectory?.(cluster, { signal }).catch(() => undefined);
   signal.throwIfAborted();
-  // The endpoint of a bucket is left out, because two hosts often reach one server by different URLs.
-  return { address: shortDigestOf([store.location]), ...directory };
+  return { ...addressIdentityOf(store), ...directory };
+}
+
+/** The endpoint of a bucket is left out, because two hosts often reach one server by different URLs. */
+export function addressIdentityOf({ location }: Store): StoreIdentity {
+  return { address: shortDigestOf([location]) };
 }
 
 /** A client of a share sees the server's inode numbers, but often no birth times. */
