@@ -3,6 +3,7 @@
  * host files, its leftovers or its change log takes a {@link Clearance}, which only this file can create.
  */
 import { timeOfId } from '../../format/ids.ts';
+import { lastingDrillKeysOf } from '../checks/drills.ts';
 import { type Evidence, ownerByEvidence } from '../generations/evidence.ts';
 import { foreignBackups } from '../generations/foreign.ts';
 import { isGuest } from '../generations/owner.ts';
@@ -15,6 +16,8 @@ export interface Clearance {
   readonly [ISSUED]: true;
   /** With the owner that the evidence shows. */
   readonly catalog: Catalog;
+  /** The drill records that outlive their backup. */
+  readonly lastingDrillKeys: ReadonlySet<string>;
   /** @param wasPublished for objects without a manifest: false if they look like those of a killed backup */
   coversBackup(id: string, wasPublished?: boolean): boolean;
   coversChangeLog(generationId: string): boolean;
@@ -35,6 +38,7 @@ export function clearanceOf(listed: Catalog, evidence: Evidence, nowMs: number):
   return {
     [ISSUED]: true,
     catalog,
+    lastingDrillKeys: lastingDrillKeysOf(catalog),
     coversBackup(id, wasPublished = true) {
       if (listedIds.has(id)) return !foreignIds.has(id);
       if (!isAmongOthers) return true;
@@ -54,5 +58,11 @@ export function clearanceByOperator(catalog: Catalog, backupId: string): Clearan
 
 /** For work that has nothing to remove, and so need not query etcd. */
 export function emptyClearance(catalog: Catalog): Clearance {
-  return { [ISSUED]: true, catalog, coversBackup: () => false, coversChangeLog: () => false };
+  return {
+    [ISSUED]: true,
+    catalog,
+    lastingDrillKeys: lastingDrillKeysOf(catalog),
+    coversBackup: () => false,
+    coversChangeLog: () => false,
+  };
 }

@@ -8,7 +8,6 @@ import type { Refusal, Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clearance } from './clearance.ts';
 import { checkRemoval, checkReplacement, type RemovalRequest } from './removal-guard.ts';
-import { lastingDrillKeysOf } from '../checks/drills.ts';
 
 export interface KeptObject extends Refusal {
   readonly key: string;
@@ -82,9 +81,8 @@ export async function removeBackup(store: Store, request: BackupRemovalRequest):
   // Another removal may have put the manifest back while the data still existed.
   const left = await listObjects(store, request);
   if (left.data.length === 0) rest.unshift(...left.manifests);
-  const lastingKeys = lastingDrillKeysOf(clearance.catalog);
   for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) {
-    if (parseKey(key)?.type === 'check' && !lastingKeys.has(key)) rest.push(key);
+    if (parseKey(key)?.type === 'check' && !clearance.lastingDrillKeys.has(key)) rest.push(key);
   }
   const then = await deleteAll(store, rest, signal);
   return {
