@@ -4,7 +4,7 @@
  * mistake.
  */
 import { asError, WardenError } from '../errors.ts';
-import { clusterPrefix, parseKey } from '../format/object-keys.ts';
+import { allBackupsPrefix, parseKey } from '../format/object-keys.ts';
 import { readOriginals } from '../store/hidden-objects.ts';
 import type { ObjectVersion, Store, Versions } from '../store/types.ts';
 import { clusterText } from '../util/names.ts';
@@ -48,8 +48,7 @@ export async function findHiddenBackups(stores: readonly Store[], cluster: strin
   const [hidden, unchecked]: [HiddenBackups[], string[]] = [[], []];
   const search = async ({ name: store, location }: Store, versions: Versions): Promise<void> => {
     const limited = abortAfter(TIMEOUT_MS, signal);
-    // IDs start with the year, so this prefix skips the checks and the change log.
-    const originals = await readOriginals(versions, cluster === undefined ? '' : `${clusterPrefix(cluster)}2`, limited);
+    const originals = await readOriginals(versions, cluster === undefined ? '' : allBackupsPrefix(cluster), limited);
     for (const [name, backups] of backupsByCluster(originals.values())) {
       const firstVisible = backups.findIndex((backup) => backup.hidden.length === 0);
       const newer = firstVisible === -1 ? backups : backups.slice(0, firstVisible);

@@ -1,7 +1,7 @@
 /** Finds the backups that the stores have under other cluster names. No command for this cluster reads or removes them. */
 import type { Config } from '../config/types.ts';
 import { decodeManifest, MANIFEST_READ_BYTES } from '../format/manifest.ts';
-import { clusterPrefix, parseKey } from '../format/object-keys.ts';
+import { allBackupsPrefix, parseKey } from '../format/object-keys.ts';
 import type { Manifest } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
 import { listClusters } from './clusters.ts';
@@ -26,8 +26,7 @@ export async function listOtherNames(
 export async function readNamedBackups(store: Store, name: string, signal: AbortSignal): Promise<NamedBackups | undefined> {
   let count = 0;
   let newestKey: string | undefined;
-  // IDs start with the year, so this prefix skips the checks and the change log.
-  for await (const { key } of store.list(`${clusterPrefix(name)}2`, { signal })) {
+  for await (const { key } of store.list(allBackupsPrefix(name), { signal })) {
     if (parseKey(key)?.type !== 'manifest') continue;
     count += 1;
     newestKey = key;

@@ -76,6 +76,11 @@ export function clusterPrefix(cluster: string): string {
   return `${cluster}/`;
 }
 
+/** IDs start with the year, so this prefix skips the checks and the change log. */
+export function allBackupsPrefix(cluster: string): string {
+  return `${clusterPrefix(cluster)}2`;
+}
+
 /** Returns the common prefix of the data, index, files and manifest of one backup. */
 export function backupPrefix(cluster: string, id: string): string {
   return `${cluster}/${id}.`;

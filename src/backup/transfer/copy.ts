@@ -16,7 +16,7 @@ import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, WardenError, type ErrorDetails } from '../../errors.ts';
-import { backupPrefix, clusterPrefix, dataKey, manifestKey } from '../../format/object-keys.ts';
+import { allBackupsPrefix, backupPrefix, dataKey, manifestKey } from '../../format/object-keys.ts';
 import { countLaterFields } from '../../format/later-fields.ts';
 import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -94,8 +94,7 @@ async function hasNewerBackup(stores: readonly Store[], { cluster, backups, anom
     signal: abortAfter(SLOW_STORE_TIMEOUT_MS, signal),
     startAfter: backupPrefix(cluster, newest.id),
   };
-  // IDs start with the year, so this prefix skips the checks and the change log.
-  const listings = await Promise.allSettled(stores.map((store) => Array.fromAsync(store.list(`${clusterPrefix(cluster)}2`, options))));
+  const listings = await Promise.allSettled(stores.map((store) => Array.fromAsync(store.list(allBackupsPrefix(cluster), options))));
   signal.throwIfAborted();
   const objects = listings.flatMap((listing) => (listing.status === 'fulfilled' ? listing.value : []));
   return objects.flatMap(({ key }) => idOfManifest(key) ?? []).some((id) => !known.has(id));
