@@ -192,19 +192,23 @@ describe.concurrent('across lease renewals', () => {
     await until(() => first.leadership.role === 'standby' && second.leadership.role === 'leader', 'the roles were not swapped');
   });
 
+  async function expectTakeoverOnlyAfterResignation(leader: Campaign, standby: Campaign): Promise<void> {
+    const roles: string[] = [];
+    leader.onChange(({ role }) => roles.push(role));
+    leader.yieldToStandby();
+    await until(() => roles.length === 3, 'the lease stayed vacant');
+    expect(roles).toEqual(['leader', 'unknown', 'leader']);
+    await leader.resign();
+    await until(() => standby.leadership.role === 'leader', 'the standby did not take over');
+  }
+
   test('a standby that holds back leaves the lease to a daemon that yields, but succeeds one that has gone', async (context) => {
     const [a, b] = pair(context, '/holds-back');
     const first = a.campaign('daemon');
     await first.settled;
     const second = b.campaign('daemon', (signal) => delay(600_000, undefined, { signal }).catch(() => undefined));
     await second.settled;
-    const roles: string[] = [];
-    first.onChange(({ role }) => roles.push(role));
-    first.yieldToStandby();
-    await until(() => roles.length === 3, 'the lease stayed vacant');
-    expect(roles).toEqual(['leader', 'unknown', 'leader']);
-    await first.resign();
-    await until(() => second.leadership.role === 'leader', 'the standby did not take over');
+    await expectTakeoverOnlyAfterResignation(first, second);
   });
 
   test('a standby without a backup schedule leaves the lease to a daemon that yields, but succeeds one that has gone', async (context) => {
@@ -216,13 +220,7 @@ describe.concurrent('across lease renewals', () => {
     const second = b.campaign('daemon');
     second.publish({ ...settings, cron: undefined });
     await second.settled;
-    const roles: string[] = [];
-    first.onChange(({ role }) => roles.push(role));
-    first.yieldToStandby();
-    await until(() => roles.length === 3, 'the lease stayed vacant');
-    expect(roles).toEqual(['leader', 'unknown', 'leader']);
-    await first.resign();
-    await until(() => second.leadership.role === 'leader', 'the standby did not take over');
+    await expectTakeoverOnlyAfterResignation(first, second);
   });
 
   test('a standby without a backup schedule waits anew if a restarted daemon yields', async (context) => {
