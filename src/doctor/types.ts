@@ -87,13 +87,13 @@ export interface DoctorRun {
   readonly steps?: readonly Step[];
   /** Only a manual run that reaches etcd reads the active daemon. Not part of the JSON output. */
   readonly daemon?: { readonly elected: Holder | undefined; readonly hasAlarm: boolean } | undefined;
-  /** The state for the next run. The field keeps its name, because a running daemon starts jobs of a newer binary. */
+  /** The state for the next run. */
   readonly memory: DoctorState;
 }
 
 /** Baselines and cached results of the checks. It is plain JSON, which the daemon keeps between doctor runs. */
 export interface DoctorState {
-  /** The last metrics samples. The field keeps its name for the same reason as `memory`. */
+  /** The last metrics samples. */
   figures?: SamplesByMember;
   /** Set while the cluster is known to continue its backups. `epoch` changes with each backup and each election. */
   compared?: { readonly epoch: string; readonly raftIndex: string } | undefined;

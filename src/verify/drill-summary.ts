@@ -9,7 +9,7 @@ export interface DrillSummary {
   /** Time of the oldest backup of the cluster on this store. */
   readonly firstMs: number | undefined;
   readonly last: DrillRecord | undefined;
-  /** The last successful drill. The field keeps its name because a running daemon receives it from jobs of a newer binary. */
+  /** The last successful drill. The field keeps its name, because the daemon's state file stores it. */
   readonly sound: DrillRecord | undefined;
   readonly failed: DrillRecord | undefined;
 }

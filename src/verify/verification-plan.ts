@@ -24,10 +24,7 @@ interface DueVerification {
 export interface VerificationSummary {
   /** The copies to verify in the next run. */
   readonly due: readonly DueVerification[];
-  /**
-   * When a backup on each store was last found intact. A check also counts for the lower levels. The field keeps its
-   * name because a running daemon receives it from jobs of a newer binary.
-   */
+  /** When a backup on each store was last found intact. A check also counts for the lower levels. */
   readonly sound: readonly { readonly store: string; readonly level: 'stored' | 'content' | 'proved'; readonly atMs: number }[];
   /** The last check of the least recently checked store. Undefined if any store was never checked. */
   readonly lastMs: number | undefined;

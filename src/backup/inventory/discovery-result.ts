@@ -1,7 +1,4 @@
-/**
- * The result of cluster discovery: the clusters that a scan of the stores has found, and what the scan may have missed.
- * The fields keep their names because a running daemon receives them from jobs of a newer binary.
- */
+/** The result of cluster discovery: the clusters that a scan of the stores has found, and what the scan may have missed. */
 import type { Config } from '../../config/types.ts';
 import type { BackupInventory } from './inventory.ts';
 

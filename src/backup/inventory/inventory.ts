@@ -35,7 +35,7 @@ import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
 import { runAdvisory, uncheckedOf } from '../advisory.ts';
 
-/** Times are in ms since the epoch. The fields keep their names because a running daemon receives them from jobs of a newer binary. */
+/** Times are in ms since the epoch. */
 export interface BackupInventory {
   /** The age at which the newest backup becomes too old. Undefined for a cluster that is not configured. */
   readonly maxAgeMs?: number;

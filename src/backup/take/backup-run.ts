@@ -21,8 +21,7 @@ export interface BackupRequest extends HistoryRequest {
   readonly slot?: string | undefined;
   /**
    * Once one store has the backup, the other stores have until this deadline (RFC 3339). The daemon copies the backup
-   * to them later. Without a deadline, the backup timeout applies. The field keeps its name because a running daemon
-   * sends it to jobs of a newer binary.
+   * to them later. Without a deadline, the backup timeout applies.
    */
   readonly deadline?: string | undefined;
   /** The stores that would miss the deadline. They get an upload only if no other store accepts the backup. */

@@ -11,7 +11,7 @@ import { type JoinOptions, type JoinResult, joinSegments } from './join.ts';
 import { trimPlainCopies } from './plaintext-copies.ts';
 
 export interface JoinedStore extends JoinResult {
-  /** A note about the store. The field keeps its name because a running daemon receives it from jobs of a newer binary. */
+  /** A note about the store. */
   readonly remark?: StoreNote;
 }
 

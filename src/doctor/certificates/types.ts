@@ -5,7 +5,7 @@ export interface ObservedCertificate {
   readonly kind: CertificateKind;
   /** The member that uses the certificate. Undefined for CAs and for etcd-warden's client certificate. */
   readonly member?: string | undefined;
-  /** The location: an address or a file path. The field keeps its name, because the daemon passes it between jobs. */
+  /** The location: an address or a file path. */
   readonly place: string;
   /** Set if the etcd or the API server of this host names the certificate. `ofApiServer`: it has nothing to do with etcd. */
   readonly file?: { readonly path: string; readonly flag: string; readonly ofApiServer: boolean } | undefined;
