@@ -1,5 +1,7 @@
 import { createHash, randomFillSync } from 'node:crypto';
-import { expect, test } from 'vitest';
+import { once } from 'node:events';
+import type { Worker } from 'node:worker_threads';
+import { expect, test, vi } from 'vitest';
 import { createHashThread } from './hash-thread.ts';
 
 test('a thread hashes buffers in order, and takes ownership of their memory', async () => {
@@ -15,8 +17,14 @@ test('a thread hashes buffers in order, and takes ownership of their memory', as
   await thread.close();
 });
 
-test('a thread can be closed before the digest', async () => {
+test('a thread that is closed before the digest exits', async () => {
+  const started = once(process, 'worker');
   const thread = createHashThread();
+  const [worker] = (await started) as [Worker];
+  const exited = vi.fn<() => void>();
+  worker.on('exit', exited);
   await thread.update(Buffer.allocUnsafeSlow(1000));
+  expect(exited).not.toHaveBeenCalled();
   await thread.close();
+  expect(exited).toHaveBeenCalledOnce();
 });

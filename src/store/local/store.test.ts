@@ -392,10 +392,16 @@ describe('the root of a local store', () => {
       expect(await listed()).toEqual(KEYS.slice(0, 2));
     });
 
-    test('a store whose backups etcd-warden deleted may be empty', async () => {
+    test('a store may be empty only if etcd-warden deleted its backups', async () => {
+      // The cluster's directory alone would show that the disk is mounted.
+      const removeClusterDirectory = (): void => rmSync(join(path, 'prod'), { recursive: true, force: true });
       await write(KEYS[0]!);
       await reopen().delete(KEYS[0]!, { signal });
-      await reopen().check(0, { signal });
+      removeClusterDirectory();
+      expect(await listed()).toEqual([]);
+      await write(KEYS[1]!);
+      removeClusterDirectory();
+      await expect(listed()).rejects.toMatchObject({ code: 'store-missing' });
     });
   });
 

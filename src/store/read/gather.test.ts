@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { gather } from './gather.ts';
 
 const MIB = 1 << 20;
@@ -97,10 +97,16 @@ test('an error is thrown after all received blocks, and on every later call', as
   await expect(gathered.next()).rejects.toThrow('torn');
 });
 
-test('a body that breaks after the last read does no harm', async () => {
+test('a body that breaks after the last read causes no uncaught error, and leaves its block intact', async () => {
+  const uncaught: Error[] = [];
+  const collect = (error: Error): void => void uncaught.push(error);
+  process.on('uncaughtExceptionMonitor', collect);
+  onTestFinished(() => void process.off('uncaughtExceptionMonitor', collect));
   const body = bodyOf(bytes(MIB), 16_384, () => undefined);
-  await gather(body, 4 * MIB).next();
+  const block = await gather(body, 4 * MIB).next();
   const closed = new Promise((resolve) => body.once('close', resolve));
   body.destroy(new Error('torn'));
   await closed;
+  expect(uncaught).toEqual([]);
+  expect(block?.equals(bytes(MIB))).toBe(true);
 });
