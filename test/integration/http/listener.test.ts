@@ -382,10 +382,12 @@ describe('the API', () => {
     expect(() => checkApi(api)).toThrow(WardenError);
   });
 
-  test('loopback with a token, and the network with TLS and a token, are allowed', () => {
-    checkApi({ ...settings, token });
-    checkApi({ ...settings, token, listen: '[::1]:1' });
-    checkApi({ ...settings, token, listen: '0.0.0.0:9379', certFile: 'a', keyFile: 'b' });
-    checkApi({ ...settings, listen: undefined });
+  test.each([
+    ['on loopback with a token', { ...settings, token }],
+    ['on IPv6 loopback with a token', { ...settings, token, listen: '[::1]:1' }],
+    ['on the network with TLS and a token', { ...settings, token, listen: '0.0.0.0:9379', certFile: 'a', keyFile: 'b' }],
+    ['that is turned off, without a token', { ...settings, listen: undefined }],
+  ])('an API %s is allowed', (_, api) => {
+    expect(() => checkApi(api)).not.toThrow();
   });
 });

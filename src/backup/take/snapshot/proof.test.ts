@@ -54,18 +54,21 @@ test('a backup with an invalid storage version is published without a proof', as
 
 test('a backup waits for a member that is hashing for an earlier snapshot, and reports its failure later', async () => {
   const context = { signal: new AbortController().signal, logger: silentLogger, progress: () => {} };
-  const queried = Promise.withResolvers<void>();
+  let isQueried = false;
   const view = {
     get members(): never {
-      queried.resolve();
+      isQueried = true;
       throw new Error('no view');
     },
   };
   const proof = new BackupProof({ cluster: { proof: { enabled: true } }, context, view } as unknown as ProofContext);
   await proof.settled();
   proof.begin(head, { since: () => 1, bytes: 4096 }, { name: 'm1', memberId: 1n });
+  expect(isQueried).toBe(false);
   await proof.settled();
-  await queried.promise;
+  expect(isQueried).toBe(true);
+  const attempt = { head, scanResult: { failure: new Error('damaged') } } as Parameters<BackupProof['finish']>[0];
+  await expect(proof.finish(attempt)).rejects.toThrow('no view');
   proof.close();
 });
 
