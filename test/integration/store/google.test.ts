@@ -105,7 +105,7 @@ describe('requests', () => {
       AWS_REGION: 'no region',
     };
     for (const [name, value] of Object.entries(settings)) vi.stubEnv(name, value);
-    await open('plain').check(0, { signal });
+    await expect(open('plain').check(0, { signal })).resolves.toBeUndefined();
   });
 
   test('with a token and with an HMAC key reach the same objects', async () => {
@@ -222,6 +222,7 @@ describe('tokens', () => {
   test('are requested again while the metadata server of a new pod is not ready', async () => {
     google.tokens.faults.push(...Array.from({ length: 4 }, () => ({ status: 503, body: 'not ready' })));
     await open('plain', { retries: 4 }).check(0, { signal });
+    expect(google.tokens.faults).toEqual([]);
   });
 
   test.each<[string, () => void, string, RegExp, string]>([
@@ -269,6 +270,7 @@ describe('tokens', () => {
     test('survive a 503', async () => {
       google.tunnelFaults.set(host, [503, 503, 503]);
       await open('plain', { ...throughProxy(), retries: 3 }).check(0, { signal });
+      expect(google.tunnelFaults.get(host)).toEqual([]);
     });
 
     test('name the proxy and the host after a 403', async () => {
