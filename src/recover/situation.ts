@@ -5,7 +5,8 @@ import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ListedMember } from '../etcd/types.ts';
-import { mergeSuccessions, type Succession, supersededBy } from '../format/succession.ts';
+import { mergeSuccessions, type Succession } from '../format/succession.ts';
+import { graphOf } from '../format/succession-graph.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { settingOf } from '../platform/settings.ts';
 import { type DataDirectory, inspectMemberData } from '../restore/from-member/inspect.ts';
@@ -217,7 +218,7 @@ async function probeStoredCluster(
   const accepted = catalog && newestAcceptedBackup(catalog);
   if (accepted === undefined || hasReached(accepted, clusterId, revision)) return undefined;
   const { id, manifest } = accepted;
-  const isSuperseded = clusterId !== undefined && supersededBy(successions, manifest.clusterId) === clusterId;
+  const isSuperseded = clusterId !== undefined && graphOf(successions).supersededBy(manifest.clusterId) === clusterId;
   if (isSuperseded) return undefined;
 
   const restores = catalog?.everyRestore ?? catalog?.facts ?? [];
@@ -325,7 +326,7 @@ function chooseCluster(
   clusters: readonly RespondingCluster[],
   { probe, successions }: Pick<Situation, 'probe' | 'successions'>,
 ): RespondingCluster | undefined {
-  const isSuperseded = (clusterId: string): boolean => supersededBy(successions, clusterId) !== undefined;
+  const isSuperseded = (clusterId: string): boolean => graphOf(successions).isSuperseded(clusterId);
   const isThisHost = (listed: ListedMember): boolean => listed.id !== 0n && probe.isSelf(listed);
   const own = clusters.find(({ clusterId }) => clusterId === identity?.clusterId);
   const others = clusters.filter((each) => each !== own && !isSuperseded(each.clusterId));
