@@ -1,5 +1,5 @@
 /** Decides whose catalog it is. A listing assumes the current generation; identify.ts can measure it instead. */
-import { supersededBy } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { backupsFor } from '../choice/selectors.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { isAnnounced, isRestore } from './announcements.ts';
@@ -45,7 +45,7 @@ export function generationFor(
   const own = catalog.generations.findLast((each) => each.clusterId === clusterId && each.state !== 'imported');
   if (own === undefined) return current;
   const isRelated = relativesOf(catalog, clusterId).has(current.clusterId);
-  const isSuperseded = supersededBy(successionsOf(catalog), clusterId) !== undefined;
+  const isSuperseded = graphOf(successionsOf(catalog)).isSuperseded(clusterId);
   return isRelated || isSuperseded || isClone(own) ? own : current;
 }
 
