@@ -1,6 +1,7 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
 import { newestFor } from '../catalog/choice/selectors.ts';
 import { isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/eligible.ts';
+import { chosenClusterIds } from '../catalog/generations/chosen-clusters.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
@@ -251,8 +252,7 @@ function displacedDataOf({ member, disk }: Evidence, current: OldCluster, catalo
   if (started.length < 2) return undefined;
   const { clusterId } = member.identity;
   if (clusterId === current.clusterId) return undefined;
-  // An empty store accepts whichever cluster is backed up first, so only a later one shows an operator's choice.
-  const [, ...chosenIds] = catalog === undefined ? [] : acceptedClusterIds(catalog);
+  const chosenIds = catalog === undefined ? [] : chosenClusterIds(acceptedClusterIds(catalog));
   return chosenIds.at(-1) === current.clusterId ? undefined : { clusterId, revision: disk.summary.head.revision };
 }
 

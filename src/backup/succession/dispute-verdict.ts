@@ -2,6 +2,7 @@
  * Decides which of two clusters is the real one if no recovery relates them. Neither a quorum nor a majority of the
  * endpoints shows that: hosts that lost their data form a new cluster that has both. Pure.
  */
+import { chosenClusterIds } from '../../catalog/generations/chosen-clusters.ts';
 import type { Dispute, Party } from './types.ts';
 
 /**
@@ -21,8 +22,7 @@ export function disputeOf(found: Omit<Dispute, 'evidence'>, acceptedIds: readonl
   const seemsEmptied = mayBeEmptied && isBehind(selected, rival);
   if (lastAccepted === undefined) return { ...found, evidence: seemsEmptied ? 'revision' : undefined };
 
-  // An empty store accepts whichever cluster is backed up first. Any later cluster was an operator's choice.
-  const isChosen = acceptedIds.lastIndexOf(selected.clusterId) > 0;
+  const isChosen = chosenClusterIds(acceptedIds).includes(selected.clusterId);
   return seemsEmptied && !isChosen ? { ...found, evidence: undefined } : undefined;
 }
 
