@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import { announceRestore } from '../facts.ts';
 import { readCatalog } from '../read.ts';
 import type { Catalog } from '../types.ts';
@@ -127,13 +128,18 @@ describe('the generation of a backup', () => {
 });
 
 describe('the records of the snapshot', () => {
+  const COMPARISONS = {
+    same: SAME_HISTORY,
+    other: { kind: 'other', reason: 'the records of revision 7 are not the same' },
+    unknown: unknownBecause('no-overlap', 'none of the old records is left'),
+  } as const;
   const id = 'cdf818194e3a8c32';
   const evaluated = async (
     kind: 'same' | 'unknown' | 'other' | undefined,
     request: Parameters<typeof assignGeneration>[2] = baseRequest,
   ) => {
     const catalog = await catalogOfOne();
-    const comparison = kind === 'other' ? { kind, reason: 'the records of revision 7 are not the same' } : kind && { kind };
+    const comparison = kind && COMPARISONS[kind];
     return refineAssignment(assignGeneration(catalog, observe(), request, random), comparison, catalog, id, request, random);
   };
 

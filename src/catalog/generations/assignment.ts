@@ -3,9 +3,9 @@
  * ({@link assignGeneration}). That is not enough, because every etcd with default settings has the same IDs. So
  * {@link refineAssignment} later refines the assignment with the records of the snapshot.
  */
+import type { HistoryComparison } from '../../format/history-comparison.ts';
 import { newGenerationId, type RandomBytes } from '../../format/ids.ts';
 import type { HistoryRelation } from '../../format/types.ts';
-import type { Comparison } from '../history/fingerprints.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { type Announcement, pendingAnnouncementOf } from './announcements.ts';
 import { detectGeneration, mayJustLag } from './continuity.ts';
@@ -84,7 +84,7 @@ function leavesSomethingToAccept({ generations, discontinuities, owner }: Catalo
  */
 export function refineAssignment(
   assignment: GenerationAssignment,
-  comparison: Comparison | undefined,
+  comparison: HistoryComparison | undefined,
   catalog: Catalog,
   clusterId: string,
   request: HistoryRequest,

@@ -42,7 +42,7 @@ export function withConcurrentStartsMerged<T extends Listed>(backups: readonly T
   for (const [index, { generationId, manifest }] of firsts.entries()) {
     if (manifest.history?.relation !== 'first') continue;
     const hasSameHistory = (other: T): boolean =>
-      other.manifest.history !== undefined && compareManifests(other.manifest, manifest) === 'same';
+      other.manifest.history !== undefined && compareManifests(other.manifest, manifest).kind === 'same';
     const earlierId = firsts.slice(0, index).find(hasSameHistory)?.generationId;
     if (earlierId !== undefined) joins.set(generationId, joins.get(earlierId) ?? earlierId);
   }

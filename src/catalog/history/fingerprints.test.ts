@@ -84,9 +84,9 @@ describe('record fingerprints', () => {
       const records = await takeFingerprints(await bucketOf(until), head(revision), { salt, signal });
       return sampleManifest({ clusterId, history: { relation: 'first', raftIndex: '9', records } });
     };
-    expect(compareManifests(await manifest(101), await manifest(103))).toBe('same');
-    expect(compareManifests(await manifest(101), await manifest(103, historyOf(2, 120)))).toBe('other');
-    expect(compareManifests(await manifest(101), await manifest(103, history, 'b'))).toBe('unknown');
-    expect(compareManifests(await manifest(101), sampleManifest())).toBe('unknown');
+    expect(compareManifests(await manifest(101), await manifest(103)).kind).toBe('same');
+    expect(compareManifests(await manifest(101), await manifest(103, historyOf(2, 120))).kind).toBe('other');
+    expect(compareManifests(await manifest(101), await manifest(103, history, 'b')).kind).toBe('unknown');
+    expect(compareManifests(await manifest(101), sampleManifest()).kind).toBe('unknown');
   });
 });

@@ -11,16 +11,10 @@ import { createHash } from 'node:crypto';
 import type { Bucket } from '../../boltdb/bolt.ts';
 import type { Entry } from '../../boltdb/page.ts';
 import { formatFingerprint, type Fingerprint, MAX_FINGERPRINTS, parseFingerprint } from '../../format/fingerprint.ts';
+import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { encodeRevision, isRevision, mainOf, subOf } from '../../mvcc/revision.ts';
-
-export type Comparison =
-  /** At least one old record matches, and none differs. */
-  | { readonly kind: 'same' }
-  /** None of the old records is left. */
-  | { readonly kind: 'unknown' }
-  | { readonly kind: 'other'; readonly reason: string };
 
 export function saltOf({ cluster, clusterId }: Pick<Manifest, 'cluster' | 'clusterId'>): string {
   return `${cluster} ${clusterId}`;
@@ -51,7 +45,7 @@ export async function compareFingerprints(
   records: Bucket,
   { revision, compactRevision }: Pick<Head, 'revision' | 'compactRevision'>,
   { salt, signal }: { readonly salt: string; readonly signal: AbortSignal },
-): Promise<Comparison> {
+): Promise<HistoryComparison> {
   let same = false;
   for (const { main, sub, digest } of parseSorted(fingerprints)) {
     // The snapshot of a lagging member lacks later revisions.
@@ -59,11 +53,10 @@ export async function compareFingerprints(
     const found = await readFirstRecord(records, { main, sub }, signal);
     const exists = found !== undefined && mainOf(found.key) === main && subOf(found.key) === sub;
     // Compaction never removes a record above the compact revision.
-    if (exists ? digestOf(found, salt) !== digest : main > compactRevision)
-      return { kind: 'other', reason: `the records of revision ${main} are not the same` };
+    if (exists ? digestOf(found, salt) !== digest : main > compactRevision) return differenceAt(main);
     same ||= exists;
   }
-  return { kind: same ? 'same' : 'unknown' };
+  return same ? SAME_HISTORY : unknownBecause('no-overlap', 'none of the old records is left');
 }
 
 /** Returns the fingerprint of a single record. */
@@ -72,12 +65,17 @@ export function fingerprintOf(record: Pick<Entry, 'key' | 'value'>, salt: string
 }
 
 /** Compares two manifests, without a database. */
-export function compareManifests(a: Manifest, b: Manifest): Comparison['kind'] {
-  if (saltOf(a) !== saltOf(b)) return 'unknown';
+export function compareManifests(a: Manifest, b: Manifest): HistoryComparison {
+  if (saltOf(a) !== saltOf(b)) return unknownBecause('not-compared', 'they are of different clusters');
   const digests = new Map(parseSorted(a.history?.records ?? []).map(({ main, sub, digest }) => [`${main}.${sub}`, digest]));
   const common = parseSorted(b.history?.records ?? []).filter(({ main, sub }) => digests.has(`${main}.${sub}`));
-  if (common.length === 0) return 'unknown';
-  return common.every(({ main, sub, digest }) => digests.get(`${main}.${sub}`) === digest) ? 'same' : 'other';
+  if (common.length === 0) return unknownBecause('no-overlap', 'they have no fingerprinted record in common');
+  const differing = common.find(({ main, sub, digest }) => digests.get(`${main}.${sub}`) !== digest);
+  return differing === undefined ? SAME_HISTORY : differenceAt(differing.main);
+}
+
+export function differenceAt(revision: bigint): HistoryComparison {
+  return { kind: 'other', reason: `the records of revision ${revision} are not the same` };
 }
 
 /** Sorts oldest first, so that an error reports the first revision that differs. */

@@ -143,7 +143,9 @@ async function haveSameHistory(before: Side, after: Side, signal: AbortSignal): 
   if (!('snapshot' in backup.from)) return false;
   if ('snapshot' in live.from) {
     const [a, b] = [backup.from.snapshot.backup, live.from.snapshot.backup];
-    return a !== undefined && b !== undefined && a.generationId === b.generationId && compareManifests(a.manifest, b.manifest) === 'same';
+    return (
+      a !== undefined && b !== undefined && a.generationId === b.generationId && compareManifests(a.manifest, b.manifest).kind === 'same'
+    );
   }
   if (backup.clusterId === undefined || backup.clusterId !== live.clusterId || live.revision < backup.revision) return false;
   const [{ KeysClient }, { checkSameEtcd }] = await Promise.all([

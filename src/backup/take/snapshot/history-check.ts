@@ -1,11 +1,12 @@
 /** Compares the records of a snapshot with those of the last backups. */
 import type { Bolt, Bucket } from '../../../boltdb/bolt.ts';
 import { backupsFor } from '../../../catalog/choice/selectors.ts';
-import { compareFingerprints, type Comparison, saltOf, takeFingerprints } from '../../../catalog/history/fingerprints.ts';
+import { compareFingerprints, saltOf, takeFingerprints } from '../../../catalog/history/fingerprints.ts';
 import type { Backup, Catalog } from '../../../catalog/types.ts';
 import type { LastRecorded } from '../../../changes/last-recorded.ts';
 import { WardenError } from '../../../errors.ts';
 import type { Candidate, ClusterView } from '../../../etcd/types.ts';
+import type { HistoryComparison } from '../../../format/history-comparison.ts';
 import type { RandomBytes } from '../../../format/ids.ts';
 import type { Manifest } from '../../../format/types.ts';
 import type { Head } from '../../../mvcc/head.ts';
@@ -129,12 +130,12 @@ export class HistoryCheck {
   }
 
   /** @returns undefined if there is nothing to compare with */
-  async #compare(records: Bucket, head: Head): Promise<Comparison | undefined> {
+  async #compare(records: Bucket, head: Head): Promise<HistoryComparison | undefined> {
     const { assignment, catalog, signal } = this.#options;
     if (assignment.relation === 'first' || assignment.relation === 'other') return undefined;
     const ended = await this.#compareChangeLog(records, head);
     if (ended !== undefined) return ended;
-    let comparison: Comparison | undefined;
+    let comparison: HistoryComparison | undefined;
     for (const { id, manifest } of comparableBackups(catalog, assignment.generationId)) {
       if (hasRestartedRaftLog(head, manifest)) {
         const before = `at backup ${id} it was ${manifest.history?.raftIndex} for revision ${manifest.revision}`;
@@ -149,7 +150,7 @@ export class HistoryCheck {
   }
 
   /** The change log extends past the last backup, so it can reveal a rollback that the backups cannot. */
-  async #compareChangeLog(records: Bucket, head: Head): Promise<Comparison | undefined> {
+  async #compareChangeLog(records: Bucket, head: Head): Promise<HistoryComparison | undefined> {
     const { assignment, signal } = this.#options;
     const recorded = await this.#options.recorded;
     if (recorded?.generationId !== assignment.generationId) return undefined;
