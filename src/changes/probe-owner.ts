@@ -6,6 +6,7 @@ import { identifyOwner } from '../catalog/generations/identify.ts';
 import { currentGeneration, isAccepted } from '../catalog/generations/states.ts';
 import type { LiveCluster, ObservedCluster } from '../catalog/generations/types.ts';
 import { settingsOf } from '../catalog/signing/settings.ts';
+import { differenceAt } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
@@ -14,6 +15,7 @@ import { chooseMembers } from '../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../etcd/ids.ts';
 import { isReplayBounded } from '../etcd/kv/load-limit.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
+import { SAME_HISTORY, unknownBecause } from '../format/history-comparison.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { observedClusterOf } from './observed-cluster.ts';
 
@@ -49,7 +51,8 @@ export function identifyOwnerForReport(catalog: Catalog, probed: ProbedCluster |
   const mayCompare = probed?.view.members.every(({ status }) => isReplayBounded(status?.dbSizeInUse ?? 0)) === true;
   return identifyOwnerAs(catalog, probed, (cluster): LiveCluster => {
     const live = liveClusterOf(cluster, signal);
-    return mayCompare ? live : { ...live, compareRecords: () => Promise.resolve('compacted') };
+    const skipped = unknownBecause('no-overlap', 'the database is too large for a comparison');
+    return mayCompare ? live : { ...live, compareRecords: () => Promise.resolve(skipped) };
   });
 }
 
@@ -99,11 +102,11 @@ export function liveClusterOf(
         const { difference, hasMatch } = await withTimeout(COMPARISON_TIMEOUT_MS, signal, (limited) =>
           compareLiveRecords(access, endpoint, manifest, limited),
         );
-        if (difference !== undefined) return 'differs';
-        return hasMatch ? 'matches' : 'compacted';
+        if (difference !== undefined) return differenceAt(difference);
+        return hasMatch ? SAME_HISTORY : unknownBecause('no-overlap', 'etcd has compacted all fingerprinted revisions');
       } catch {
         signal.throwIfAborted();
-        return 'failed';
+        return unknownBecause('unreadable', `the records of ${endpoint} cannot be read`);
       }
     },
   };

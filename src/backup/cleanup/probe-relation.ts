@@ -12,6 +12,7 @@ import type { JobContext } from '../../context.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import { isReplayBounded } from '../../etcd/kv/load-limit.ts';
+import { unknownBecause } from '../../format/history-comparison.ts';
 import { assessStored } from '../succession/with-catalog.ts';
 import { sourceOf } from '../take/generation.ts';
 
@@ -44,5 +45,6 @@ function comparableClusterOf(probed: ProbedCluster, signal: AbortSignal): LiveCl
   if (running === undefined || probed.view.divergence !== undefined) return undefined;
   const live = liveClusterOf(running, signal);
   const isSmall = statusesOf(probed.view).every(({ dbSizeInUse }) => isReplayBounded(dbSizeInUse));
-  return isSmall ? live : { ...live, compareRecords: () => Promise.resolve('failed') };
+  const skipped = unknownBecause('not-compared', 'the database is too large for a comparison');
+  return isSmall ? live : { ...live, compareRecords: () => Promise.resolve(skipped) };
 }

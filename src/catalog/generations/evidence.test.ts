@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { backupAt, catalogOf, storedFact } from '../../../test/support/backups/generations.ts';
 import { GENERATION_ONE, GENERATION_TWO, sampleRestore } from '../../../test/support/backups/manifests.ts';
+import { SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import { clearanceOf } from '../removal/clearance.ts';
 import type { Catalog } from '../types.ts';
 import { findRelation, ownerByEvidence, type RespondingCluster } from './evidence.ts';
@@ -15,7 +16,7 @@ const alone = catalogOf([original]);
 
 function responding(clusterId: string, live: Partial<LiveCluster> = {}): RespondingCluster {
   const counters = { revision: 100n, raftTerm: 7n, raftIndex: 100n };
-  const compareRecords = () => Promise.resolve('matches' as const);
+  const compareRecords = () => Promise.resolve(SAME_HISTORY);
   return { clusterId, live: { clusterId, endpoint: '', ...counters, compareRecords, ...live }, findOriginal: async () => undefined };
 }
 
@@ -33,8 +34,8 @@ describe('the cluster at the endpoints', () => {
     expect(await ownerOf(alone, { ...responding('b'), live: undefined })).toBe('stranger');
   });
 
-  test.each(['compacted', 'failed'] as const)('is no stranger if the comparison of its records is %s', async (result) => {
-    expect(await ownerOf(alone, responding('a', { compareRecords: async () => result }))).toBe(GENERATION_ONE);
+  test.each(['no-overlap', 'unreadable', 'not-compared'] as const)('is no stranger if its history is unknown: %s', async (cause) => {
+    expect(await ownerOf(alone, responding('a', { compareRecords: async () => unknownBecause(cause, '') }))).toBe(GENERATION_ONE);
   });
 
   test('is a stranger if it is a copy whose original responds', async () => {
@@ -71,7 +72,7 @@ describe('a refusal', () => {
   });
 
   test('for the same cluster ID yields only to matching records, and never for a clone', async () => {
-    const compacted = responding('a', { compareRecords: async () => 'compacted' });
+    const compacted = responding('a', { compareRecords: async () => unknownBecause('no-overlap', 'it is compacted') });
     expect(await ownerOf(alone, responding('a'), refusalFor(alone, 'a'))).toBe(GENERATION_ONE);
     expect(await ownerOf(alone, compacted, refusalFor(alone, 'a'))).toBe('stranger');
     expect(await ownerOf(alone, responding('a'), refusalFor(alone, 'a', 'clone'))).toBe('stranger');

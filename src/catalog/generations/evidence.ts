@@ -68,10 +68,10 @@ async function compareHistory(catalog: Catalog, generation: Generation, cluster:
   const movedBack = newGenerationReason(live, generation, backups);
   if (movedBack !== undefined) return unrelated(movedBack);
   const records = await live.compareRecords(newest.manifest);
-  if (records === 'differs') return unrelated(`its records are not those of backup ${newest.id}`);
+  if (records.kind === 'other') return unrelated(`its records are not those of backup ${newest.id}`);
   const original = generation === currentGeneration(catalog.generations) ? await cluster.findOriginal() : undefined;
   if (original !== undefined) return unrelated(`it is a clone of the cluster at ${original}`);
-  return { ...continues, hasMatchingRecords: records === 'matches' };
+  return { ...continues, hasMatchingRecords: records.kind === 'same' };
 }
 
 /** @param catalog with the owner that applies without evidence */

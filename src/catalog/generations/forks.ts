@@ -2,6 +2,7 @@
  * A copied VM has the IDs and the history of its original, so its first backup can continue the original's generation.
  * That is a *fork*. Its only signs are that etcd has restarted, and that the retention rules changed at the same time.
  */
+import { isUncontradicted } from '../../format/history-comparison.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { newGenerationReason } from './continuity.ts';
 import { currentGeneration, generationsOutlivedBy } from './states.ts';
@@ -34,6 +35,5 @@ export async function isOriginalOfFork(catalog: Catalog, cluster: LiveCluster): 
   if (current?.state !== 'active') return false;
   const last = backupsBeforeForks(catalog, current.id).find(({ manifest }) => BigInt(manifest.raftTerm) === cluster.raftTerm);
   if (last === undefined || newGenerationReason(cluster, current, [last]) !== undefined) return false;
-  const records = await cluster.compareRecords(last.manifest);
-  return records === 'matches' || records === 'compacted';
+  return isUncontradicted(await cluster.compareRecords(last.manifest));
 }

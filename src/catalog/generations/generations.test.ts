@@ -5,6 +5,7 @@ import { RandomHistory } from '../../../test/support/backups/random-history.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { type MemoryStore, memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { retentionVerdictsOn } from '../../backup/cleanup/verdicts.ts';
+import { unknownBecause } from '../../format/history-comparison.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import type { Backup, Catalog } from '../types.ts';
@@ -39,7 +40,11 @@ test('the example in generations.ts happens as it says', async () => {
 
   const observe = (clusterId: string) => ({ clusterId, revision: BigInt(100 + rows.length), raftTerm: 7n, raftIndex: 0n, hasQuorum: true });
   const identify = (catalog: Catalog, clusterId: string): Promise<Catalog> =>
-    identifyOwner(catalog, { ...observe(clusterId), endpoint: '', compareRecords: () => Promise.resolve('failed') });
+    identifyOwner(catalog, {
+      ...observe(clusterId),
+      endpoint: '',
+      compareRecords: () => Promise.resolve(unknownBecause('unreadable', 'it does not respond')),
+    });
 
   /** Lists the store again, as the daemon does. @param clusterId undefined without endpoints */
   async function prune(clock: string, clusterId: string | undefined, keepLast: number): Promise<void> {

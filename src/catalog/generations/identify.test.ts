@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { backupAt, catalogOf, storedFact } from '../../../test/support/backups/generations.ts';
 import { GENERATION_ONE, GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
+import { SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import type { Catalog } from '../types.ts';
 import { identifyOwner } from './identify.ts';
 import { isOwnerInDoubt, unidentifiedOwnerOf, withSurvivorAsOwner } from './owner.ts';
@@ -14,7 +15,13 @@ const copiedVm = backupAt(2, { clusterId: 'a', lineage: GENERATION_TWO });
 const clone = storedFact({ kind: 'clone', lineage: GENERATION_TWO });
 
 async function ownerOf(catalog: Catalog, fields: Partial<LiveCluster>): Promise<Owner> {
-  const cluster = { ...COUNTERS, clusterId: 'a', endpoint: '', compareRecords: () => Promise.resolve('failed' as const), ...fields };
+  const cluster = {
+    ...COUNTERS,
+    clusterId: 'a',
+    endpoint: '',
+    compareRecords: () => Promise.resolve(unknownBecause('unreadable', 'it does not respond')),
+    ...fields,
+  };
   return (await identifyOwner(catalog, cluster)).owner;
 }
 
@@ -37,7 +44,8 @@ test('a generation that an operator has ended is not continued', async () => {
 });
 
 test.each([GENERATION_ONE, GENERATION_TWO])('the records tell a copied VM from its original (%s)', async (generationId) => {
-  const compareRecords: LiveCluster['compareRecords'] = ({ lineage }) => Promise.resolve(lineage === generationId ? 'matches' : 'differs');
+  const compareRecords: LiveCluster['compareRecords'] = ({ lineage }) =>
+    Promise.resolve(lineage === generationId ? SAME_HISTORY : { kind: 'other', reason: 'its records differ' });
   expect(await ownerOf(catalogOf([original, copiedVm], [clone]), { compareRecords })).toEqual(identified(generationId));
 });
 

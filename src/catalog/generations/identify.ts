@@ -1,4 +1,5 @@
 /** Finds out which generation a running cluster continues, if several clusters may write to its name. */
+import { isUncontradicted, SAME_HISTORY } from '../../format/history-comparison.ts';
 import type { Manifest } from '../../format/types.ts';
 import { newestFor } from '../choice/selectors.ts';
 import type { Catalog } from '../types.ts';
@@ -27,9 +28,9 @@ export async function identifyOwner(catalog: Catalog, cluster: LiveCluster): Pro
   const matchesOnlyCurrent = matches.length === 1 && matches[0]?.generation === currentGeneration(catalog.generations);
   const isObvious = withSameId.length === 1 || matchesOnlyCurrent;
   for (const { generation, head } of matches) {
-    const comparison = isObvious ? 'matches' : await cluster.compareRecords(head);
-    if (comparison === 'failed') break;
-    if (comparison !== 'differs') return withOwner(catalog, generation.id);
+    const comparison = isObvious ? SAME_HISTORY : await cluster.compareRecords(head);
+    if (isUncontradicted(comparison)) return withOwner(catalog, generation.id);
+    if (comparison.kind === 'unknown') break;
   }
   return catalog;
 }

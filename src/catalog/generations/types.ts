@@ -1,3 +1,4 @@
+import type { HistoryComparison } from '../../format/history-comparison.ts';
 import type { Manifest } from '../../format/types.ts';
 
 /** Each generation has exactly one state. Those that are neither `clone` nor `unaccepted` are *accepted*. */
@@ -69,6 +70,6 @@ export interface ObservedMembers extends ObservedCluster {
 export interface LiveCluster extends ObservedCluster {
   /** The member whose records are compared. */
   readonly endpoint: string;
-  /** Compares the records that the manifest has sampled. `compacted`: none of them is left to compare. */
-  readonly compareRecords: (manifest: Manifest) => Promise<'matches' | 'compacted' | 'differs' | 'failed'>;
+  /** Compares the records that the manifest has sampled. */
+  readonly compareRecords: (manifest: Manifest) => Promise<HistoryComparison>;
 }
