@@ -1,4 +1,5 @@
 /** All error codes, with the exit code of a command that fails with them. Scripts and alerts match on the codes: never rename one. */
+import { Block, lineOf, type Note } from './block.ts';
 export const ERRORS = {
   failed: { exit: 1, meaning: 'unexpected error; the message names the cause' },
   usage: { exit: 2, meaning: 'the command line is invalid' },
@@ -103,12 +104,15 @@ export type ErrorCode = keyof typeof ERRORS;
 export class WardenError extends Error {
   readonly code: ErrorCode;
   readonly hint: string | undefined;
+  /** The hint as a screen shows it, if it contains a long command. */
+  readonly hintLines?: readonly string[];
 
-  constructor(code: ErrorCode, message: string, options: { hint?: string | undefined; cause?: unknown } = {}) {
+  constructor(code: ErrorCode, message: string, options: { hint?: Note | undefined; cause?: unknown } = {}) {
     super(message, { cause: options.cause });
     this.name = 'WardenError';
     this.code = code;
-    this.hint = options.hint;
+    this.hint = options.hint && lineOf(options.hint);
+    if (options.hint instanceof Block) this.hintLines = options.hint.lines;
   }
 
   get exitCode(): number {

@@ -1,4 +1,5 @@
 /** The single type for the next step of an operator, or of a script that reads the JSON. */
+import { type Command, lineOf, type Note } from './block.ts';
 
 export interface Step {
   /** What to do, in the imperative and without a period. */
@@ -7,11 +8,10 @@ export interface Step {
   /** The host, such as `m2 (10.0.0.2)`, or one of {@link WHERE_PHRASES}. Undefined means any host with etcd-warden. */
   readonly where?: string | undefined;
   /** The commands to paste verbatim, in this order. Settings for a file are also listed here. */
-  readonly commands: readonly string[];
+  readonly commands: readonly Command[];
   /** The expected output of the last command. The name is that of the JSON field. */
   readonly answer?: string | undefined;
-  /** The first line of a note is a sentence. Further lines are commands or settings to copy. */
-  readonly notes?: readonly string[] | undefined;
+  readonly notes?: readonly Note[] | undefined;
   /** The reason only explains the step, so a brief screen leaves it out. */
   readonly isRoutine?: boolean | undefined;
   /** Only an operator can do or decide this. Any commands help with the step but do not perform it. */
@@ -20,13 +20,21 @@ export interface Step {
 
 /** Returns the fields described in docs/json.md. Unknown values are `null`. */
 export function stepJson({ title, why, where, commands, answer, notes = [], decision = false }: Step): Record<string, unknown> {
-  return { title, why: why ?? null, where: where ?? null, commands, answer: answer ?? null, notes, decision };
+  return {
+    title,
+    why: why ?? null,
+    where: where ?? null,
+    commands: commands.map(lineOf),
+    answer: answer ?? null,
+    notes: notes.map(lineOf),
+    decision,
+  };
 }
 
 /** Formats a step as one line for a message, without the reason. */
 export function stepLine(step: Step): string {
   const [only, ...others] = step.commands;
-  return `${step.title}${locationSuffix(step)}${only === undefined || others.length > 0 ? '' : `: ${only}`}`;
+  return `${step.title}${locationSuffix(step)}${only === undefined || others.length > 0 ? '' : `: ${lineOf(only)}`}`;
 }
 
 /** Values of `where` that are complete phrases. Every other value names a host, and is printed after a preposition. */

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { lineOf } from '../block.ts';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
 import { plannedInput, plannedSource, FULL_CONTENT } from '../../test/support/restore/restore-plans.ts';
 import { OPTIONS } from '../config/options/table.ts';
@@ -58,8 +59,8 @@ describe('the commands of a plan', () => {
     const lines = inputs
       .map(planRestore)
       .flatMap(({ steps, members }) => [
-        ...steps.flatMap(({ commands, notes }) => [...commands, ...notes.flatMap((note) => note.split('\n').slice(1))]),
-        ...members.flatMap(({ restore, etcdutl }) => [restore, ...(etcdutl.possible ? etcdutl.commands : [])]),
+        ...steps.flatMap(({ commands, notes }) => [...commands.map(lineOf), ...notes.flatMap((note) => lineOf(note).split('\n').slice(1))]),
+        ...members.flatMap(({ restore, etcdutl }) => [restore, ...(etcdutl.possible ? etcdutl.commands.map(lineOf) : [])]),
       ]);
     const own = new Set(
       lines.flatMap((line) => /(etcd-warden .*?)(?:\)$| [|>] |$)/u.exec(line.startsWith('etcd --') ? '' : line)?.[1] ?? []),

@@ -5,9 +5,11 @@
  * Each is one `sh -ec`: it stops at its first error, works after `sudo`, and does nothing if only a part of it is pasted.
  */
 import { join } from 'node:path/posix';
+import type { Command } from '../block.ts';
 import { hex } from '../etcd/ids.ts';
 import { varintBytes } from '../mvcc/protobuf.ts';
-import { command, oneLine, quote } from '../util/quote.ts';
+import { quote } from '../util/quote.ts';
+import { described, group, ifThen, loop, or, pipe, runBy } from '../util/script.ts';
 
 /** The time at which the command runs, in the form of `stampOf`. */
 export const SHELL_STAMP = '$(date -u +%Y%m%dT%H%M%SZ)';
@@ -39,15 +41,16 @@ const NOTHING_TO_SWAP = 'exec echo "nothing changed: $old is already back, or on
 const SWAP_DATA = ['[ ! -e "$data" ] || mv -T "$data" "$data.rolled-back-$now"', 'mv -T "$old" "$data"'];
 
 /** Puts old data back, and keeps the current data as `NAME.rolled-back-TIME`. */
-export function swapCommand({ data, isMemberDirectory, old, wal }: Swap): string {
+export function swapCommand({ data, isMemberDirectory, old, wal }: Swap): Command {
   const database = isMemberDirectory ? '"$data/snap/db"' : '"$data/member/snap/db"';
   const prepare = [refuseIfLocked(database), `now=${SHELL_STAMP}`];
   const moves = wal === undefined ? [`[ -e "$old" ] || ${NOTHING_TO_SWAP}`, ...prepare, ...SWAP_DATA] : swapWithWal(wal, prepare);
-  return script([`old=${quote(old)} data=${quote(data)}`, REFUSE_IF_DENIED, ...moves, 'echo rolled back']);
+  const statements = [`old=${quote(old)} data=${quote(data)}`, REFUSE_IF_DENIED, ...moves, 'echo rolled back'];
+  return script('Put the old data back, unless etcd is running. The current data is kept.', statements);
 }
 
 /** Uses the order of a restore, which restore/build/directory/publish.ts explains. The blocker also marks a swap as unfinished. */
-function swapWithWal({ directory, old, aside, blocker }: WalSwap, prepare: readonly string[]): string[] {
+function swapWithWal({ directory, old, aside, blocker }: WalSwap, prepare: readonly Command[]): Command[] {
   const variables = `wal=${quote(directory)} blocker=${quote(join(directory, blocker))}`;
   const swapData = [
     'touch "$blocker"',
@@ -59,10 +62,10 @@ function swapWithWal({ directory, old, aside, blocker }: WalSwap, prepare: reado
   if (old === undefined) return [variables, `[ -e "$old" ] || ${NOTHING_TO_SWAP}`, ...prepare, ...swapData, 'rm "$blocker"'];
   return [
     `${variables} oldwal=${quote(old)}`,
-    `[ -e "$old" ] || [ -e "$blocker" ] || ${NOTHING_TO_SWAP}`,
+    or('[ -e "$old" ]', '[ -e "$blocker" ]', NOTHING_TO_SWAP),
     'ls "$oldwal" >/dev/null',
     ...prepare,
-    `if [ -e "$old" ]; then ${oneLine(swapData)}; fi`,
+    ifThen('[ -e "$old" ]', swapData),
     'ls -Ar "$oldwal" | while read -r file; do mv "$oldwal/$file" "$wal"; done',
     'rm "$blocker"',
     'rmdir "$oldwal"',
@@ -74,34 +77,35 @@ function swapWithWal({ directory, old, aside, blocker }: WalSwap, prepare: reado
  * @param directories the data directory or its `member` directory, and any separate WAL directory
  * @param suffix is expanded by the shell
  */
-export function setAsideCommand(dataDir: string, directories: readonly string[], suffix: string): string {
-  const move = 'if [ -e "$dir" ] && [ ! -e "$dir$suffix" ]; then mv -T "$dir" "$dir$suffix"; else echo "nothing to move: $dir"; fi';
+export function setAsideCommand(dataDir: string, directories: readonly string[], suffix: string): Command {
+  const move = ifThen('[ -e "$dir" ] && [ ! -e "$dir$suffix" ]', ['mv -T "$dir" "$dir$suffix"'], ['echo "nothing to move: $dir"']);
   // An operator who fills in the data directory has to do so only once.
   const names: Readonly<Record<string, string>> = { [dataDir]: '"$data"', [`${dataDir}/member`]: '"$data/member"' };
-  return script([
+  return script('Rename the data, unless etcd is running. Nothing is deleted.', [
     `data=${quote(dataDir)} suffix=${suffix}`,
     REFUSE_IF_DENIED,
     refuseIfLocked('"$data/member/snap/db"'),
-    `for dir in ${directories.map((path) => names[path] ?? quote(path)).join(' ')}; do ${move}; done`,
+    loop(`for dir in ${directories.map((path) => names[path] ?? quote(path)).join(' ')}`, [move]),
   ]);
 }
 
 /** For the sidecar, which cannot stop etcd. The data is moved only if it is of that cluster, whose ID is at the start of each WAL file. */
-export function setAsideClusterCommand(dataDir: string, clusterId: bigint): string {
+export function setAsideClusterCommand(dataDir: string, clusterId: bigint): Command {
   const storedId = Buffer.from(varintBytes(clusterId)).toString('hex');
-  const isOfCluster = `head -c 64 "$data"/member/wal/*.wal | od -An -v -tx1 | tr -cd 0-9a-f | grep -q ${storedId}`;
-  return script([
+  const isOfCluster = pipe('head -c 64 "$data"/member/wal/*.wal', 'od -An -v -tx1', 'tr -cd 0-9a-f', `grep -q ${storedId}`);
+  return script('Rename the data if it belongs to the other cluster. Nothing is deleted.', [
     `data=${quote(dataDir)}`,
-    `${isOfCluster} || exec echo "nothing changed: $data has no data of cluster ${hex(clusterId)}"`,
+    or(isOfCluster, `exec echo "nothing changed: $data has no data of cluster ${hex(clusterId)}"`),
     `mv -T "$data" "$data.replaced-${SHELL_STAMP}"`,
   ]);
 }
 
 /** A running etcd locks its database. flock(1) then exits with 1; any other code means that it cannot tell, or is not installed. */
-function refuseIfLocked(database: string): string {
-  return `[ ! -e ${database} ] || flock -n ${database} true || [ $? != 1 ] || { echo "nothing changed: etcd is running"; exit 1; }`;
+function refuseIfLocked(database: string): Command {
+  const refuse = group(['echo "nothing changed: etcd is running"', 'exit 1']);
+  return or(`[ ! -e ${database} ]`, `flock -n ${database} true`, '[ $? != 1 ]', refuse);
 }
 
-function script(statements: readonly string[]): string {
-  return command('sh', '-ec', oneLine(statements));
+function script(purpose: string, statements: readonly Command[]): Command {
+  return described(purpose, runBy('sh -ec', statements));
 }

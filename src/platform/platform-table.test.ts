@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { screenLinesOf } from '../block.ts';
 import { type PlatformName, PLATFORM_TABLE } from './platform-table.ts';
 
 const SETTINGS = [{ flag: 'quota-backend-bytes', value: '4294967296' }];
@@ -16,7 +17,7 @@ test('every command of every platform is valid shell syntax, and short enough to
       ...(row.change?.(SETTINGS, host) ?? []),
       ...(row.changeAll?.([SETTINGS], host) ?? []).flatMap(({ commands }) => commands),
       ...(row.keepChange?.commands ?? []),
-    ];
+    ].flatMap(screenLinesOf);
   });
   expect(lines.length).toBeGreaterThan(40);
   expect(lines.filter(({ length }) => length > 160)).toEqual([]);

@@ -1,6 +1,8 @@
 /** Defines how each platform stops, starts, configures and locates etcd. All manual steps for operators are built from this table. */
-import { command, oneLine } from '../util/quote.ts';
+import type { Command } from '../block.ts';
+import { command } from '../util/quote.ts';
 import type { Step } from '../step.ts';
+import { described, sequence } from '../util/script.ts';
 import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
 import type { NewSetting } from './settings.ts';
 import { kubectlFor } from './statefulset/hosts.ts';
@@ -32,8 +34,8 @@ export interface PlatformRow {
   /** Set if restores and member replacements must follow the platform's own procedure. */
   readonly rancher?: Rancher;
   /** On `plain`, only the user knows how etcd is started. */
-  readonly stop: (unit: string) => { readonly commands: readonly string[]; readonly answer?: string; readonly notes?: readonly string[] };
-  readonly start: (unit: string) => readonly string[];
+  readonly stop: (unit: string) => { readonly commands: readonly Command[]; readonly answer?: string; readonly notes?: readonly string[] };
+  readonly start: (unit: string) => readonly Command[];
   /** Starts an etcd that has exited although the platform should keep it running. */
   readonly revive: (unit: string) => readonly string[];
   /** Stops a hung etcd and starts it again. */
@@ -214,8 +216,10 @@ export const PLATFORM_TABLE: Readonly<Record<PlatformName, PlatformRow>> = {
   },
 };
 
-/** Returns the commands of the table as one line each, for messages. */
-export function serviceCommands(platform: PlatformName, unit: string): { readonly stop: string; readonly start: string } {
+export const STOP_PURPOSE = 'Stop etcd, and wait until its process has exited.';
+
+/** Returns one command that stops etcd, and one that starts it. */
+export function serviceCommands(platform: PlatformName, unit: string): { readonly stop: Command; readonly start: Command } {
   const { stop, start } = PLATFORM_TABLE[platform];
-  return { stop: oneLine(stop(unit).commands), start: oneLine(start(unit)) };
+  return { stop: described(STOP_PURPOSE, sequence(stop(unit).commands)), start: sequence(start(unit)) };
 }

@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { screenLinesOf } from '../block.ts';
+import { withBlocks } from '../../test/support/command-forms.ts';
 import { changeHostPath, heldPathOf, stopPods, unparkPods } from './static-pods.ts';
 
 const FLAG = `--listen-peer-urls=https://[fd00::1]:2380,https://pod-${process.pid}.test:2380`;
@@ -23,6 +25,7 @@ async function stop(manifest: string, seconds = 180): Promise<{ code: unknown; o
   writeFileSync(join(root, 'etcd.yaml'), manifest);
   const script = stopPods('etcd')
     .slice(2)
+    .flatMap(screenLinesOf)
     .join('\n')
     .replace(heldPathOf('etcd'), join(root, 'etcd.yaml'))
     .replace('timeout 180', `timeout ${seconds}`);
@@ -61,7 +64,7 @@ test('a manifest can be moved out and back twice, and no move overwrites another
   writeFileSync(manifest, 'current');
   writeFileSync(heldPathOf(manifest), 'earlier');
   const [[out], [back]] = [stopPods(manifest), unparkPods(manifest)];
-  expect(spawnSync('sh', ['-ec', [back, out, out, back, back].join('\n')]).status).toBe(0);
+  expect(spawnSync('sh', ['-ec', withBlocks([back, out, out, back, back]).join('\n')]).status).toBe(0);
   expect([manifest, `${heldPathOf(manifest)}.~1~`].map((path) => readFileSync(path, 'utf8'))).toEqual(['current', 'earlier']);
 });
 

@@ -3,7 +3,9 @@
  * partially written files.
  */
 import { basename, dirname, isAbsolute, join } from 'node:path';
+import type { Command } from '../block.ts';
 import { command, quote } from '../util/quote.ts';
+import { described, enclosed, group, loop, or, pipe } from '../util/script.ts';
 import { waitForApiServer } from './wait-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
@@ -54,55 +56,61 @@ export function heldPathOf(pod: string): string {
  * The manual form of `service/static-pods.ts`, for hosts without etcd-warden. After a restart the kubelet has forgotten
  * the pods, and the pause covers a container that was just starting. A node may have neither crictl nor pgrep.
  */
-export function stopPods(...pods: readonly string[]): string[] {
+export function stopPods(...pods: readonly string[]): Command[] {
   return endPods(pods, 'kill');
 }
 
 /** Without etcd, an API server would drain its requests for minutes. The pods of the control plane keep no state. */
-export function killPods(pods: readonly string[]): string[] {
+export function killPods(pods: readonly string[]): Command[] {
   return endPods(pods, 'kill -KILL');
 }
 
-function endPods(pods: readonly string[], kill: string): string[] {
+function endPods(pods: readonly string[], kill: string): Command[] {
   const names = [...new Set(pods.map((pod) => IDENTIFYING_FLAGS[binaryOf(pod)]))];
   const files = pods.length === 1 ? command(heldPathOf(pods[0]!)) : `${dirname(MANIFESTS)}/kube-*${HELD}`;
+  const findPids = pipe('echo "${flags:?stop the pods manually}"', 'grep -lsxzFf - /proc/[0-9]*/cmdline', 'cut -d/ -f3');
+  const awaitExit = or(
+    `timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done"`,
+    group(['echo "$pid is still running"', 'false']),
+  );
   return [
     ...pods.map(holdManifest),
     `${RESTART_KUBELET} && sleep 3`,
     `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
-    'pids=$(echo "${flags:?stop the pods manually}" | grep -lsxzFf - /proc/[0-9]*/cmdline | cut -d/ -f3 || true)',
-    `for pid in $pids; do [ ! /proc/$pid/ns/net -ef /proc/self/ns/net ] || ${kill} $pid || true; done`,
-    `for pid in $pids; do timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done" || { echo "$pid is still running"; false; }; done`,
+    described('Find the processes that have those flags.', enclosed('pids=$(', or(findPids, 'true'), ')')),
+    loop('for pid in $pids', [or('[ ! /proc/$pid/ns/net -ef /proc/self/ns/net ]', `${kill} $pid`, 'true')]),
+    described('Wait until they have exited.', loop('for pid in $pids', [awaitExit])),
   ];
 }
 
 /** If a manifest is already held, and another has taken its place, both are kept. */
-function holdManifest(pod: string): string {
+function holdManifest(pod: string): Command {
   const manifest = manifestPathOf(pod);
-  return `[ ! -e ${quote(manifest)} ] || ${command('mv', '--backup=numbered', manifest, heldPathOf(pod))}`;
+  const move = or(`[ ! -e ${quote(manifest)} ]`, command('mv', '--backup=numbered', manifest, heldPathOf(pod)));
+  return described('Move the manifest away, so that the kubelet does not start the pod again.', move);
 }
 
-export function unparkPods(...pods: readonly string[]): string[] {
+export function unparkPods(...pods: readonly string[]): Command[] {
   return pods.map((pod) => putManifestBack(heldPathOf(pod), manifestPathOf(pod)));
 }
 
-export function putManifestBack(movedTo: string, manifest: string): string {
-  return `[ -e ${quote(manifest)} ] || ${command('mv', movedTo, manifest)}`;
+export function putManifestBack(movedTo: string, manifest: string): Command {
+  return described(
+    'Put the manifest back, so that the kubelet starts the pod.',
+    or(`[ -e ${quote(manifest)} ]`, command('mv', movedTo, manifest)),
+  );
 }
 
-export function stopApiServers(): string[] {
+export function stopApiServers(): Command[] {
   return stopPods(...CONTROL_PLANE);
 }
 
 /** Starts the API server first, because the other two need it for leader election. Without the wait, they retry. */
-export function startApiServers(pods: readonly string[] = CONTROL_PLANE): string[] {
+export function startApiServers(pods: readonly string[] = CONTROL_PLANE): Command[] {
   const others = unparkPods(...pods.filter((pod) => pod !== 'kube-apiserver'));
   if (!pods.includes('kube-apiserver')) return others;
-  return [
-    ...unparkPods('kube-apiserver'),
-    `! type kubectl || ${waitForApiServer('kubectl --kubeconfig /etc/kubernetes/admin.conf')}`,
-    ...others,
-  ];
+  const wait = or('! type kubectl', waitForApiServer('kubectl --kubeconfig /etc/kubernetes/admin.conf'));
+  return [...unparkPods('kube-apiserver'), described('Wait for the API server, if this host has kubectl.', wait), ...others];
 }
 
 /** Returns the commands that point a volume of a stopped pod to another directory. The second fails if the first matched nothing. */

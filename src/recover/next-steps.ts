@@ -1,12 +1,14 @@
 /** The steps that are left to the operator after a recovery. Pure. */
+import { noteWith } from '../block.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
 import { deleteKeysSteps, etcdctlOnHost } from '../restore/plan/delete-keys.ts';
 import { NEWER_OBJECTS_NOTE, restartCaches } from '../restore/plan/restart-caches.ts';
 import { hostOf } from '../restore/plan/shell.ts';
 import { type Step, WHERE_PHRASES } from '../step.ts';
-import { command, oneLine } from '../util/quote.ts';
+import { command } from '../util/quote.ts';
 import { shortList } from '../util/plural.ts';
+import { sequence } from '../util/script.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { locationOf, othersOf } from './decide/members.ts';
 import { hasApiServer } from './decide/order.ts';
@@ -126,8 +128,8 @@ function evictionSteps(journal: RebuildJournal, health: Health | undefined): Ste
   if (nodes.length === 0 || time === undefined) return [];
   const pause = 'to gain time, keep every controller manager stopped until the nodes report';
   const pausePod = [
-    `${pause}. To stop it here:\n${oneLine(stopPods('kube-controller-manager'))}`,
-    `to start it again:\n${oneLine(unparkPods('kube-controller-manager'))}`,
+    noteWith(`${pause}. To stop it here:`, sequence(stopPods('kube-controller-manager'))),
+    noteWith('to start it again:', sequence(unparkPods('kube-controller-manager'))),
   ];
   return [
     {

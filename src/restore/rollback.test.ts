@@ -1,6 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { expect, test } from 'vitest';
+import { lineOf } from '../block.ts';
 import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
 import { resolveLocation } from './build/directory/location.ts';
 import { findRollbacks } from './rollback.ts';
@@ -10,7 +11,7 @@ const nameAt = (hour: number, prefix = 'etcd.before-restore'): string => `${pref
 
 async function commandsFor(dataDir: string, kept: readonly string[] = [], walDir?: string): Promise<string[]> {
   const rollbacks = await findRollbacks(await resolveLocation({ member: 'm1', dataDir, walDir }), kept, NOW);
-  return rollbacks.map(({ command }) => command);
+  return rollbacks.map(({ command }) => lineOf(command));
 }
 
 const oldDataIn = (command: string): string => basename(/old=(\S+)/.exec(command)![1]!);

@@ -6,6 +6,7 @@
  *     etcd.before-restore-T3   restored; never used     skipped, because its backup has the same data
  */
 import { basename, join } from 'node:path';
+import type { Command } from '../block.ts';
 import { formerNameOf, moveReasonOf, stampOf } from '../data-dir/moved-away.ts';
 import { listSetAside } from '../data-dir/set-aside.ts';
 import { readAttempts, type SetAsideData } from '../platform/attempts/read.ts';
@@ -20,7 +21,7 @@ export interface Rollback extends Pick<SetAsideData, 'clusterId' | 'builtBy'> {
   /** The time at which an earlier run moved that data aside. Undefined if this restore did. */
   readonly earlierStamp: string | undefined;
   /** Puts that data back, while etcd is stopped. */
-  readonly command: string;
+  readonly command: Command;
 }
 
 /**

@@ -21,17 +21,12 @@ export function command(...args: readonly string[]): string {
   return args.map(quote).join(' ');
 }
 
-/** Joins commands that only work together, so that they are pasted as one. */
-export function oneLine(commands: readonly string[]): string {
-  return commands.join('; ');
-}
-
 /** Formats an assignment for a systemd environment file or a shell. */
 export function assignment(variable: string, value: string): string {
   return `${variable}=${/^[\w\s@%+=:,./[\]{}-]*$/u.test(value) && !/[\r\n]/u.test(value) ? `"${value}"` : quote(value)}`;
 }
 
-function inQuotes(text: string): string {
+export function inQuotes(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }
 

@@ -7,6 +7,7 @@ import { SHARED } from '../support/nodes/network.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
 import { runStep } from '../support/nodes/tutorial.ts';
+import { dataCommandsIn } from '../support/screen.ts';
 
 const CHECKOUT = `${SHARED}/checkout`;
 const WAIT = { timeout: 120_000, interval: 2_000 };
@@ -149,7 +150,7 @@ describe('the image', () => {
     await project.start();
     expect(await project.sh(`${warden} ${/restore --check.*/.exec(output)![0]}`)).toContain('restored: the member');
 
-    const rollBack = `${warden.replace('--rm', '--rm --entrypoint sh')} ${/sh (-ec .*)/.exec(output)![1]}`;
+    const rollBack = `${warden.replace('--rm', '--rm --entrypoint sh')} ${dataCommandsIn(output)[0]!.slice('sh '.length)}`;
     expect(await project.attempt(rollBack)).toEqual({ code: 1, output: 'nothing changed: etcd is running\n' });
     await project.sh('docker compose stop');
     expect(await project.attempt(rollBack)).toEqual({ code: 0, output: 'rolled back\n' });

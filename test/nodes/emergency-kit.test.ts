@@ -1,12 +1,12 @@
 /** Uses the backups of the chart with only what docs/recovery.md says to keep: on a node, and in a Job. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { KEYS_DIR } from '../../src/restore/plan/commands.ts';
-import type { RestorePlan } from '../../src/restore/plan/types.ts';
 import { bitnamiManifest } from '../support/kubernetes/statefulsets.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { CURRENT } from '../support/nodes/product.ts';
 import { S3 } from '../support/nodes/services.ts';
 import { HELM_S3, useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
+import type { PlanJson } from '../support/command-forms.ts';
 
 const kubectl = 'kubectl -n kit';
 const inPod = `${kubectl} exec daemonset/etcd-warden -- etcd-warden`;
@@ -33,12 +33,12 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.node(2).sh(`rm -rf ${KEYS_DIR} host-files`));
 
-const commandsOf = ({ steps }: RestorePlan, ...names: readonly string[]): string[] =>
+const commandsOf = ({ steps }: PlanJson, ...names: readonly string[]): string[] =>
   steps.filter(({ name }) => names.includes(name)).flatMap(({ commands }) => commands);
 
 test('a plan from a pod reads the backup on another node, and gets the keys of the control plane from it', async () => {
   const planned = await cluster.paste(`${inPod} restore --latest --plan --json`);
-  const plan = JSON.parse(planned) as RestorePlan;
+  const plan = JSON.parse(planned) as PlanJson;
   const node = cluster.node(2);
   expect(await node.sh(commandsOf(plan, 'prepare-hosts').join('\n'))).toMatch(/^ready$/m);
   for (const { restore } of plan.members) expect(restore).toMatch(/ --from s3:.* --data-dir \/var\/lib\/etcd .*--replace$/);
@@ -59,6 +59,6 @@ test('a Job without an fsGroup reads the backup, with the store settings of the 
     input,
     env: WORKSTATION_S3.env,
   });
-  const commands = commandsOf(JSON.parse(planned) as RestorePlan, 'create-secret', 'read-backup');
+  const commands = commandsOf(JSON.parse(planned) as PlanJson, 'create-secret', 'read-backup');
   expect(await cluster.paste(commands)).toMatch(/etcd-read-\w+ condition met/);
 });

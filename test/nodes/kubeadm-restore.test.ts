@@ -4,6 +4,8 @@ import type { KubeNode } from '../support/nodes/node.ts';
 import { warden } from '../support/nodes/recovery.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { BUSYBOX_IMAGE } from '../support/nodes/images.ts';
+import { paste } from '../support/paste.ts';
+import { commandsIn } from '../support/screen.ts';
 
 interface Step {
   readonly name: string;
@@ -31,6 +33,12 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
   }
 
   const run = (node: KubeNode, { commands }: Step): Promise<string> => node.sh(commands.join('\n'), { env, timeoutMs: 480_000 });
+
+  async function pasteOn(host: KubeNode, command: string, isBracketed = false): Promise<void> {
+    const { code, output } = await paste(command, { host, env, isBracketed });
+    expect(code, `${command}\n${output}`).toBe(0);
+  }
+
   const stepsOf = (json: string): readonly Step[] => (JSON.parse(json) as { steps: readonly Step[] }).steps;
 
   /**
@@ -89,16 +97,16 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     expect(await configMaps()).toEqual(['kube-root-ca.crt', 'saved']);
   });
 
-  test('the rollback that each node prints brings the newer data back, also if each line is typed twice', async () => {
+  test('the rollback that each node prints brings the newer data back, also if each command is pasted twice', async () => {
     await cluster.paste('kubectl create configmap newer');
     const rollbacks = [...(await followPlan())].map(([node, screen]) => {
-      const lines = screen.slice(screen.indexOf('to roll back')).match(/(?<=^ {5})\S.*/gm)!;
-      return { node, lines };
+      return { node, commands: commandsIn(screen.slice(screen.indexOf('to roll back'))) };
     });
     expect(await configMaps()).not.toContain('newer');
-    // The lines stop, swap and start.
-    for (const index of [0, 0, 1, 1, 2, 2])
-      await Promise.all(rollbacks.map(({ node, lines }) => node.sh(lines[index]!, { timeoutMs: 480_000 })));
+    // The commands stop, swap and start.
+    for (const index of [0, 1, 2])
+      for (const isBracketed of [false, true])
+        await Promise.all(rollbacks.map(({ node, commands }) => pasteOn(node, commands[index]!, isBracketed)));
     await cluster.waitUntilHealthy(new Date());
     expect(await configMaps()).toEqual(['kube-root-ca.crt', 'newer', 'saved']);
     await cluster.paste('kubectl delete configmap newer');
@@ -159,8 +167,7 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     expect(steps[0], screen).toContain('Stop the control plane, then etcd, on every host');
     for (const step of steps) {
       const hosts = step.includes('on every host') ? [first, ...others] : [first];
-      const commands = step.match(/(?<=^ {5})\S.*/gm) ?? [];
-      await Promise.all(hosts.map((node) => node.sh(commands.join('\n'), { env, timeoutMs: 480_000 })));
+      for (const command of commandsIn(step)) await Promise.all(hosts.map((node) => pasteOn(node, command)));
     }
     expect(await configMaps()).toContain('exported');
   });

@@ -16,11 +16,8 @@ import { startSite, type Site } from '../support/nodes/systemd/site.ts';
 import { typeInTerminal } from '../support/nodes/tutorial.ts';
 import { buildPackages } from '../support/packages.ts';
 import { run } from '../support/processes.ts';
-import { rowsOf, SCREEN_ROWS } from '../support/screen.ts';
+import { commandsIn, rowsOf, SCREEN_ROWS } from '../support/screen.ts';
 import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
-
-/** Returns the indented lines of a page or a screen, without comments. */
-const commandsIn = (text: string): string[] => text.match(/(?<=^ {4,})[^\s#].*/gm) ?? [];
 
 function readCommands(page: string, after: string): string[] {
   const [, rest = ''] = readFileSync(join(import.meta.dirname, '../..', page), 'utf8').split(after);

@@ -3,16 +3,18 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startVictim } from '../support/nodes/systemd/disasters.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { paste } from '../support/paste.ts';
+import { dataCommandsIn } from '../support/screen.ts';
 
 let site: Site;
 beforeAll(async () => void (site = await startSite()));
 afterAll(() => site.stop());
 
 function wayBackIn(screen: string): { readonly stop: string; readonly swaps: string[]; readonly start: string } {
-  return { stop: /systemctl stop .*/.exec(screen)![0], swaps: screen.match(/sh -ec .*/g)!, start: /systemctl start .*/.exec(screen)![0] };
+  return { stop: /systemctl stop .*/.exec(screen)![0], swaps: dataCommandsIn(screen), start: /systemctl start .*/.exec(screen)![0] };
 }
 
-test('after several restores, the printed lines bring back the original cluster, also if run twice or on a peer', async () => {
+test('after several restores, the printed commands bring back the original cluster, also if run twice or on a peer', async () => {
   const victim = await startVictim(site, ['m1', 'm2', 'm3'], '3.6');
   const { etcd, hosts } = victim;
   const [a, b] = hosts;
@@ -33,7 +35,7 @@ test('after several restores, the printed lines bring back the original cluster,
   const [first] = await restoreAll(1);
   expect(wayBackIn(await a.sh(`${restore} --member m1`))).toEqual(first);
   await onAll(() => 'systemctl start etcd');
-  expect(await a.attempt(first!.swaps[0]!)).toMatchObject({ code: 1, stdout: expect.stringContaining('etcd is running') });
+  expect(await paste(first!.swaps[0]!, { host: a })).toEqual({ code: 1, output: 'nothing changed: etcd is running\n' });
   await a.sh('etcd-warden backup --to /srv/backups');
 
   const ways = await restoreAll(2);
@@ -41,7 +43,9 @@ test('after several restores, the printed lines bring back the original cluster,
   for (const [way, value] of ['backup', 'original'].entries()) {
     await onAll((index) => ways[index]!.stop);
     await b.sh(ways[0]!.swaps[way]!);
-    for (let run = 0; run < 2; run++) await onAll((index) => ways[index]!.swaps[way]!);
+    for (const isBracketed of [way === 0, way !== 0])
+      for (const [index, host] of hosts.entries())
+        expect(await paste(ways[index]!.swaps[way]!, { host, isBracketed })).toMatchObject({ code: 0 });
     // The second start waits for the quorum.
     await onAll((index) => `${ways[index]!.start}; systemctl start etcd`);
     for (const host of hosts) expect(await victim.read(host, 'key')).toBe(value);

@@ -3,7 +3,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { RestorePlan } from '../../src/restore/plan/types.ts';
 import { program } from '../../tools/programs.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { recover, untilWaiting } from '../support/nodes/recovery.ts';
@@ -12,6 +11,7 @@ import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts'
 import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
+import type { PlanJson } from '../support/command-forms.ts';
 
 const IDENTITY = '/etc/credstore/etcd-warden.age-identity';
 const DATA_DIR = '/var/lib/etcd/default';
@@ -34,16 +34,15 @@ beforeAll(async () => {
 afterAll(() => site.stop());
 
 const put = (value: string): Promise<string> => victim.etcd.etcdctl(a, '--command-timeout=30s', 'put', 'key', value);
-const planOf = async (args: string): Promise<RestorePlan> =>
-  JSON.parse(await a.sh(`etcd-warden restore ${args} --plan --json`)) as RestorePlan;
+const planOf = async (args: string): Promise<PlanJson> => JSON.parse(await a.sh(`etcd-warden restore ${args} --plan --json`)) as PlanJson;
 
-function hostsOf({ where, member }: RestorePlan['steps'][number]): readonly SystemdHost[] {
+function hostsOf({ where, member }: PlanJson['steps'][number]): readonly SystemdHost[] {
   if (where.startsWith('this host')) return [a];
   return victim.hosts.filter(({ name }) => member === undefined || name === member);
 }
 
 /** @returns the output of the commands */
-async function follow({ steps }: Pick<RestorePlan, 'steps'>): Promise<string> {
+async function follow({ steps }: Pick<PlanJson, 'steps'>): Promise<string> {
   const output: string[] = [];
   for (const step of steps) {
     const notes = step.notes.filter((note) => !note.includes('new or reinstalled host'));
@@ -106,7 +105,7 @@ test('a host with the same configuration uses it, beside one whose configuration
 
 test("a clone's plan does not stop the original, even with its member name or on its host", async () => {
   const staging = await site.addHost('staging');
-  const stopsOf = ({ steps }: RestorePlan): string[] =>
+  const stopsOf = ({ steps }: PlanJson): string[] =>
     steps.filter(({ name, commands }) => name.startsWith('stop-') && commands.length > 0).map(({ where }) => where);
   expect(stopsOf(await planOf(`--latest --initial-cluster m1=${victim.etcd.peerUrl(staging)}`))).toEqual([`m1 (${staging.address})`]);
   expect(stopsOf(await planOf(`--latest --initial-cluster m1=https://${a.address}:12380 --data-dir /srv/clone`))).toEqual([]);
@@ -119,7 +118,7 @@ test('with etcd stopped, the plan ends with the command for the backup, whose pl
   expect(lines.slice(-6).join(' ')).toMatch(/DOES NOT ROLL BACK.*disk of m1.*stay deleted/);
   expect(lines.at(-1)).toBe(`    etcd-warden restore ${ofOneMember} --plan --owner etcd:etcd`);
 
-  const plan = JSON.parse(await a.sh(`${lines.at(-1)} --json`)) as RestorePlan;
+  const plan = JSON.parse(await a.sh(`${lines.at(-1)} --json`)) as PlanJson;
   expect(plan.members.map(({ name }) => name)).toEqual(['m1']);
   const [, flag] = /m2, m3 .*STAY STOPPED.*`(.*)`/.exec(plan.warnings.join('\n'))!;
   await follow(await planOf(`${ofOneMember} ${flag}`));

@@ -1,12 +1,12 @@
 // @programs debian-root etcd-3.6 ip
 /** Runs the steps that `restore` prints, on a host whose etcd has TLS and its own user. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { PlanStep } from '../../src/restore/plan/types.ts';
 import { warden } from '../support/nodes/recovery.ts';
 import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 import { rowsOf, SCREEN_ROWS } from '../support/screen.ts';
+import type { PlanStepJson } from '../support/command-forms.ts';
 
 const SNAPSHOT = '/var/tmp/given.db';
 const SETTINGS = '/etc/default/etcd';
@@ -42,7 +42,9 @@ test('the recover command that a restore offers brings the keys of an emptied cl
 
 test('the steps after a restore into a new directory move the running etcd there', async () => {
   await victim.etcd.etcdctl(host, 'put', 'key', 'accident');
-  const { steps } = JSON.parse(await host.sh(`etcd-warden restore ${SNAPSHOT} --data-dir /srv/restored --json`)) as { steps: PlanStep[] };
+  const { steps } = JSON.parse(await host.sh(`etcd-warden restore ${SNAPSHOT} --data-dir /srv/restored --json`)) as {
+    steps: PlanStepJson[];
+  };
   for (const { notes, commands } of steps) {
     const settings = notes.flatMap((note) => note.split('\n')).filter((line) => line.startsWith('ETCD_'));
     if (settings.length > 0) await host.sh(['tee', '--append', SETTINGS], { input: `${settings.join('\n')}\n` });

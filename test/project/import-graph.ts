@@ -59,6 +59,8 @@ const PLAIN_FILES = new Set([
   'util/suggestions.ts',
   'util/yaml-errors.ts',
   'util/quote.ts',
+  'util/script.ts',
+  'block.ts',
   'step.ts',
   'format/claim.ts',
   'format/fingerprint.ts',

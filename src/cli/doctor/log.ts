@@ -1,6 +1,7 @@
 /** Implements `doctor --log`, which analyzes an etcd log. It needs neither etcd nor a store. */
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal, type Readable } from 'node:stream';
+import { lineOf } from '../../block.ts';
 import { readFailure } from '../../config/load/file-access.ts';
 import { count, times } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
@@ -74,8 +75,8 @@ export async function explainLog(
 /** The cluster is not probed, so only the flags of this command show how to reach it. */
 function withCompletedCommands(finding: Finding, { flagsFor = () => [] }: Pick<JobContext, 'flagsFor'>): Finding {
   const steps = (finding.steps ?? []).map((step): Step => {
-    const commands = step.commands.map((line) => completeCommand(line, flagsFor));
-    const hasConnectionFlags = commands.some((line) => /\s--(?:config|endpoints)\b/.test(line));
+    const commands = step.commands.map((each) => (typeof each === 'string' ? completeCommand(each, flagsFor) : each));
+    const hasConnectionFlags = commands.some((line) => /\s--(?:config|endpoints)\b/.test(lineOf(line)));
     return { ...step, commands, notes: (step.notes ?? []).filter((note) => note !== NO_ENDPOINTS_NOTE || !hasConnectionFlags) };
   });
   return { ...finding, steps };

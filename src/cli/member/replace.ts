@@ -1,5 +1,6 @@
 /** Implements `member replace`. */
 import { resolve } from 'node:path';
+import { lineOf } from '../../block.ts';
 import { completeCommand, withCommands } from '../../doctor/advice/commands.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -159,11 +160,12 @@ function procedureCommandResult(
   { platform, reason, procedure }: NonNullable<ReplacePreview['managedBy']>,
   preview: ReplacePreview,
 ): CommandResult {
-  const steps = stepsText(procedure.map((step) => withCommands(step, (line) => completeCommand(line, flagsFor))));
+  const steps = procedure.map((step) => withCommands(step, (line) => completeCommand(line, flagsFor)));
+  const withoutBlocks = steps.map((step) => ({ ...step, commands: step.commands.map(lineOf) }));
   return {
     exitCode: ERRORS.refused.exit,
-    json: { ...resultJson(request, preview, 'by-hand', false), procedure: render(steps, 100) },
-    text: [`${reason}: this host runs ${platform}`, '', steps],
+    json: { ...resultJson(request, preview, 'by-hand', false), procedure: render(stepsText(withoutBlocks), 100) },
+    text: [`${reason}: this host runs ${platform}`, '', stepsText(steps)],
   };
 }
 

@@ -21,10 +21,11 @@ export function describeFailure(thrown: unknown): CommandFailure {
   const message = messageWithCause(error);
   // Only a list of configuration problems spans several lines. In other messages, a line break comes from a name.
   const lines = problems === undefined ? [message] : message.split('\n');
+  const [sentence, ...commandLines] = (error instanceof WardenError ? error.hintLines : undefined) ?? (hint === undefined ? [] : [hint]);
   return {
     exitCode: ERRORS[code].exit,
     json: { error: { code, message, hint, problems } },
-    text: [...lines, ...(hint === undefined ? [] : [hintLine(hint)])].map(printable).join('\n'),
+    text: [...lines, ...(sentence === undefined ? [] : [hintLine(sentence)]), ...commandLines].map(printable).join('\n'),
   };
 }
 

@@ -1,4 +1,5 @@
 /** Prints steps. Commands are never wrapped, so that they can be copied. */
+import { type Command, type Note, screenLinesOf } from '../../block.ts';
 import { locationSuffix, memberNameOf, type Step } from '../../step.ts';
 import { indented, render, type Text, verbatim } from './text.ts';
 
@@ -71,7 +72,7 @@ export function briefStepsText(steps: readonly Step[]): Text {
       hanging(hasCommands ? `${title}:` : title, INDENT),
       group.map(({ where, commands }) => [
         group.length > 1 && indented(`on ${where}`, INDENT),
-        commands.length > 0 && indented(verbatim(commands.join('\n')), INDENT + 2),
+        commands.length > 0 && indentedCommands(commands, INDENT + 2),
       ]),
       details.length > 0 && indented(details, INDENT),
     ];
@@ -92,7 +93,7 @@ function groupText(group: readonly Step[], number: number): Text {
   if (group.length === 1 && isShort(first))
     return [
       hanging(`${number}. ${first.title}${locationSuffix(first)}`, INDENT),
-      first.commands.length > 0 && indented(verbatim(first.commands.join('\n')), INDENT + 2),
+      first.commands.length > 0 && indentedCommands(first.commands, INDENT + 2),
     ];
   const shared = notesOf(first).filter((note) => group.every((step) => notesOf(step).includes(note)));
   const lastExpectedOutput = group.at(-1)!.answer;
@@ -124,18 +125,23 @@ function isShort(step: Step): boolean {
   return step.why === undefined && step.answer === undefined && notesOf(step).length === 0;
 }
 
-function notesOf({ notes = [] }: Step): readonly string[] {
+function notesOf({ notes = [] }: Step): readonly Note[] {
   return notes;
 }
 
-export function noteText(note: string): Text {
-  const [sentence, ...commands] = note.split('\n');
+export function noteText(note: Note): Text {
+  const [sentence, ...commands] = screenLinesOf(note);
   return [`note: ${sentence}`, commandsText(commands), commands.length > 0 && ''];
 }
 
 /** Commands are four columns from the margin, like a Markdown code block. */
-export function commandsText(lines: readonly string[]): Text {
-  return lines.length > 0 && ['', verbatim(lines.join('\n').replaceAll(/^/gm, ' '))];
+export function commandsText(commands: readonly Command[]): Text {
+  const lines = commands.flatMap(screenLinesOf).map((line) => ` ${line}`);
+  return lines.length > 0 && ['', verbatim(lines.join('\n'))];
+}
+
+export function indentedCommands(commands: readonly Command[], spaces: number): Text {
+  return indented(verbatim(commands.flatMap(screenLinesOf).join('\n')), spaces);
 }
 
 /** Formats a paragraph with a hanging indent. */

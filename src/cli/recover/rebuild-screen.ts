@@ -1,4 +1,5 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
+import { lineOf } from '../../block.ts';
 import type { Proposal } from '../../recover/assess.ts';
 import { othersOf, ownClusterOf } from '../../recover/decide/members.ts';
 import { hasApiServer } from '../../recover/decide/order.ts';
@@ -39,7 +40,7 @@ export function rebuildScreen(
   );
   return {
     action: 'rebuild',
-    first: startMaySuffice ? `${START_MAY_SUFFICE}: \`${serviceOf(member).commands.start}\`` : undefined,
+    first: startMaySuffice ? `${START_MAY_SUFFICE}: \`${lineOf(serviceOf(member).commands.start)}\`` : undefined,
     headline: `Recover cluster ${context.cluster.name} on ${memberText(member.name)}${serviceText}.`,
     facts: [
       ...foundFacts(decision),

@@ -1,4 +1,5 @@
 /** Confirms and runs the repair of this host's member, in a cluster that has a quorum. */
+import { lineOf } from '../../block.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -20,7 +21,7 @@ export async function repair(call: Call, { startMaySuffice }: RepairDecision): P
   const { request, task, warnings } = await prepareRepair(call);
   const { start } = serviceOf(member).commands;
   if (startMaySuffice)
-    printNote(invocation.output, `this host's data is intact, and etcd is only stopped. Starting it may be enough: \`${start}\``);
+    printNote(invocation.output, `this host's data is intact, and etcd is only stopped. Starting it may be enough: \`${lineOf(start)}\``);
   for (const warning of warnings) printNote(invocation.output, warning, 'warning');
   const confirmed: ReplaceTask = {
     ...task,

@@ -1,4 +1,5 @@
 /** Formats the candidates from which lost data could be restored, as text and JSON. */
+import { noteWith } from '../../block.ts';
 import { memberText } from '../../util/names.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -16,6 +17,7 @@ import { table } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
+import { and, pipe, subshell } from '../../util/script.ts';
 import { narrow } from './plan-text.ts';
 
 export interface ReportedSources extends RankedSources {
@@ -105,7 +107,13 @@ export function planOnOtherHost(
       answer: 'the remaining steps; it changes nothing',
       notes: [
         'change the data directory if etcd uses a different one on that host',
-        `if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:\n${command('ssh', hostName, command('tar', '-C', dataDir, '-cf', '-', '.'))} | (mkdir -p ${COPY_DIRECTORY} && tar -C ${COPY_DIRECTORY} -xf -)`,
+        noteWith(
+          'if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:',
+          pipe(
+            command('ssh', hostName, command('tar', '-C', dataDir, '-cf', '-', '.')),
+            subshell(and(`mkdir -p ${COPY_DIRECTORY}`, `tar -C ${COPY_DIRECTORY} -xf -`)),
+          ),
+        ),
       ],
     },
   ];

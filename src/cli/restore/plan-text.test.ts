@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import { screenLinesOf } from '../../block.ts';
 import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from '../../restore/plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../../restore/plan/types.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { render } from '../output/text.ts';
+import { withLines } from '../../../test/support/command-forms.ts';
 import { planText } from './plan-text.ts';
 
 const textOf = (plan: RestorePlan): string => render(planText(plan), Infinity);
@@ -125,9 +127,9 @@ describe('the plan text', () => {
         );
         const lines = textOf(plan).split('\n');
         for (const line of lines) if (!line.startsWith('    ')) expect(line.length).toBeLessThanOrEqual(100);
-        for (const { commands } of plan.steps) for (const command of commands) expect(lines).toContain(`    ${command}`);
+        for (const line of plan.steps.flatMap(({ commands }) => commands.flatMap(screenLinesOf))) expect(lines).toContain(`    ${line}`);
         expect(textOf(plan)).not.toMatch(/\n\n\n|undefined/u);
-        expect(textOf(JSON.parse(JSON.stringify(plan)) as RestorePlan)).toBe(textOf(plan));
+        expect(textOf(JSON.parse(JSON.stringify(plan)) as RestorePlan)).toBe(textOf(withLines(plan)));
       }
   });
 

@@ -1,4 +1,5 @@
 /** Formats a restore plan. Commands are never wrapped, so that they can be copied. */
+import { screenLinesOf } from '../../block.ts';
 import { clusterText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { leftOutText } from '../../restore/plan/notes.ts';
@@ -101,7 +102,7 @@ function etcdutlText({ members, jobs }: RestorePlan): Text {
   const alternatives = others.flatMap(({ name, host, etcdutl }) => (etcdutl.possible ? [{ name, host, ...etcdutl }] : []));
   if (alternatives.length === 0) return undefined;
   // A note with a command is for one member.
-  const shared = alternatives[0]!.notes.filter((note) => !note.includes('\n'));
+  const shared = alternatives[0]!.notes.filter((note) => screenLinesOf(note).length === 1);
   return [
     'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
     indented(

@@ -121,8 +121,9 @@ describe('the result of a restore', () => {
     const screen = screenOf(situation);
     const steps = remainingSteps(planRestore(inputOf(situation)), ['m1']);
     const commands = steps.filter(({ name }) => name !== 'clean-up' && name !== 'configure').flatMap((step) => step.commands);
-    const positions = commands.map((line) => screen.indexOf(line));
-    expect(positions).not.toContain(-1);
+    const shown = screen.split('\n').map((line) => line.trim());
+    const lines = commands.flatMap((command) => (typeof command === 'string' ? command : command.lines));
+    for (const line of lines) expect(shown.join('\n')).toContain(line.trim());
     expect(screen).not.toContain('--name=m2');
   });
 
@@ -139,10 +140,10 @@ describe('the result of a restore', () => {
   });
 
   test.each([
-    ['systemd', /own lines:\n +systemctl stop etcd.*\n +SWAP\n +systemctl start --no-block etcd\n/],
-    ['docker', /own lines:\n +docker stop .*\n +SWAP\n +docker start /],
-    ['kubeadm', /own lines:\n.*kube-apiserver.*kill.*etcd\.yaml.*kill.*\n +SWAP\n.*etcd\.yaml.*kube-apiserver/],
-    ['plain', /stop all members, run each host's own line, and start them:\n +SWAP\n/],
+    ['systemd', /own commands:\n +systemctl stop etcd.*\n +SWAP\n +systemctl start --no-block etcd\n/],
+    ['docker', /own commands:\n +docker stop .*\n +SWAP\n +docker start /],
+    ['kubeadm', /own commands:\n.*kube-apiserver.*kill.*etcd\.yaml.*kill.*\n +SWAP\n.*etcd\.yaml.*kube-apiserver/s],
+    ['plain', /stop all members, run each host's own command, and start them:\n +SWAP\n/],
   ] as const)('has the whole way back on %s', (platform, wayBack) => {
     expect(screenOf({ platform, members: THREE, into: 'in place', changes: { unit: 'etcd' } })).toMatch(wayBack);
   });

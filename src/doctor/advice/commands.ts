@@ -1,4 +1,5 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
+import type { Command, Note } from '../../block.ts';
 import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 
@@ -49,10 +50,11 @@ export function completeCommand(line: string, flagsFor: FlagsFor): string {
 }
 
 /**
- * Rewrites the commands of a step, including those in its notes.
+ * Rewrites the commands of a step, including those in its notes. The parts of a block are complete when it is built.
  * @param complete rewrites one line, for example with {@link completeCommand}
  */
 export function withCommands(step: Step, complete: (line: string) => string): Step {
-  const inNote = (note: string): string => note.split('\n').map(complete).join('\n');
-  return { ...step, commands: step.commands.map(complete), notes: step.notes?.map(inNote) };
+  const inCommand = (each: Command): Command => (typeof each === 'string' ? complete(each) : each);
+  const inNote = (note: Note): Note => (typeof note === 'string' ? note.split('\n').map(complete).join('\n') : note);
+  return { ...step, commands: step.commands.map(inCommand), notes: step.notes?.map(inNote) };
 }

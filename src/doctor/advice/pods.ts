@@ -1,4 +1,5 @@
 /** Advice for members that are pods of a StatefulSet. */
+import { noteWith } from '../../block.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { strayOf } from '../../etcd/cluster/presence.ts';
 import type { Member } from '../../etcd/types.ts';
@@ -6,6 +7,7 @@ import { setAsideClusterCommand } from '../../platform/data-commands.ts';
 import { DATA_DIR_VARIABLE, podWithPeerUrl, START_GUARD, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import type { Step } from '../../step.ts';
+import { and, described, loop, prefixed } from '../../util/script.ts';
 import { recoverPodsStep } from './recover.ts';
 import type { AdviceFacts } from './types.ts';
 
@@ -20,7 +22,11 @@ export function podOf({ peerUrls }: PodToReplace, { sidecar }: AdviceFacts): str
 
 /** Runs an `etcd-warden ...` line in the sidecar of a pod. */
 export function inSidecar(unit: string, pod: string, line: string, ...execFlags: readonly string[]): string {
-  return `${kubectlFor(unit, 'exec', ...execFlags, pod, '-c', 'etcd-warden', '--')} ${line}`;
+  return `${execInSidecar(unit, pod, execFlags)} ${line}`;
+}
+
+function execInSidecar(unit: string, pod: string, execFlags: readonly string[] = []): string {
+  return kubectlFor(unit, 'exec', ...execFlags, pod, '-c', 'etcd-warden', '--');
 }
 
 /** @param flags the flags of `member replace` */
@@ -32,16 +38,15 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
   const [, set = ''] = unit.split('/');
   const kubectl = (...args: readonly string[]): string => kubectlFor(unit, ...args);
   const patch = (body: object): string => kubectl('patch', 'statefulset', set, '-p', JSON.stringify(body));
-  const recreate = [
-    kubectl('delete', 'pod', pod),
-    // A workstation may lack `timeout`. If the pod does not start, the next command fails.
-    `for _ in $(seq 600); do ${inSidecar(unit, pod, 'etcd-warden --version')} 2>/dev/null && break; sleep 1; done`,
-  ];
+  // A workstation may lack `timeout`. If the pod does not start, the next command fails.
+  const poll = loop('for _ in $(seq 600)', [and(`${inSidecar(unit, pod, 'etcd-warden --version')} 2>/dev/null`, 'break'), 'sleep 1']);
+  const recreate = [kubectl('delete', 'pod', pod), described('Wait until the sidecar of the new pod runs.', poll)];
   // If any pod is guarded, so is the template from which the pod is recreated.
   const needsPatch = ![sidecar.pod, ...(sidecar.volumes?.values() ?? [])].some(({ kind }) => kind === 'guarded');
   const listed = view?.members.find((each) => each === member);
   const stray = view && listed && strayOf(listed, view);
-  const moveData = stray && inSidecar(unit, pod, `/bin/busybox ${setAsideClusterCommand(`${VOLUME_PATH}/data`, stray.clusterId)}`);
+  const moveData =
+    stray && prefixed(`${execInSidecar(unit, pod)} /bin/busybox`, setAsideClusterCommand(`${VOLUME_PATH}/data`, stray.clusterId));
   // Kubernetes would delete the PVC of a running pod later, at its next restart.
   const isPending = `[ "$(${kubectl('get', 'pod', pod, '-o', 'jsonpath={.status.phase}')})" = Pending ]`;
   const steps: Step[] = [
@@ -66,7 +71,10 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
       notes: sidecar.volumes?.has(pod)
         ? []
         : [
-            `if the pod stays Pending because its volume or node is permanently lost, delete its PVC first\n${isPending} && ${kubectl('delete', 'pvc', `data-${pod}`, '--wait=false')}`,
+            noteWith(
+              'if the pod stays Pending because its volume or node is permanently lost, delete its PVC first',
+              and(isPending, kubectl('delete', 'pvc', `data-${pod}`, '--wait=false')),
+            ),
           ],
     },
     ...(needsPatch

@@ -1,4 +1,5 @@
 /** Advice for a cluster that only a restore can bring back. */
+import { lineOf } from '../../block.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
@@ -162,7 +163,7 @@ export function goBackCommandOf(source: readonly string[], { host, warden }: Adv
   const answer = 'what the running cluster would lose, then a question';
   if (host?.platform === 'statefulset' && host.unit !== undefined) {
     const { where, commands } = recoverPodsStep(host.unit, '');
-    return { where, commands: commands.map((line) => `${line} ${command(...source)}`), answer };
+    return { where, commands: commands.map((line) => `${lineOf(line)} ${command(...source)}`), answer };
   }
   if (mayRecover(host)) return { where: 'the host of one member', commands: [warden('recover', ...source)], answer };
   return { commands: [warden('restore', ...source, '--plan')], answer: ANSWER };

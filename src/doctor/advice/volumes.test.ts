@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { lineOf } from '../../block.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { podMember, sidecarPod } from '../../../test/support/kubernetes/sidecar-pods.ts';
 import type { Member } from '../../etcd/types.ts';
@@ -36,7 +37,7 @@ function adviceFor(
   };
   const findings = advise([...(view === undefined ? [] : evaluateMembers(view)), ...more], facts);
   const steps = nextSteps(findings);
-  return { findings, steps, commands: steps.flatMap(({ commands }) => commands) };
+  return { findings, steps, commands: steps.flatMap(({ commands }) => commands.map(lineOf)) };
 }
 
 test('a lost PVC is named, and the member is replaced in its own pod', () => {
@@ -54,7 +55,9 @@ test('a lost PVC is named, and the member is replaced in its own pod', () => {
 test('an earlier chart is patched for the replacement, unless an upgrade has already changed the template', () => {
   const data = ['unknown', 'none', 'unknown'] as const;
   const patches = (kinds: readonly PodKind[]): string[] =>
-    adviceFor(ONE_DOWN, data, { kinds }).commands.filter((line) => line.includes(' patch '));
+    adviceFor(ONE_DOWN, data, { kinds })
+      .commands.map(lineOf)
+      .filter((line) => line.includes(' patch '));
   for (const kinds of [['unguarded'], ['unguarded', 'patched']] as const)
     expect(patches(kinds)).toEqual([expect.stringContaining('"OnDelete"'), expect.stringContaining('"RollingUpdate"')]);
   expect(patches(['unguarded', 'unguarded', 'guarded'])).toEqual([]);

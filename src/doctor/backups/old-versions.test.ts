@@ -1,5 +1,6 @@
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import { describe, expect, test } from 'vitest';
+import { lineOf } from '../../block.ts';
 import { storeConfig } from '../../../test/support/stores/s3-gateway.ts';
 import { evaluateVersioning, removesOldVersions } from './old-versions.ts';
 
@@ -26,7 +27,7 @@ describe('a bucket that keeps old versions', () => {
     const { title, commands } = evaluate({ ID: 'logs', Status: 'Enabled', Prefix: 'logs/', Expiration: { Days: 3 } }).steps![0]!;
     expect(title).toBe('add a lifecycle rule; the command keeps the existing rules');
     const [, document] = /^aws s3api put-bucket-lifecycle-configuration --bucket my-bucket --lifecycle-configuration '(.*)'$/.exec(
-      commands[0]!,
+      lineOf(commands[0]!),
     )!;
     expect(JSON.parse(document!)).toMatchObject({
       Rules: [

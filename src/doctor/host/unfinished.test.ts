@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { Command } from '../../block.ts';
 import type { OpenJournal } from '../../platform/attempts/journals.ts';
 import { hasChangedHost, unfinishedFinding } from './unfinished.ts';
 
@@ -11,7 +12,7 @@ const journalWith = (part: Partial<OpenJournal>): OpenJournal => ({
   isLocked: false,
   ...part,
 });
-const commandsOf = (part: Partial<OpenJournal>): string[] => unfinishedFinding(journalWith(part)).steps!.flatMap((step) => step.commands);
+const commandsOf = (part: Partial<OpenJournal>): Command[] => unfinishedFinding(journalWith(part)).steps!.flatMap((step) => step.commands);
 
 test('a recovery that has only waited for other hosts need not be finished', () => {
   expect(hasChangedHost(journalWith({ done: [] }), false)).toBe(false);

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import type { CheckContext } from '../types.ts';
+import { withBlocks } from '../../../test/support/command-forms.ts';
 import { planLeadershipSteps } from './steps.ts';
 
 test.each([
@@ -17,7 +18,7 @@ test.each([
   writeFileSync(join(directory, 'cgroup'), groups);
   const checkContext = { view: clusterViewOf([memberView(1n), memberView(2n)]) } as CheckContext;
   const steps = await planLeadershipSteps(checkContext, { suspects: ['2'], cause: 'process', current: undefined, preVote: false });
-  const line = steps.at(-1)!.commands.at(-1)!.replace('/proc/$(pidof -s etcd)', directory).replace('/sys/fs/cgroup', directory);
+  const line = withBlocks(steps).at(-1)!.commands.at(-1)!.replace('/proc/$(pidof -s etcd)', directory).replace('/sys/fs/cgroup', directory);
   expect(execFileSync('sh', ['-c', line], { encoding: 'utf8' })).toBe('nr_throttled 7\n');
   removeDirectory(directory);
 });

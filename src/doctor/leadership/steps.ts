@@ -8,6 +8,7 @@ import type { Step } from '../../step.ts';
 import { planRollout } from '../rolling.ts';
 import { etcdctlCommand, locationOf } from '../rolling/command-builders.ts';
 import type { CheckContext } from '../types.ts';
+import { described, loop } from '../../util/script.ts';
 import type { InstabilityCause } from './cause.ts';
 import { DEFAULT_RAFT_TIMINGS, roundsTo, type Timings } from './timings.ts';
 
@@ -55,7 +56,12 @@ function diskStep(member: Member): Step {
 }
 
 /** cgroup v1, as on RHEL 8, has a directory per controller: `4:cpu,cpuacct:/etcd` instead of `0::/etcd`. Most have no cpu.stat. */
-const THROTTLED = String.raw`for group in $(sed -E 's/^[^:]*:([^:]*):/\1/' /proc/$(pidof -s etcd)/cgroup); do grep -s nr_throttled /sys/fs/cgroup/$group/cpu.stat || true; done`;
+const THROTTLED = described(
+  'Show how often a CPU limit has throttled etcd.',
+  loop(String.raw`for group in $(sed -E 's/^[^:]*:([^:]*):/\1/' /proc/$(pidof -s etcd)/cgroup)`, [
+    'grep -s nr_throttled /sys/fs/cgroup/$group/cpu.stat || true',
+  ]),
+);
 
 function processStep(member: Member): Step {
   return {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { type Command, lineOf } from '../../block.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';
@@ -30,7 +31,7 @@ describe('a rolling change', () => {
   });
 
   test('has a check after each member', () => {
-    const checks = steps().filter(({ commands }) => commands[0]?.startsWith('etcd-warden status'));
+    const checks = steps().filter(({ commands }) => lineOf(commands[0] ?? '').startsWith('etcd-warden status'));
     expect(checks).toHaveLength(3);
     expect(checks[0]).toEqual({
       title: 'continue only when all 3 members respond and there is a leader',
@@ -100,7 +101,7 @@ describe('a rolling change', () => {
 
 test('commands repeat the configuration file and the cluster where they are needed', () => {
   const [one, two] = [clusterConfig(), clusterConfig({ name: 'other' })];
-  const command = (file: string, clusters = [one]): string | undefined =>
+  const command = (file: string, clusters = [one]): Command | undefined =>
     steps({ context: { config: { ...daemonConfig('/state', clusters), file } } }).at(-1)!.commands[0];
   expect(command('/etc/etcd-warden/config.yaml')).toBe('etcd-warden status --cluster-only');
   expect(command('/srv/my config.yaml', [one, two])).toBe(

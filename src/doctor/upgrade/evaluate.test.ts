@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { Command } from '../../block.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';
@@ -189,7 +190,7 @@ describe('steps', () => {
     const s3 = { type: 's3', name: 'bucket', bucket: 'etcd-backups', prefix: 'prod', endpoint: 'https://s3.example.org' };
     const more = { pathStyle: true, encryption: 'none', proxy: 'http://user:secret@proxy:8080', retries: 3 };
     const stores = { bucket: { ...s3, ...more }, nas: { type: 'local', name: 'nas', path: '/mnt/my backups' } };
-    const commandIn = (file: string | undefined, names: readonly string[]): string | undefined => {
+    const commandIn = (file: string | undefined, names: readonly string[]): Command | undefined => {
       const cluster = clusterConfig({ backup: { stores: names } });
       const context = { config: { file, clusters: { prod: cluster }, stores } } as unknown as JobContext;
       const stages = stagesOf(viewOf('3.5.35'), parseTarget('3.6'));

@@ -1,3 +1,4 @@
+import { type Note, screenLinesOf } from '../../block.ts';
 import { memberNameOf, type Step, wherePrefix } from '../../step.ts';
 import { commands, html, prose, type Html } from './html.ts';
 import { capitalize } from '../../util/capitalize.ts';
@@ -9,7 +10,8 @@ export function stepList(steps: readonly Step[]): Html | undefined {
   </ol>`;
 }
 
-function stepItem({ title, why, where, commands: lines, answer, notes = [] }: Step): Html {
+function stepItem({ title, why, where, commands: own, answer, notes = [] }: Step): Html {
+  const lines = own.flatMap(screenLinesOf);
   // A leading member name stays in lower case.
   const reason = where !== undefined && why?.startsWith(`${memberNameOf(where)} `) === true ? why : capitalize(why ?? '');
   return html`<li>
@@ -19,8 +21,8 @@ function stepItem({ title, why, where, commands: lines, answer, notes = [] }: St
   </li>`;
 }
 
-function noteItem(note: string): Html {
-  const [text = '', ...lines] = note.split('\n');
+function noteItem(note: Note): Html {
+  const [text = '', ...lines] = screenLinesOf(note);
   return html`<p class="why">${prose(capitalize(text))}</p>
     ${lines.length > 0 && commands(lines)}`;
 }

@@ -1,4 +1,5 @@
 /** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
+import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../block.ts';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
@@ -120,11 +121,11 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
         `${step.startedAsNewCluster === true ? newClusterWarning : ''}on the host of ${name}: stop etcd and make sure that nothing restarts it${data}. For example:`,
         '',
         '  # a systemd unit',
-        `  ${serviceCommands('systemd', 'etcd').stop}`,
+        indentedLines(serviceCommands('systemd', 'etcd').stop),
         '  # or a static pod',
-        `  ${serviceCommands('kubeadm', 'etcd').stop}`,
+        indentedLines(serviceCommands('kubeadm', 'etcd').stop),
         '  # then',
-        `  ${moveDataCommand(dataPaths ?? { dataDir: USUAL_DATA_DIR }, stampOf(run.now()))}`,
+        indentedLines(moveDataCommand(dataPaths ?? { dataDir: USUAL_DATA_DIR }, stampOf(run.now()))),
       ].join('\n'),
     );
     return waitForNextStep(step, name, run, ({ data }) => {
@@ -170,7 +171,8 @@ async function moveDataAside(step: Step, name: string, run: StepContext): Promis
     ];
   }
   if (dataPaths !== undefined) {
-    run.print(`move the old data of ${name} aside, and do not delete anything:\n\n  ${moveDataCommand(dataPaths, stampOf(run.now()))}`);
+    const move = indentedLines(moveDataCommand(dataPaths, stampOf(run.now())));
+    run.print(`move the old data of ${name} aside, and do not delete anything:\n\n${move}`);
     return waitForNextStep(step, name, run, () => `waiting until ${dataPaths.dataDir} contains no data`);
   }
   const question = `has etcd been permanently stopped on the host of ${name}, and has its old data been moved aside?`;
@@ -178,14 +180,24 @@ async function moveDataAside(step: Step, name: string, run: StepContext): Promis
     throw new WardenError(
       'refused',
       `${name} was removed from the cluster, but it is not confirmed that its old data on another host was moved aside`,
-      {
-        hint:
-          `on its host, stop etcd and move the data directory aside, along with any separate WAL directory: \`${moveDataCommand({ dataDir: 'DATA_DIR' }, stampOf(run.now()))}\`. ` +
-          'Then run the same command with --data-moved. Or run it on that host with --data-dir, and --unit or --static-pod',
-      },
+      { hint: moveElsewhereHint(moveDataCommand({ dataDir: 'DATA_DIR' }, stampOf(run.now()))) },
     );
   runState.dataMoved = true;
   return [];
+}
+
+function moveElsewhereHint(move: Command): Note {
+  const before = 'on its host, stop etcd and move the data directory aside, along with any separate WAL directory:';
+  const after = 'Then run the same command with --data-moved. Or run it on that host with --data-dir, and --unit or --static-pod';
+  return new Block(`${before} \`${lineOf(move)}\`. ${after}`, [before, ...screenLinesOf(move).map(indent), after]);
+}
+
+function indentedLines(printed: Command): string {
+  return screenLinesOf(printed).map(indent).join('\n');
+}
+
+function indent(line: string): string {
+  return `  ${line}`;
 }
 
 async function start(step: Extract<Step, { member: Member }>, name: string, state: ReplaceState, run: StepContext): Promise<StepNote[]> {

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { lineOf } from '../../block.ts';
 import { CLUSTER, memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/etcd/membership.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import type { DataState } from '../../data-dir/data-dir.ts';
@@ -432,7 +433,7 @@ describe('the plan', () => {
     expect(steps[0]!.command).toBe('etcdctl --endpoints=http://10.0.0.1:2379 member remove 3');
     expect(steps[3]!.command).toBe('etcdctl --endpoints=http://10.0.0.1:2379 member add m3 --learner --peer-urls=http://10.0.0.3:2380');
     // The directory stays: etcd may not be allowed to create it, and a mount point cannot be renamed.
-    expect(steps[2]!.command).toMatch(/data=DATA_DIR suffix=\.replaced-.* in "\$data\/member";/);
+    expect(lineOf(steps[2]!.command!)).toMatch(/data=DATA_DIR suffix=\.replaced-.* in "\$data\/member";/);
     const tls = { caFile: '/ca.crt', certFile: '/us.crt', keyFile: '/us.key' };
     expect(plannedSteps(state([...TWO, down(3)]), { ...options, access: { endpoints: ['https://10.0.0.1:2379'], tls } })[0]!.command).toBe(
       'etcdctl --endpoints=https://10.0.0.1:2379 --cacert /ca.crt --cert /us.crt --key /us.key member remove 3',
@@ -455,7 +456,8 @@ describe('the plan', () => {
   });
 
   test('for RKE2 and k3s is their own procedure, without `member add`', () => {
-    const commands = (rancher: typeof RKE2): string[] => rancherReplacement(rancher, 'node-a-1a2b3c4d').flatMap((step) => step.commands);
+    const commands = (rancher: typeof RKE2): string[] =>
+      rancherReplacement(rancher, 'node-a-1a2b3c4d').flatMap((step) => step.commands.map(lineOf));
     for (const rancher of [RKE2, K3S]) {
       expect(commands(rancher)).toContain(`${rancher.kubectl} delete node node-a`);
       expect(commands(rancher).join()).not.toContain('member add');
@@ -465,7 +467,7 @@ describe('the plan', () => {
 
   test('for RKE2 and k3s moves the data to the same name each time, so that a repetition spares the rejoined member', () => {
     const [stopAndMove] = rancherReplacement(RKE2, 'node-a-1a2b3c4d');
-    expect(stopAndMove?.commands.at(-1)).toContain('suffix=.replaced-node-a-1a2b3c4d;');
+    expect(lineOf(stopAndMove!.commands.at(-1)!)).toContain('suffix=.replaced-node-a-1a2b3c4d;');
   });
 
   test('for a cluster that Rancher manages is done in Rancher', () => {

@@ -1,4 +1,5 @@
 /** Descriptions of the steps of a replacement. */
+import type { Command } from '../../block.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -14,13 +15,13 @@ export interface PlannedStep {
   readonly by: 'etcd-warden' | 'operator';
   readonly what: string;
   /** Undefined if there is no single command. */
-  readonly command: string | undefined;
+  readonly command: Command | undefined;
 }
 
 export interface PlanOptions {
   /** How to reach the healthy members. */
   readonly access: Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'>;
-  readonly manager: { readonly commands: { readonly stop: string; readonly start: string } } | undefined;
+  readonly manager: { readonly commands: { readonly stop: Command; readonly start: Command } } | undefined;
   readonly dataDir: string | undefined;
   /** The names in the data directory that stay in place. */
   readonly staying?: readonly string[] | undefined;
@@ -47,7 +48,7 @@ function textOf(
   first: Step,
   state: ReplaceState,
   { manager, dataDir = 'DATA_DIR', access, staying = [] }: PlanOptions,
-): readonly [what: string, command: string | undefined] {
+): readonly [what: string, command: Command | undefined] {
   const subject = subjectOf(state);
   const { old, fresh, peerUrls = [] } = subject;
   const name = nameOf(state);
@@ -100,11 +101,11 @@ function textOf(
 }
 
 /** Leaves the directory itself in place: it can be a mount point, and the etcd user often may not create a new one. */
-export function moveDataCommand({ dataDir, walDir }: Pick<DataPaths, 'dataDir'> & Partial<DataPaths>, stamp = SHELL_STAMP): string {
+export function moveDataCommand({ dataDir, walDir }: Pick<DataPaths, 'dataDir'> & Partial<DataPaths>, stamp = SHELL_STAMP): Command {
   return setAsideCommand(dataDir, [`${dataDir}/member`, ...(walDir === undefined ? [] : [walDir])], `.replaced-${stamp}`);
 }
 
-function moveDirectoryCommand(dataDir: string): string {
+function moveDirectoryCommand(dataDir: string): Command {
   return setAsideCommand(dataDir, [dataDir], `.replaced-${SHELL_STAMP}`);
 }
 

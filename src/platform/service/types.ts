@@ -1,3 +1,4 @@
+import type { Command } from '../../block.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Launch } from '../instances/types.ts';
 import type { FileEdit, SettingChange } from './settings-text.ts';
@@ -7,7 +8,7 @@ export interface EtcdService {
   /** Such as `etcd.service`. */
   readonly name: string;
   /** What an operator would run instead. */
-  readonly commands: { readonly stop: string; readonly start: string; readonly log: string };
+  readonly commands: { readonly stop: Command; readonly start: Command; readonly log: string };
   /** Returns why this user cannot stop etcd. Changes nothing. */
   findObstacle(signal: AbortSignal): Promise<string | undefined>;
   /** Whether etcd is supposed to run, even if it crashes. */

@@ -5,6 +5,7 @@ import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import type { Command } from '../../block.ts';
 import { createCa } from '../../../test/support/network/certificates.ts';
 import { checkEndpoint, waitForApiServer } from './api-server.ts';
 import { endpointUrlOf } from './client.ts';
@@ -114,7 +115,7 @@ describe('checkEndpoint', () => {
 });
 
 test('the steps for new hosts quote node names, and have no join without a controlPlaneEndpoint', () => {
-  const commandsOf = (hasEndpoint: boolean): string[] =>
+  const commandsOf = (hasEndpoint: boolean): Command[] =>
     newHostCommands({ here: 'n1', lost: ['n 2'], hasEndpoint }).flatMap((step) => step.commands);
   expect(commandsOf(false)).toEqual(["kubectl --kubeconfig /etc/kubernetes/admin.conf delete node --ignore-not-found 'n 2'"]);
   expect(commandsOf(true).at(-1)).toContain('kubeadm token create --print-join-command');

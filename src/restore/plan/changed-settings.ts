@@ -2,6 +2,7 @@
 import { type Setting, settingOf, type UsedSettings, variableOf } from '../../platform/settings.ts';
 import { heldPathOf } from '../../platform/static-pods.ts';
 import type { Step } from '../../step.ts';
+import { and } from '../../util/script.ts';
 import {
   containerVolumeNotes,
   FORMS,
@@ -67,7 +68,7 @@ function manifestChanges(input: PlanInput, member: MemberPlan, current: UsedSett
   const { unit = 'etcd', host, targets } = input;
   const volumes = volumeSteps(input, [member]).map(({ commands }) => ({
     title: "Point etcd's volume to the new directory; if nothing is printed, edit it",
-    commands: [commands.join(' && ')],
+    commands: [and(...commands)],
   }));
   const changed = differing(manifestPairsOf(member), current);
   const target = targets.find((each) => each.member === member.name);

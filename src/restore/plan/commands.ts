@@ -1,5 +1,6 @@
 /** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
 import { dirname } from 'node:path';
+import { type Command, noteWith } from '../../block.ts';
 import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { setAsideCommand, swapCommand } from '../../platform/data-commands.ts';
@@ -8,11 +9,26 @@ import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { quote } from '../../util/quote.ts';
+import { and, described, or, pipe, subshell, withInput } from '../../util/script.ts';
 import { command, hostOf, ssh } from './shell.ts';
 import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
 
-/** Creates the staging directory so that only its owner can read the files. */
-export const MAKE_STAGING_DIR = `umask 077 && mkdir -p ${STAGING_DIR}`;
+/** Creates the staging directory so that only its owner can read the files, and then runs the command. */
+export function withStagingDir(then: string): Command {
+  return and('umask 077', `mkdir -p ${STAGING_DIR}`, then);
+}
+
+/** The subshell keeps the umask out of the operator's shell. */
+export function exportToStagingDir(exportCommand: string): Command {
+  return described('Export the data to a file that only you can read.', subshell(withStagingDir(exportCommand)));
+}
+
+/** Builds a command that writes its standard input to a file in the staging directory of another host. */
+export function receiveOn(host: string, file: string): Command {
+  return ssh(host, withStagingDir(`cat > ${quote(file)}`));
+}
+
+const COPY_PURPOSE = 'Copy the data to the other host, where only you can read it.';
 
 export const STAGING_REMOVAL_NOTE = `this removes everything in ${STAGING_DIR}, including the backups and snapshots that were saved there`;
 
@@ -38,14 +54,15 @@ export function needsCopyToHosts({ source }: PlanInput): boolean {
 }
 
 /** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
-export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): string[] {
+export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): Command[] {
   if (target.here === true) return [];
   const { source } = input;
   const host = hostOf(member.peerUrls[0] ?? '');
-  if (source.kind === 'file')
-    return [`${ssh(host, `${MAKE_STAGING_DIR} && cat > ${quote(stagedFile(source.name))}`)} < ${quote(source.name)}`];
-  const unpack = ssh(host, `${MAKE_STAGING_DIR} && tar -C ${STAGING_DIR} -xf -`);
-  return copiedObjectsOf(input).map(({ address, objects }) => `${command('tar', '-C', address, '-cf', '-', ...objects)} | ${unpack}`);
+  if (source.kind === 'file') return [described(COPY_PURPOSE, withInput(receiveOn(host, stagedFile(source.name)), source.name))];
+  const unpack = ssh(host, withStagingDir(`tar -C ${STAGING_DIR} -xf -`));
+  return copiedObjectsOf(input).map(({ address, objects }) =>
+    described(COPY_PURPOSE, pipe(command('tar', '-C', address, '-cf', '-', ...objects), unpack)),
+  );
 }
 
 function copiedObjectsOf(input: PlanInput): PeerSource['segments'] {
@@ -130,8 +147,8 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
     possible: true,
     commands: [
       target.here === true
-        ? `(${MAKE_STAGING_DIR} && ${exported})`
-        : `${exported} | ${ssh(hostOf(member.peerUrls[0] ?? ''), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
+        ? exportToStagingDir(exported)
+        : described(COPY_PURPOSE, pipe(exported, receiveOn(hostOf(member.peerUrls[0] ?? ''), file))),
       setAsideCommand(target.dataDir, directories, beforeRestoreSuffix(time)),
       minor === '3.4' ? `ETCDCTL_API=3 ${restore}` : restore,
       ...ownerCommands(input, target),
@@ -149,12 +166,15 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
           ]
         : []),
       `if ${tool} was interrupted, rename the directories that it has created, and run it again`,
-      `to roll back ${member.name}, stop etcd on all members, run this on its host, and start them:\n${etcdutlRollback(target, time)}`,
+      noteWith(
+        `to roll back ${member.name}, stop etcd on all members, run this on its host, and start them:`,
+        etcdutlRollback(target, time),
+      ),
     ],
   };
 }
 
-function etcdutlRollback({ dataDir, walDir = dataDir }: PlanTarget, time: string): string {
+function etcdutlRollback({ dataDir, walDir = dataDir }: PlanTarget, time: string): Command {
   const wal = { directory: walDir, old: beforeRestorePath(walDir, time), aside: walDir, blocker: BLOCKER };
   return swapCommand({
     data: dataDir,
@@ -168,21 +188,26 @@ function etcdutlRollback({ dataDir, walDir = dataDir }: PlanTarget, time: string
  * etcd often runs as its own user, but the files that etcdutl creates belong to the user who runs it. Mirrors `resolveOwner`
  * in restore/build/directory/owner.ts.
  */
-function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): string[] {
+function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): Command[] {
   const restoredPaths = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');
   if (owner !== undefined) return [`chown -R ${quote(owner)} ${restoredPaths}`];
   const oldDir = quote(beforeRestorePath(dataDir, time));
-  const chownLikeOldDir = `[ ! -e ${oldDir} ] || chown -R --reference=${oldDir} ${restoredPaths}`;
-  // A container's volume often belongs to another user than the data in it.
-  const oldData = `${beforeRestorePath(dataDir, time)}/member`;
-  if (platform === 'docker')
-    return [chownLikeOldDir, `[ ! -e ${quote(oldData)} ] || chown -R --reference=${quote(oldData)} ${restoredPaths}`];
-  // If the unit runs as root, the user name is empty and chown changes nothing.
-  if (platform === 'systemd')
-    return [chownLikeOldDir, `[ -e ${oldDir} ] || chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${restoredPaths}`];
+  const chownLike = (path: string): string => `chown -R --reference=${path} ${restoredPaths}`;
+  const likeOldDir = described('Give the new data to the owner of the old directory.', or(`[ ! -e ${oldDir} ]`, chownLike(oldDir)));
+  if (platform === 'docker') {
+    // A container's volume often belongs to another user than the data in it.
+    const oldData = quote(`${beforeRestorePath(dataDir, time)}/member`);
+    return [likeOldDir, described('Prefer the owner of the old data in it.', or(`[ ! -e ${oldData} ]`, chownLike(oldData)))];
+  }
+  if (platform === 'systemd') {
+    // If the unit runs as root, the user name is empty and chown changes nothing.
+    const toUnitUser = `chown -R "$(systemctl show --property=User --value ${quote(unit)}):" ${restoredPaths}`;
+    return [likeOldDir, described('Without an old directory, give it to the user of the unit.', or(`[ -e ${oldDir} ]`, toUnitUser))];
+  }
   // A static pod runs as root.
-  if (platform !== 'plain') return [chownLikeOldDir];
-  return [chownLikeOldDir, `[ -e ${oldDir} ] || [ "$(id -u)" != 0 ] || chown -R --reference=${quote(dirname(dataDir))} ${restoredPaths}`];
+  if (platform !== 'plain') return [likeOldDir];
+  const likeParent = or(`[ -e ${oldDir} ]`, '[ "$(id -u)" != 0 ]', chownLike(quote(dirname(dataDir))));
+  return [likeOldDir, described('Without an old directory, give it to the owner of the parent directory.', likeParent)];
 }
 
 /** Returns the name to which `--replace` renames an existing directory. */

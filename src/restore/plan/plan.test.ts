@@ -3,16 +3,19 @@ import { describe, expect, test } from 'vitest';
 import { PLANNED_ID, FULL_CONTENT, plannedInput, plannedPeers, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { changeHostPath } from '../../platform/static-pods.ts';
+import { type PlanJson, type PlanStepJson, withLines } from '../../../test/support/command-forms.ts';
 import { planRestore } from './plan.ts';
-import type { HostState, PlanInput, PlanStep, PlanTarget, RestorePlan } from './types.ts';
+import type { HostState, PlanInput, PlanTarget } from './types.ts';
 
-const names = ({ steps }: RestorePlan): string[] => [...new Set(steps.map(({ name }) => name))];
-const stepOf = (plan: RestorePlan, name: string): PlanStep => {
+const planOf = (input: PlanInput): PlanJson => withLines(planRestore(input));
+
+const names = ({ steps }: PlanJson): string[] => [...new Set(steps.map(({ name }) => name))];
+const stepOf = (plan: PlanJson, name: string): PlanStepJson => {
   const found = plan.steps.find((each) => each.name === name);
   if (found === undefined) throw new Error(`no step ${name}`);
   return found;
 };
-const memberOf = (plan: RestorePlan, name: string): RestorePlan['members'][number] => {
+const memberOf = (plan: PlanJson, name: string): PlanJson['members'][number] => {
   const found = plan.members.find((each) => each.name === name);
   if (found === undefined) throw new Error(`no member ${name}`);
   return found;
@@ -33,9 +36,9 @@ describe('the steps after a restore', () => {
   };
   const MOVED = { dataDir: '/srv/new', movedFrom: '/var/lib/etcd', inside: { dataDir: '/var/lib/etcd', walDir: undefined } };
 
-  function after(platform: PlanInput['platform'], host: Partial<HostState>, target: Partial<PlanTarget> = {}): RestorePlan {
+  function after(platform: PlanInput['platform'], host: Partial<HostState>, target: Partial<PlanTarget> = {}): PlanJson {
     const input = plannedInput({ platform, host: { ...STOPPED, ...host } }, 'default=http://localhost:2380');
-    const plan = planRestore({ ...input, targets: [{ ...input.targets[0]!, ...target }] });
+    const plan = planOf({ ...input, targets: [{ ...input.targets[0]!, ...target }] });
     return { ...plan, steps: plan.steps.slice(plan.steps.findIndex(({ name }) => name === 'restore') + 1) };
   }
 
@@ -81,7 +84,7 @@ describe('the steps after a restore', () => {
 
 describe('the order of the steps', () => {
   test('stops the clients and every etcd before the first restore, and starts the clients after the check', () => {
-    expect(names(planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })))).toEqual([
+    expect(names(planOf(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })))).toEqual([
       'fetch',
       'prepare-hosts',
       'stop-clients',
@@ -97,7 +100,7 @@ describe('the order of the steps', () => {
   });
 
   test.each(['rke2', 'k3s'] as const)('%s restores on one server with its own procedure', (platform) => {
-    const plan = planRestore(plannedInput({ platform }));
+    const plan = planOf(plannedInput({ platform }));
     expect(names(plan)).toEqual([
       'export',
       'stop-clients',
@@ -125,14 +128,14 @@ describe('the order of the steps', () => {
 
 describe('RKE2', () => {
   test('with servers that run only etcd, waits for an API server only where one runs', () => {
-    const plan = planRestore(plannedInput({ platform: 'rke2', rancherNode: { managedBy: undefined, splitRoles: true } }));
+    const plan = planOf(plannedInput({ platform: 'rke2', rancherNode: { managedBy: undefined, splitRoles: true } }));
     expect(names(plan).slice(3, 7)).toEqual(['start-first', 'move-db', 'start-api-servers', 'start-others']);
     expect(stepOf(plan, 'start-first').commands).toEqual(['systemctl start --no-block rke2-server']);
     expect(stepOf(plan, 'start-api-servers').commands.join()).toContain('/readyz');
   });
 
   test('leaves the restore to Rancher if Rancher manages the cluster', () => {
-    const plan = planRestore(plannedInput({ platform: 'rke2', rancherNode: { managedBy: '/marker', splitRoles: false } }));
+    const plan = planOf(plannedInput({ platform: 'rke2', rancherNode: { managedBy: '/marker', splitRoles: false } }));
     expect(plan.warnings[0]).toMatch(/^Rancher manages this cluster \(\/marker exists\).*Never run `rke2 server --cluster-reset`/u);
     expect(plan.steps.flatMap(({ commands }) => commands).join()).not.toMatch(/cluster-reset|systemctl/u);
     expect(stepOf(plan, 'place-snapshot').commands[0]).toContain(`/var/lib/rancher/rke2/server/db/snapshots/${PLANNED_ID}.db`);
@@ -151,7 +154,7 @@ describe('every command on every platform', () => {
   );
 
   test('is valid shell syntax', () => {
-    const lines = inputs.map(planRestore).flatMap(({ steps, members }) => [
+    const lines = inputs.map(planOf).flatMap(({ steps, members }) => [
       ...steps.flatMap(({ commands, notes }) => [
         ...commands,
         ...notes.flatMap((note) =>
@@ -168,7 +171,7 @@ describe('every command on every platform', () => {
   });
 
   test('needs neither crictl nor pgrep, and has a deadline if it waits', () => {
-    const lines = inputs.map(planRestore).flatMap(({ steps }) => steps.flatMap(({ commands }) => commands));
+    const lines = inputs.map(planOf).flatMap(({ steps }) => steps.flatMap(({ commands }) => commands));
     expect(lines.filter((line) => /crictl|pgrep/u.test(line))).toEqual([]);
     const waits = lines.filter((line) => /\b(?:until|while)\b|systemctl (?:re)?start (?:rke2|k3s)/u.test(line));
     expect(waits).not.toEqual([]);
@@ -176,12 +179,12 @@ describe('every command on every platform', () => {
   });
 
   test('survives a JSON round trip', () => {
-    for (const plan of inputs.map(planRestore)) expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
+    for (const plan of inputs.map(planOf)) expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
   });
 
   test('never removes an etcd directory', () => {
     const removed = inputs
-      .map(planRestore)
+      .map(planOf)
       .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands.filter((line) => /\brm\b/u.test(line))));
     expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore']));
   });
@@ -189,7 +192,7 @@ describe('every command on every platform', () => {
 
 describe('the restore command for each host', () => {
   test('is the same on all hosts except for the member', () => {
-    const plan = planRestore(
+    const plan = planOf(
       plannedInput({
         attempt: 2,
         content: {
@@ -213,22 +216,22 @@ describe('the restore command for each host', () => {
   });
 
   test('includes a token that was given, but not a derived token', () => {
-    expect(planRestore(plannedInput()).members[0]?.restore).not.toContain('--initial-cluster-token');
-    const given = planRestore(plannedInput({ tokenGiven: true }));
+    expect(planOf(plannedInput()).members[0]?.restore).not.toContain('--initial-cluster-token');
+    const given = planOf(plannedInput({ tokenGiven: true }));
     for (const { restore } of given.members) expect(restore).toContain(`--initial-cluster-token ${given.token}`);
     expect(given.tokenFrom).toBe('given');
   });
 
   test('omits --replace if the data directory is empty', () => {
     const input = plannedInput();
-    const empty = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
+    const empty = planOf({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
     for (const { restore } of empty.members) expect(restore).not.toContain('--replace');
   });
 
   test('is a single command for members on one host whose directories differ only by member name, so the backup is read once', () => {
     const input = plannedInput();
-    const here = (dataDir: (name: string) => string, walDir?: (name: string) => string): PlanStep[] =>
-      planRestore({
+    const here = (dataDir: (name: string) => string, walDir?: (name: string) => string): PlanStepJson[] =>
+      planOf({
         ...input,
         targets: input.targets.map((target) => ({
           ...target,
@@ -258,7 +261,7 @@ describe('the restore command for each host', () => {
   test('needs no configuration on the other hosts, and each host first reads the backup with the same flags', () => {
     const stores = [{ name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
     const peers = plannedPeers({ flags: ['--from', 's3://bucket'] });
-    const plan = planRestore(plannedInput({ source: plannedSource({ stores }), sourceFlags: ['--config', '/etc/w.yaml'], peers }));
+    const plan = planOf(plannedInput({ source: plannedSource({ stores }), sourceFlags: ['--config', '/etc/w.yaml'], peers }));
     expect(plan.steps.slice(0, 3).map(({ member, commands }) => [member, ...commands])).toEqual([
       ['m1', `etcd-warden export ${PLANNED_ID} - --config /etc/w.yaml > /dev/null && echo ready`],
       ['m2', `etcd-warden export ${PLANNED_ID} - --from s3://bucket > /dev/null && echo ready`],
@@ -270,7 +273,7 @@ describe('the restore command for each host', () => {
 
 describe('the listen URLs for a new host', () => {
   const listenersOf = (input: PlanInput, name: string): string[] =>
-    planRestore(input)
+    planOf(input)
       .steps.filter(({ member }) => member === name)
       .flatMap(({ notes }) => notes.filter((note) => note.includes('new or reinstalled host')))
       .flatMap((note) => note.split('\n').slice(1));
@@ -293,19 +296,19 @@ describe('the listen URLs for a new host', () => {
 describe('copying the backup to the other hosts', () => {
   test('names the second directory, in case the first copy is damaged', () => {
     const stores = [...plannedSource().stores, { name: 'nfs', address: '/mnt/etcd', local: true, objects: [] }];
-    const plan = planRestore(plannedInput({ source: plannedSource({ stores }) }));
+    const plan = planOf(plannedInput({ source: plannedSource({ stores }) }));
     expect(stepOf(plan, 'fetch').notes.join()).toContain('/mnt/etcd in place of /var/backups/etcd');
   });
 
   test('is unnecessary if they can reach a store that holds the backup', () => {
     const stores = [...plannedSource().stores, { name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
-    const plan = planRestore(plannedInput({ source: plannedSource({ stores }) }));
+    const plan = planOf(plannedInput({ source: plannedSource({ stores }) }));
     expect(names(plan)).not.toContain('fetch');
     expect(stepOf(plan, 'clean-up').commands).toEqual(["find /var/lib -maxdepth 2 -name '*.before-restore-*'"]);
   });
 
   test('copies the stored objects, so the backup keeps its ID and stays encrypted', () => {
-    const plan = planRestore(
+    const plan = planOf(
       plannedInput({
         source: plannedSource({ encrypted: true }),
         peers: plannedPeers({ flags: ['--cluster', 'main', '--identity-file', '/etc/id.txt'] }),
@@ -326,7 +329,7 @@ describe('copying the backup to the other hosts', () => {
   test('includes a change log that is only on this host, even if the backup is in a bucket', () => {
     const stores = [{ name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
     const peers = plannedPeers({ flags: ['--from', 's3://bucket'], segments: [{ address: '/log', objects: ['main/changes/a'] }] });
-    const { fetch, restore } = memberOf(planRestore(plannedInput({ source: plannedSource({ stores }), peers })), 'm2');
+    const { fetch, restore } = memberOf(planOf(plannedInput({ source: plannedSource({ stores }), peers })), 'm2');
     expect(fetch).toEqual([expect.stringContaining('tar -C /log -cf - main/changes/a | ssh 10.0.0.2 ')]);
     expect(restore).toContain('--from /var/tmp/etcd-warden-restore --from s3://bucket ');
   });
@@ -336,7 +339,7 @@ describe('copying the backup to the other hosts', () => {
       source: plannedSource({ kind: 'file', name: '/srv/snap one.db', stores: [], cluster: undefined }),
       sourceFlags: [],
     });
-    const plan = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, here: undefined })) });
+    const plan = planOf({ ...input, targets: input.targets.map((target) => ({ ...target, here: undefined })) });
     expect(memberOf(plan, 'm3').fetch).toEqual([
       `ssh 10.0.0.3 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > '\\''/var/tmp/etcd-warden-restore/snap one.db'\\''' < '/srv/snap one.db'`,
     ]);
@@ -349,14 +352,14 @@ describe('copying the backup to the other hosts', () => {
 
 describe('a host without etcd-warden', () => {
   const procedure = (changes: Partial<PlanInput>): ReturnType<typeof memberOf>['etcdutl'] =>
-    memberOf(planRestore(plannedInput(changes)), 'm2').etcdutl;
+    memberOf(planOf(plannedInput(changes)), 'm2').etcdutl;
   const commands = (changes: Partial<PlanInput>): readonly string[] => {
     const found = procedure(changes);
     return found.possible ? found.commands : [];
   };
 
   test('restores the same member with etcdutl, using the same token', () => {
-    const { token } = planRestore(plannedInput());
+    const { token } = planOf(plannedInput());
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
         "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db'",
@@ -425,7 +428,7 @@ describe('a host without etcd-warden', () => {
 
 describe('the etcd startup configuration', () => {
   test('is the same as flags and as environment variables', () => {
-    const { flags, environment } = memberOf(planRestore(plannedInput()), 'm2');
+    const { flags, environment } = memberOf(planOf(plannedInput()), 'm2');
     expect(flags.map((flag) => flag.replace(/^--/u, '').split('=')[0])).toEqual(
       Object.keys(environment).map((name) =>
         name
@@ -439,7 +442,7 @@ describe('the etcd startup configuration', () => {
 
   test('never uses `new`, because an empty directory would become an empty member that the other members accept', () => {
     for (const platform of PLATFORMS)
-      for (const { flags, environment } of planRestore(plannedInput({ platform })).members) {
+      for (const { flags, environment } of planOf(plannedInput({ platform })).members) {
         expect(flags).toContain('--initial-cluster-state=existing');
         expect(environment['ETCD_INITIAL_CLUSTER_STATE']).toBe('existing');
       }
@@ -447,14 +450,14 @@ describe('the etcd startup configuration', () => {
 
   test('listens on IP addresses, because etcd cannot bind to a host name', () => {
     const { flags } = memberOf(
-      planRestore(plannedInput({}, 'm1=http://etcd-1.example:2380,m2=http://[2001:db8::2]:2380,m3=http://localhost:2380')),
+      planOf(plannedInput({}, 'm1=http://etcd-1.example:2380,m2=http://[2001:db8::2]:2380,m3=http://localhost:2380')),
       'm1',
     );
     expect(flags).toContain('--listen-peer-urls=http://0.0.0.0:2380');
     expect(flags).toContain('--initial-advertise-peer-urls=http://etcd-1.example:2380');
-    const [short] = planRestore(plannedInput({}, 'm1=http://t:2380')).members;
+    const [short] = planOf(plannedInput({}, 'm1=http://t:2380')).members;
     expect(short?.flags).toContain('--listen-peer-urls=http://0.0.0.0:2380');
-    const others = planRestore(plannedInput({}, 'm1=http://[2001:db8::2]:2380,m2=http://localhost:2380')).members;
+    const others = planOf(plannedInput({}, 'm1=http://[2001:db8::2]:2380,m2=http://localhost:2380')).members;
     expect(others.map(({ flags: [, , listen] }) => listen)).toEqual([
       '--listen-peer-urls=http://[2001:db8::2]:2380',
       '--listen-peer-urls=http://localhost:2380',
@@ -464,7 +467,7 @@ describe('the etcd startup configuration', () => {
   test('uses the given client URLs, the configured endpoints, or a port next to the peer port with a warning', () => {
     const input = plannedInput({ endpoints: ['https://10.0.0.2:4001', 'https://10.0.0.9:2379'] });
     const targets = input.targets.map((target) => (target.member === 'm1' ? { ...target, clientUrls: ['https://10.0.0.1:5000'] } : target));
-    const plan = planRestore({ ...input, targets });
+    const plan = planOf({ ...input, targets });
     expect(plan.members.map(({ clientUrls }) => clientUrls)).toEqual([
       ['https://10.0.0.1:5000'],
       ['https://10.0.0.2:4001'],
@@ -475,11 +478,11 @@ describe('the etcd startup configuration', () => {
       { endpoints: ['http://127.0.0.1:1', 'http://127.0.0.1:2'] },
       'm1=http://127.0.0.1:11,m2=http://127.0.0.1:12',
     );
-    expect(planRestore(loopback).members.map(({ clientUrls }) => clientUrls)).toEqual([['http://127.0.0.1:10'], ['http://127.0.0.1:13']]);
+    expect(planOf(loopback).members.map(({ clientUrls }) => clientUrls)).toEqual([['http://127.0.0.1:10'], ['http://127.0.0.1:13']]);
   });
 
   const configured = (changes: Partial<PlanInput>, members?: string): [member: string | undefined, lines: string[]][] =>
-    planRestore(plannedInput(changes, members))
+    planOf(plannedInput(changes, members))
       .steps.filter(({ name }) => name === 'configure')
       .map(({ member, notes }) => [member, notes.flatMap((note) => note.split('\n').slice(1))]);
 
@@ -520,13 +523,13 @@ describe('the etcd startup configuration', () => {
 
 describe('stopping and starting', () => {
   test('uses the configured systemd unit', () => {
-    const plan = planRestore(plannedInput({ unit: 'etcd-member' }));
+    const plan = planOf(plannedInput({ unit: 'etcd-member' }));
     expect(stepOf(plan, 'stop-etcd').commands).toEqual(['systemctl stop etcd-member', '! systemctl is-active etcd-member']);
     expect(stepOf(plan, 'start-etcd').commands).toEqual(['systemctl start --no-block etcd-member']);
   });
 
   test('moves static pods out of the manifests directory and waits until their processes have exited', () => {
-    const plan = planRestore(plannedInput({ platform: 'kubeadm' }));
+    const plan = planOf(plannedInput({ platform: 'kubeadm' }));
     expect(stepOf(plan, 'stop-etcd').commands).toEqual([
       '[ ! -e /etc/kubernetes/manifests/etcd.yaml ] || mv --backup=numbered /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/etcd.yaml.held-by-etcd-warden',
       'systemctl restart kubelet && sleep 3',
@@ -540,7 +543,7 @@ describe('stopping and starting', () => {
   });
 
   test('prints the complete etcd command line on the plain platform', () => {
-    const https = planRestore(plannedInput({ platform: 'plain' }));
+    const https = planOf(plannedInput({ platform: 'plain' }));
     expect(stepOf(https, 'stop-etcd').commands).toEqual([]);
     const starts = https.steps.filter(({ name }) => name === 'start-etcd');
     expect(starts.map(({ member }) => member)).toEqual(['m1', 'm2', 'm3']);
@@ -549,7 +552,7 @@ describe('stopping and starting', () => {
       'add any other flags that this member needs, such as the certificate flags',
       expect.stringContaining('--quota-backend-bytes'),
     ]);
-    const http = planRestore(plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380'));
+    const http = planOf(plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380'));
     expect(stepOf(http, 'start-etcd').notes[0]).toBe('add any other flags that this member needs');
     expect(stepOf(http, 'configure').title).toContain('the flags of the next step');
   });
@@ -557,37 +560,37 @@ describe('stopping and starting', () => {
   test('warns if data that was served with TLS would be served without it, and names the flags that keep the URLs', () => {
     const old = { id: 1n, name: 'm1', peerUrls: ['http://localhost:2380'], clientUrls: ['https://127.0.0.1:2379'], isLearner: false };
     const input = plannedInput({ platform: 'plain', oldMembers: [old] }, 'default=http://localhost:2380');
-    const plain = planRestore(input);
+    const plain = planOf(input);
     expect(plain.warnings.join('\n')).toMatch(
       /at http:\/\/localhost:2379, without TLS.*`--member m1 --initial-cluster m1=http:\/\/localhost:2380`/u,
     );
     expect(stepOf(plain, 'start-etcd').notes[0]).toContain('WITHOUT TLS');
 
-    const kept = planRestore({ ...input, targets: [{ ...input.targets[0]!, clientUrls: old.clientUrls }] });
+    const kept = planOf({ ...input, targets: [{ ...input.targets[0]!, clientUrls: old.clientUrls }] });
     expect(kept.warnings.join()).not.toContain('TLS');
     expect(stepOf(kept, 'start-etcd').notes[0]).toContain('such as the certificate flags');
     expect(stepOf(kept, 'check').notes).toEqual([expect.stringContaining('add --cacert')]);
 
-    const neverTls = planRestore({ ...input, oldMembers: [{ ...old, clientUrls: ['http://127.0.0.1:2379'] }] });
+    const neverTls = planOf({ ...input, oldMembers: [{ ...old, clientUrls: ['http://127.0.0.1:2379'] }] });
     expect(neverTls.warnings.join()).not.toContain('TLS');
   });
 
   test('keeps the quota of an etcd that was started by hand', () => {
-    const start = stepOf(planRestore(plannedInput({ platform: 'plain', quota: '8589934592' })), 'start-etcd');
+    const start = stepOf(planOf(plannedInput({ platform: 'plain', quota: '8589934592' })), 'start-etcd');
     expect(start.commands[0]).toContain(' --quota-backend-bytes=8589934592');
     expect(start.notes.join()).not.toContain('quota');
   });
 
   test('does not search for old data next to a new directory', () => {
     const input = plannedInput({ platform: 'plain' }, 'm1=http://10.0.0.1:2380');
-    const plan = planRestore({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
+    const plan = planOf({ ...input, targets: input.targets.map((target) => ({ ...target, occupied: false })) });
     expect(stepOf(plan, 'clean-up').commands).toEqual([]);
     expect(stepOf(plan, 'clean-up').notes[0]).toContain('the directory that etcd used before');
   });
 
   test('mentions the API servers unless the backup has no Kubernetes keys', () => {
     const titles = (kubernetes: boolean | undefined): string[] => {
-      const plan = planRestore(plannedInput({ source: plannedSource({ kubernetes }) }));
+      const plan = planOf(plannedInput({ source: plannedSource({ kubernetes }) }));
       return [stepOf(plan, 'stop-clients').title, stepOf(plan, 'start-clients').title];
     };
     expect(titles(true)).toEqual(['stop the API servers', 'start the API servers']);
@@ -596,20 +599,20 @@ describe('stopping and starting', () => {
   });
 
   test('runs the check with flags that reach the members, regardless of the configuration file on that host', () => {
-    const plan = planRestore(plannedInput({ platform: 'kubeadm', accessFlags: ['--cacert', '/ca'] }));
+    const plan = planOf(plannedInput({ platform: 'kubeadm', accessFlags: ['--cacert', '/ca'] }));
     expect(stepOf(plan, 'check').commands).toEqual([
       'etcd-warden restore --check --endpoints https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379 --record /var/lib/etcd.restore.json --cacert /ca',
     ]);
-    const [configured] = stepOf(planRestore(plannedInput({ accessFlags: ['--config', '/etc/w.yaml'] })), 'check').commands;
+    const [configured] = stepOf(planOf(plannedInput({ accessFlags: ['--config', '/etc/w.yaml'] })), 'check').commands;
     expect(configured).toMatch(/ --check https:.* --config \/etc\/w\.yaml$/u);
     // A configuration file in the default location needs no flag, and --endpoints would cause it to be ignored.
-    const [usual] = stepOf(planRestore(plannedInput({ platform: 'kubeadm', configured: true })), 'check').commands;
+    const [usual] = stepOf(planOf(plannedInput({ platform: 'kubeadm', configured: true })), 'check').commands;
     expect(usual).toMatch(/ --check https:\S+ --record \S+$/u);
   });
 });
 
 describe('the revision bump', () => {
-  const revisions = (changes: Partial<PlanInput>): RestorePlan['revisions'] => planRestore(plannedInput(changes)).revisions;
+  const revisions = (changes: Partial<PlanInput>): PlanJson['revisions'] => planOf(plannedInput(changes)).revisions;
   const of = (kubernetes: boolean | undefined, revision: string | undefined = '12345'): Partial<PlanInput> => ({
     source: plannedSource({ kubernetes, revision }),
   });
@@ -646,14 +649,14 @@ describe('the revision bump', () => {
   });
 
   test('is not done by RKE2 and k3s, so every caching client is restarted', () => {
-    const plan = planRestore(plannedInput({ platform: 'k3s', ...of(true) }));
+    const plan = planOf(plannedInput({ platform: 'k3s', ...of(true) }));
     expect(plan.revisions).toMatchObject({ raised: 'no' });
     expect(stepOf(plan, 'restart-caches').commands[0]).toBe('timeout 15m systemctl restart k3s-agent');
   });
 
   test('does not replace the restart of caches that do not use watches', () => {
     const [withBump, withoutBump] = [true, false].map((bumped) =>
-      stepOf(planRestore(plannedInput({ content: { ...FULL_CONTENT, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
+      stepOf(planOf(plannedInput({ content: { ...FULL_CONTENT, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
     );
     expect(withBump?.why).toContain('most clients detect');
     expect(withoutBump?.why).toContain('miss the restored data');
@@ -661,7 +664,7 @@ describe('the revision bump', () => {
 });
 
 describe('the warnings of a plan', () => {
-  const warned = (changes: Partial<PlanInput>, members?: string): string => planRestore(plannedInput(changes, members)).warnings.join('\n');
+  const warned = (changes: Partial<PlanInput>, members?: string): string => planOf(plannedInput(changes, members)).warnings.join('\n');
 
   test('report why the backup is suspect, and its alarms', () => {
     expect(warned({ source: plannedSource({ suspect: 'no member agreed', alarms: ['CORRUPT', 'NOSPACE'] }) })).toMatch(
@@ -670,15 +673,15 @@ describe('the warnings of a plan', () => {
   });
 
   test('report the gap between the backup and the requested time', () => {
-    const plan = planRestore(plannedInput({ source: plannedSource({ askedTime: '2026-11-22T11:00:00.123Z' }) }));
+    const plan = planOf(plannedInput({ source: plannedSource({ askedTime: '2026-11-22T11:00:00.123Z' }) }));
     expect(plan.source.gapMs).toBe(3_600_000);
     expect(plan.warnings.join()).toContain('older than the requested time');
-    expect(planRestore(plannedInput()).source.gapMs).toBeUndefined();
+    expect(planOf(plannedInput()).source.gapMs).toBeUndefined();
   });
 
   test('note that the NOSPACE alarm does not need to be disarmed', () => {
     const notes = (alarms: readonly string[]): readonly string[] =>
-      stepOf(planRestore(plannedInput({ configured: true, source: plannedSource({ alarms }) })), 'check').notes;
+      stepOf(planOf(plannedInput({ configured: true, source: plannedSource({ alarms }) })), 'check').notes;
     expect(notes(['NOSPACE'])).toEqual(['the restore cleared the NOSPACE alarm, so you do not need to disarm it']);
     expect(notes([])).toEqual([]);
   });
@@ -702,11 +705,11 @@ describe('the warnings of a plan', () => {
   test('note the assumption that all hosts are set up alike', () => {
     expect(warned({})).toContain('are set up like this one (systemd, etcd 3.6)');
     const alone = plannedInput({}, 'm1=http://10.0.0.1:2380');
-    expect(planRestore(alone).warnings.join()).not.toContain('like this one');
+    expect(planOf(alone).warnings.join()).not.toContain('like this one');
   });
 
   test('explain how to send the snapshot file to the first RKE2 server', () => {
-    const note = (input: PlanInput): string => stepOf(planRestore(input), 'export').notes.join('\n');
+    const note = (input: PlanInput): string => stepOf(planOf(input), 'export').notes.join('\n');
     expect(note(plannedInput({ platform: 'rke2' }))).toContain('| ssh 10.0.0');
     expect(note(plannedInput({ platform: 'rke2' }, 'default=http://localhost:2380'))).toContain('| ssh FIRST-SERVER');
     const bucket = plannedSource({ stores: [{ name: 'b', address: 's3://b', local: false, objects: [] }] });
@@ -716,7 +719,7 @@ describe('the warnings of a plan', () => {
 
 describe('the list of what a snapshot does not contain', () => {
   const what = (changes: Partial<PlanInput>): string =>
-    planRestore(plannedInput(changes))
+    planOf(plannedInput(changes))
       .notInSnapshot.map((each) => `${each.what}: ${each.where}`)
       .join('\n');
 
@@ -746,7 +749,7 @@ describe('the list of what a snapshot does not contain', () => {
 });
 
 test('a plan reports the token, cluster ID and member IDs as etcd prints them', () => {
-  const plan = planRestore(plannedInput());
+  const plan = planOf(plannedInput());
   expect(plan.clusterId).toMatch(/^[1-9a-f][0-9a-f]*$/u);
   expect(plan.members.map(({ name, id }) => [name, /^[1-9a-f][0-9a-f]*$/u.test(id)])).toEqual([
     ['m1', true],
@@ -754,5 +757,5 @@ test('a plan reports the token, cluster ID and member IDs as etcd prints them', 
     ['m3', true],
   ]);
   expect(plan.initialCluster).toBe('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380');
-  expect(planRestore(plannedInput({ attempt: 2 })).clusterId).not.toBe(plan.clusterId);
+  expect(planOf(plannedInput({ attempt: 2 })).clusterId).not.toBe(plan.clusterId);
 });

@@ -1,6 +1,8 @@
 /** Builds the steps that prove that each host can do its part, before etcd is stopped. */
+import { type Note, noteWith } from '../../block.ts';
 import { PREFER_CONFIG } from '../../config/load/default-file.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { and, pipe } from '../../util/script.ts';
 import { KEYS_DIR, readArgs, sourceCommand, sourceCommandOn, sourceOn } from './commands.ts';
 import { command, ssh } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
@@ -20,11 +22,11 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
       why: "this plan was printed in a pod, but its commands run on the hosts, as root. They need the etcd-warden executable, and none of the pod's files. Do not stop anything until this step succeeds",
       where: isRancher ? 'the first server' : EACH_MEMBER_HOST,
       commands: [
-        [
+        and(
           ...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]),
           `${sourceCommand(input, ...readArgs(input))} > /dev/null`,
           'echo ready',
-        ].join(' && '),
+        ),
       ],
       answer: '"ready"',
       notes: [
@@ -57,7 +59,7 @@ export function proveReading(input: PlanInput, members: readonly MemberPlan[]): 
       why: 'do not stop anything until this step has succeeded everywhere',
       where: whereOf(member),
       member: member.name,
-      commands: [`${readCommand(input, member === firstHere)} > /dev/null && echo ready`],
+      commands: [and(`${readCommand(input, member === firstHere)} > /dev/null`, 'echo ready')],
       answer: '"ready"',
       notes: member === firstHere || input.peers === undefined ? [] : peerNotes(input.peers, member),
     }),
@@ -72,11 +74,11 @@ function readCommand(input: PlanInput, here: boolean): string {
 }
 
 /** The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. */
-function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, { name, host }: MemberPlan): string[] {
+function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, { name, host }: MemberPlan): Note[] {
   const pack = command('tar', '-C', '/', '-chf', '-', ...files.map((path) => path.slice(1)));
-  const unpack = ssh(host, 'umask 077 && tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions');
+  const unpack = ssh(host, and('umask 077', 'tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions'));
   return [
-    files.length > 0 && `if ${name} lacks the key files, first run this on the host that printed the plan\n${pack} | ${unpack}`,
+    files.length > 0 && noteWith(`if ${name} lacks the key files, first run this on the host that printed the plan`, pipe(pack, unpack)),
     variables.length > 0 &&
       `${config === undefined ? '' : 'unless its configuration provides them, '}first export ${variables.join(', ')} there, and use the same shell for the restore`,
     needsOwnLogin && 'that host needs its own login to the store, such as a profile or an instance role',

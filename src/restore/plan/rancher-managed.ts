@@ -9,7 +9,8 @@ import { basename } from 'node:path/posix';
 import type { Rancher } from '../../platform/rancher.ts';
 import { quote } from '../../util/quote.ts';
 import { STAGING_DIR } from '../build/paths.ts';
-import { exportedFile, MAKE_STAGING_DIR, sourceCommand } from './commands.ts';
+import { and, withInput } from '../../util/script.ts';
+import { exportedFile, exportToStagingDir, sourceCommand } from './commands.ts';
 import { ssh } from './shell.ts';
 import { step } from './step.ts';
 import type { PlanInput, PlanStep } from './types.ts';
@@ -24,14 +25,14 @@ export function managedWarning({ name }: Rancher, marker: string): string {
 export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] {
   const file = exportedFile(input);
   const snapshots = `${server}/db/snapshots`;
-  const receive = `umask 077 && mkdir -p ${quote(snapshots)} && cat > ${quote(`${snapshots}/${basename(file)}`)}`;
+  const receive = and('umask 077', `mkdir -p ${quote(snapshots)}`, `cat > ${quote(`${snapshots}/${basename(file)}`)}`);
   return [
     step({
       name: 'export',
       title: 'export the backup to a snapshot file',
       why: 'Rancher restores from a plain snapshot file. The export also verifies the backup',
       where: 'this host',
-      commands: [`(${MAKE_STAGING_DIR} && ${sourceCommand(input, 'export', input.source.name, file, ...input.sourceFlags)})`],
+      commands: [exportToStagingDir(sourceCommand(input, 'export', input.source.name, file, ...input.sourceFlags))],
       notes: ['the file is not encrypted and contains every secret in the cluster'],
     }),
     step({
@@ -50,7 +51,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       title: 'copy the snapshot file to the new node',
       why: `Rancher looks for the file in ${snapshots}`,
       where: 'the host with the snapshot file',
-      commands: [`${ssh('root@NEW-NODE', receive)} < ${quote(file)}`],
+      commands: [withInput(ssh('root@NEW-NODE', receive), file)],
     }),
     step({
       name: 'rancher-restore',

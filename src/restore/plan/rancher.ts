@@ -6,14 +6,15 @@
  * Sources: pkg/cli/server, pkg/etcd and pkg/nodepassword of k3s, on which RKE2 is built (about 1.32), and the
  * documentation of both (`etcd-snapshot`, `backup_restore`).
  */
+import { noteWith } from '../../block.ts';
 import { STAGING_DIR } from '../build/paths.ts';
-import { beforeRestoreSuffix, exportedFile, MAKE_STAGING_DIR, needsCopyToHosts, sourceCommand } from './commands.ts';
+import { beforeRestoreSuffix, exportedFile, exportToStagingDir, needsCopyToHosts, receiveOn, sourceCommand } from './commands.ts';
 import { setAsideCommand } from '../../platform/data-commands.ts';
 import type { Rancher } from '../../platform/rancher.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands.ts';
-import { quote } from '../../util/quote.ts';
-import { command, hostOf, ssh } from './shell.ts';
+import { and, pipe } from '../../util/script.ts';
+import { command, hostOf } from './shell.ts';
 import { step } from './step.ts';
 import { restartCaches, restartControllers } from './restart-caches.ts';
 import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
@@ -35,14 +36,17 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
       title: 'export the backup to a snapshot file',
       why: `${platform} restores from a plain snapshot file. The export also verifies the backup`,
       where: FIRST_SERVER,
-      commands: [`type ${platform} && (${MAKE_STAGING_DIR} && ${exported(file)})`],
+      commands: [and(`type ${platform}`, exportToStagingDir(exported(file)))],
       notes: [
         `if ${platform} is not found, add its directory to PATH on every server: /usr/local/bin or ${platform === 'rke2' ? '/opt/rke2/bin' : '/opt/bin'}`,
         `do not use this plan if Rancher provisioned the cluster, that is, if the servers have ${config}.d/50-rancher.yaml. Create the plan on one of them instead`,
         `the first server is the one that ran etcd and has no \`server:\` in ${config}`,
         ...(needsCopyToHosts(input)
           ? [
-              `if the first server is a different host, run this command on this host instead:\n${exported('-')} | ${ssh(firstHost(input), `${MAKE_STAGING_DIR} && cat > ${quote(file)}`)}`,
+              noteWith(
+                'if the first server is a different host, run this command on this host instead:',
+                pipe(exported('-'), receiveOn(firstHost(input), file)),
+              ),
             ]
           : []),
         'the file is not encrypted and contains every secret in the cluster',

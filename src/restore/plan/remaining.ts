@@ -2,13 +2,14 @@
  * Chooses the steps that remain after a restore, and shortens them to one screen. The commands are those of the plan.
  * Its explanations, and whatever does not apply to this host, are left out. This module is pure.
  */
+import type { Command } from '../../block.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
-import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
 import { RESTART_KUBELET } from '../../platform/static-pods.ts';
 import type { Step } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
-import { oneLine } from '../../util/quote.ts';
+import { described, sequence } from '../../util/script.ts';
 import { settingsToChange } from './changed-settings.ts';
 import { kubeadmConfigReminders } from './configure.ts';
 import { LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
@@ -79,15 +80,15 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
 }
 
 /** The commands for static pods only make sense together, so they are pasted as one. */
-function asOne(commands: readonly string[]): string[] {
-  return commands.length === 0 ? [] : [oneLine(commands)];
+function asOne(purpose: string, commands: readonly Command[]): Command[] {
+  return commands.length === 0 ? [] : [described(purpose, sequence(commands))];
 }
 
 function stop({ input, planned }: Remaining): Step[] {
   const [clients, etcd] = [planned('stop-clients'), planned('stop-etcd')];
   if (clients === undefined && etcd === undefined) return [];
-  const clientCommands = asOne(clients?.commands ?? []);
-  const etcdCommands = input.platform === 'kubeadm' ? asOne(etcd?.commands ?? []) : (etcd?.commands ?? []);
+  const clientCommands = asOne('Stop the control plane, and wait until its processes have exited.', clients?.commands ?? []);
+  const etcdCommands = input.platform === 'kubeadm' ? asOne(STOP_PURPOSE, etcd?.commands ?? []) : (etcd?.commands ?? []);
   const subjects = [
     ...(clients === undefined ? [] : [clientCommands.length > 0 ? 'the control plane' : "etcd's clients"]),
     ...(etcd === undefined ? [] : ['etcd']),
@@ -151,9 +152,13 @@ function startKubernetes({ input, planned }: Remaining): Step[] {
   const startApiServers: Step =
     clients.commands.length === 0
       ? { title: 'Start the API servers, controller managers and schedulers', commands: [] }
-      : { title: 'Only if that has succeeded, start the control plane', commands: asOne(clients.commands), notes: clients.notes };
+      : {
+          title: 'Only if that has succeeded, start the control plane',
+          commands: asOne('Put the manifests back. The API server starts first.', clients.commands),
+          notes: clients.notes,
+        };
   if (caches === undefined) return [startApiServers];
-  const restarts = [RESTART_KUBELET, oneLine(restartControllers('kubectl'))];
+  const restarts = [RESTART_KUBELET, sequence(restartControllers('kubectl'))];
   return [
     startApiServers,
     { title: "Restart every node's kubelet, then controllers and network plugins", commands: restarts },

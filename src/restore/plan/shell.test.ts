@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { quote } from '../../util/quote.ts';
+import { withBlocks, withLines } from '../../../test/support/command-forms.ts';
 import { command, hostOf, ssh } from './shell.ts';
 
 const sh = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' });
@@ -42,7 +43,8 @@ describe('shell quoting', () => {
 
   test('quotes a script for another host for both the local and the remote shell', () => {
     const fakeSsh = 'ssh() { shift; sh -c "$*"; }; ';
-    expect(sh(fakeSsh + ssh('host', command('printf', '%s|', ...args)))).toBe(args.map((arg) => `${arg}|`).join(''));
+    const remote = ssh('host', command('printf', '%s|', ...args));
+    for (const form of [withLines(remote), withBlocks(remote)]) expect(sh(fakeSsh + form)).toBe(args.map((arg) => `${arg}|`).join(''));
   });
 
   test('keeps paths, URLs and lists of them readable', () => {

@@ -7,7 +7,8 @@ import { count } from '../../util/plural.ts';
 import { ANY_ETCD, type BinarySupply, SAVED_DATA, type Survivor } from '../from-member/survivor.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { STAGING_DIR } from '../build/paths.ts';
-import { MAKE_STAGING_DIR, STAGING_REMOVAL_NOTE } from './commands.ts';
+import { and, subshell, withInput } from '../../util/script.ts';
+import { exportToStagingDir, STAGING_REMOVAL_NOTE, withStagingDir } from './commands.ts';
 import { command, ssh } from './shell.ts';
 import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
 import { step, whereOf } from './step.ts';
@@ -82,7 +83,7 @@ function reachHosts({ members }: RestorePlan): PlanStep[] {
       ...common,
       where: `this host, for ${member.name}`,
       member: member.name,
-      commands: [`${ssh(member.host, `${MAKE_STAGING_DIR} && echo ready`)} < /dev/null`],
+      commands: [withInput(ssh(member.host, withStagingDir('echo ready')), '/dev/null')],
     }),
     step({ ...common, where: whereOf(member), member: member.name, commands: ['etcd-warden --version && echo ready'] }),
   ]);
@@ -100,7 +101,9 @@ function binarySteps({ noEtcd }: PlannedSurvivor): PlanStep[] {
       why: `a later step needs the binary to apply the raft log, and ${reason}`,
       where: 'this host',
       commands: [
-        `(umask 077 && mkdir -p ${directory} && cp ${running ?? './etcd'} ${binary} && chmod 0700 ${binary} && ${binary} --version)`,
+        subshell(
+          and('umask 077', `mkdir -p ${directory}`, `cp ${running ?? './etcd'} ${binary}`, `chmod 0700 ${binary}`, `${binary} --version`),
+        ),
       ],
       answer: '"etcd Version: ..."; do not continue without it',
       ...(running === undefined
@@ -177,7 +180,7 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, et
     title: `save all data from ${memberText(name)} to a file`,
     why: "the member's raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
     where: 'this host',
-    commands: [`(${MAKE_STAGING_DIR} && ${command(...args)})`],
+    commands: [exportToStagingDir(command(...args))],
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',

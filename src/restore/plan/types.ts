@@ -1,4 +1,5 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
+import type { Command, Note } from '../../block.ts';
 import type { ConnectionSettings } from '../../etcd/client/etcdctl.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
@@ -200,11 +201,11 @@ export interface PlanStep extends Step {
   readonly member: string | undefined;
   /** The expected output. `answer` is its name in JSON. */
   readonly answer: string | undefined;
-  readonly notes: readonly string[];
+  readonly notes: readonly Note[];
 }
 
 export type EtcdutlProcedure =
-  | { readonly possible: true; readonly commands: readonly string[]; readonly notes: readonly string[] }
+  | { readonly possible: true; readonly commands: readonly Command[]; readonly notes: readonly Note[] }
   | { readonly possible: false; readonly reason: string };
 
 export interface MemberPlan {
@@ -219,7 +220,7 @@ export interface MemberPlan {
   readonly dataDir: string;
   readonly walDir: string | undefined;
   /** The commands that copy the backup to the member's host. Empty if that host can read a store. */
-  readonly fetch: readonly string[];
+  readonly fetch: readonly Command[];
   readonly restore: string;
   readonly etcdutl: EtcdutlProcedure;
   readonly flags: readonly string[];

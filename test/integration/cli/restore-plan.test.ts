@@ -12,7 +12,7 @@ import { encodedSnapshot, seedSnapshot } from '../../support/database/encoded-sn
 import { seedDirectory } from '../../support/backups/seeded-directory.ts';
 import { bitnamiManifest, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
+import type { PlanJson } from '../../support/command-forms.ts';
 
 const NO_MEMBER = 'http://127.0.0.1:1';
 
@@ -28,7 +28,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-interface Planned extends RestorePlan {
+interface Planned extends PlanJson {
   readonly notes: readonly string[];
   readonly refusals: readonly { readonly code: string; readonly message: string }[];
 }
@@ -212,7 +212,7 @@ describe('restore --plan for a StatefulSet', () => {
     for (const file of files) {
       const { code, text: printed, errLines } = await planned('--manifest', file, '--from', store, '--json');
       expect(code, errLines).toBe(0);
-      plans.push((JSON.parse(printed) as RestorePlan).jobs);
+      plans.push((JSON.parse(printed) as PlanJson).jobs);
     }
     expect(plans[1]).toEqual(plans[0]);
     const jobs = plans[0]!.filter(({ step }) => step === 'restore');
@@ -221,7 +221,7 @@ describe('restore --plan for a StatefulSet', () => {
     expect(new Set(ids).size).toBe(1);
     expect(ids[0]).toBeDefined();
     const shown = await planned('--manifest', files[0]!, '--from', store);
-    expect(shown.text).toContain('| sed "s/ORDINAL/$n/g" | kubectl replace --force -f -');
+    expect(shown.text.replaceAll(/\s+/g, ' ')).toContain('| sed "s/ORDINAL/$n/g" | kubectl replace --force -f -');
   });
 
   test('is suggested if the members are named like pods', async () => {

@@ -8,7 +8,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vit
 import { runCli } from '../../support/run-cli.ts';
 import type { Acceptance, Manifest, RestoreRecord } from '../../../src/format/types.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
@@ -21,6 +20,7 @@ import { initialClusterOf, newSites, startRestored, type Site } from '../../supp
 import { runInProcess } from '../../support/run-in-process.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { rowsOf, SCREEN_ROWS } from '../../support/screen.ts';
+import type { PlanJson } from '../../support/command-forms.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
 
@@ -632,7 +632,7 @@ test(
     };
     const planned = await call(`etcd-warden restore --latest --plan --config ${made.configPath}`);
     expect(planned).toMatchObject({ code: 0 });
-    const { steps, token, members } = planned.json<RestorePlan>();
+    const { steps, token, members } = planned.json<PlanJson>();
     expect(members.map(({ here }) => here)).toEqual([true, true]);
     // Both members are on this host, so there is one command and the backup is read once.
     const [restoring] = steps.filter(({ name }) => name === 'restore');

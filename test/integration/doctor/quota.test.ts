@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { Command } from '../../../src/block.ts';
 import { readTrustedCatalog } from '../../../src/catalog/load.ts';
 import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { CheckReport, Finding, DoctorState } from '../../../src/doctor/types.ts';
@@ -55,7 +56,7 @@ async function runCheck({ warden }: Subject, by: 'operator' | 'schedule' = 'oper
   return { report: checks[0]!, memory: after };
 }
 
-function commandsOf(finding: Finding | undefined): string[] {
+function commandsOf(finding: Finding | undefined): Command[] {
   return finding?.steps?.flatMap(({ commands }) => commands) ?? [];
 }
 

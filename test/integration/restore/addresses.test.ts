@@ -11,13 +11,13 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program, variants, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
 import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { type PlanJson, withBlocks } from '../../support/command-forms.ts';
 
 const MINORS = variants<EtcdMinor>(['3.7'], ['3.4']);
 
@@ -105,7 +105,7 @@ function paste(line: string, own = false): Promise<string> {
   return run(command, args, { env: environment(), timeoutMs: 90_000 });
 }
 
-function commandsOf({ steps }: RestorePlan, name: string): readonly string[] {
+function commandsOf({ steps }: PlanJson, name: string): readonly string[] {
   return steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
 }
 
@@ -135,23 +135,25 @@ describe.each(MINORS)('on etcd %s, three independent invocations form one cluste
     const ports = await freePorts(urls.flat().length + urls.length);
     const peers = urls.flatMap((each, index) => each.map((url) => `m${index + 1}=${url}${ports.pop()}`));
     const clients = urls.map(([url]) => `${url?.toLowerCase()}${ports.pop()}`);
-    const plan = planRestore(
-      plannedInput(
-        {
-          platform: 'plain',
-          minor,
-          source,
-          sourceFlags: ['--from', store],
-          targets: clients.map((client, index) => ({
-            member: `m${index + 1}`,
-            dataDir: join(workDir, `m${index + 1}`),
-            walDir: undefined,
-            here: true,
-            occupied: false,
-            clientUrls: [client],
-          })),
-        },
-        peers.join(','),
+    const plan = withBlocks(
+      planRestore(
+        plannedInput(
+          {
+            platform: 'plain',
+            minor,
+            source,
+            sourceFlags: ['--from', store],
+            targets: clients.map((client, index) => ({
+              member: `m${index + 1}`,
+              dataDir: join(workDir, `m${index + 1}`),
+              walDir: undefined,
+              here: true,
+              occupied: false,
+              clientUrls: [client],
+            })),
+          },
+          peers.join(','),
+        ),
       ),
     );
     // One member is built with etcdutl, which must derive the same IDs from the same arguments.

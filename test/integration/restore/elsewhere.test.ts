@@ -6,13 +6,13 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { partOf } from '../../../src/kubernetes/json.ts';
 import { KEYS_DIR } from '../../../src/restore/plan/commands.ts';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { bitnamiManifest } from '../../support/kubernetes/statefulsets.ts';
 import { run } from '../../support/processes.ts';
 import { runWarden, WARDEN } from '../../support/run-warden.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import type { PlanJson } from '../../support/command-forms.ts';
 
 const directory = temporaryDirectory('elsewhere');
 const keys = join(directory, 'keys');
@@ -41,10 +41,10 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-async function plan(args: readonly string[], more: Record<string, string> = {}): Promise<RestorePlan> {
+async function plan(args: readonly string[], more: Record<string, string> = {}): Promise<PlanJson> {
   const result = await runWarden(['restore', '--latest', '--plan', '--json', '--config', config, ...args], { env: { ...env, ...more } });
   expect(result.code, result.stderr).toBe(0);
-  return result.json<RestorePlan>();
+  return result.json<PlanJson>();
 }
 
 function paste(line: string): Promise<string> {
@@ -57,7 +57,7 @@ test('a plan from a pod names the store and the keys, and replaces the data on t
   const dataDir = join(directory, 'etcd');
   const args = ['--platform', 'kubeadm', '--data-dir', dataDir];
   const { steps } = await plan(args, { KUBERNETES_SERVICE_HOST: '127.0.0.1' });
-  const stepOf = (name: string): RestorePlan['steps'][number] => steps.find((step) => step.name === name)!;
+  const stepOf = (name: string): PlanJson['steps'][number] => steps.find((step) => step.name === name)!;
   expect(steps[0]!.notes[0]).toContain('s3-access-key-id, s3-secret-access-key, age-identity');
   const [certificates, ...read] = steps[0]!.commands[0]!.split(' && ');
   expect(certificates).toContain('ls /etc/kubernetes/pki/etcd/ca.crt ');

@@ -11,6 +11,7 @@ import { run } from '../../support/processes.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { dataCommandsIn } from '../../support/screen.ts';
 
 const directory = temporaryDirectory('other-tool');
 const store = join(directory, 'store');
@@ -184,7 +185,7 @@ test('--replace names both clusters, leaves a store in the data directory in pla
   expect(stdout).toContain(`left in place: ${inside}`);
   expect(readdirSync(dataDir)).toEqual(['backups', 'member', expect.stringMatching(/^member\.before-restore-/u)]);
   expect(wal()).not.toEqual(before);
-  await run('sh', ['-c', /^ +(sh -ec .*)$/mu.exec(stdout)![1]!], {});
+  await run('sh', ['-c', dataCommandsIn(stdout)[0]!], {});
   expect(wal()).toEqual(before);
 
   // The cluster that a restore of this backup created is related to it.

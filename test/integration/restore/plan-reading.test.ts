@@ -4,12 +4,12 @@ import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { command } from '../../../src/util/quote.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { runWarden, WARDEN, type WardenResult } from '../../support/run-warden.ts';
 import { startGateway } from '../../support/stores/s3-gateway.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
+import type { PlanJson } from '../../support/command-forms.ts';
 
 let cluster: Cluster;
 let directory: string;
@@ -39,7 +39,7 @@ async function type(line: string): Promise<WardenResult> {
 }
 
 async function planCommands(flags: string): Promise<{ check: string; restore: string }> {
-  const { steps, members } = (await type(`etcd-warden restore --latest --plan --json ${flags}`)).json<RestorePlan>();
+  const { steps, members } = (await type(`etcd-warden restore --latest --plan --json ${flags}`)).json<PlanJson>();
   return { check: steps.find(({ name }) => name === 'prepare-hosts')!.commands[0]!, restore: members[0]!.restore };
 }
 

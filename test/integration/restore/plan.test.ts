@@ -4,13 +4,13 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
-import type { PlanStep, RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
 import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { type PlanStepJson, type PlanJson, withBlocks } from '../../support/command-forms.ts';
 
 const MINOR = '3.6';
 
@@ -81,12 +81,12 @@ function launch(line: string, settings: NodeJS.ProcessEnv = {}): void {
   running.push(startProcess('bash', ['-c', `exec ${line} --log-level=warn --unsafe-no-fsync`], { env, cwd: workDir }));
 }
 
-function commandsOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): readonly string[] {
+function commandsOf({ steps }: Pick<PlanJson, 'steps'>, name: string): readonly string[] {
   return steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
 }
 
 /** Returns the output that a step predicts for its commands, as far as it is known in advance. */
-function expectedOutputOf({ steps }: Pick<RestorePlan, 'steps'>, name: string): string {
+function expectedOutputOf({ steps }: Pick<PlanJson, 'steps'>, name: string): string {
   const answer = /"(?:restored \.\.\. )?(?<known>[^"]+?)( \.\.\.)?"/u.exec(steps.find((each) => each.name === name)?.answer ?? '')
     ?.groups?.['known'];
   if (answer === undefined) throw new Error(`step ${name} has no expected output`);
@@ -102,22 +102,24 @@ describe('the commands of a plan', () => {
       client: `http://127.0.0.1:${ports[index + 3]}`,
       dataDir: join(workDir, `it's ${name}`),
     }));
-    const plan = planRestore(
-      plannedInput(
-        {
-          platform: 'plain',
-          source,
-          targets: members.map(({ name, client, dataDir }) => ({
-            member: name,
-            dataDir,
-            walDir: undefined,
-            here: name === 'm1',
-            occupied: undefined,
-            clientUrls: [client],
-          })),
-          sourceFlags: ['--from', store],
-        },
-        members.map(({ name, peer }) => `${name}=${peer}`).join(','),
+    const plan = withBlocks(
+      planRestore(
+        plannedInput(
+          {
+            platform: 'plain',
+            source,
+            targets: members.map(({ name, client, dataDir }) => ({
+              member: name,
+              dataDir,
+              walDir: undefined,
+              here: name === 'm1',
+              occupied: undefined,
+              clientUrls: [client],
+            })),
+            sourceFlags: ['--from', store],
+          },
+          members.map(({ name, peer }) => `${name}=${peer}`).join(','),
+        ),
       ),
     );
     // All members have old data, which must be kept.
@@ -157,7 +159,7 @@ describe('the commands of a plan', () => {
     const clients = hosts.map((host, index) => `http://${host}:${ports[index + 3]}`).join(',');
     const planCommand = `etcd-warden restore latest --from ${store} --plan --platform plain --initial-cluster ${initial} --endpoints ${clients} --data-dir '${workDir}/{member}'`;
     const [text, json] = await Promise.all([paste(planCommand), paste(`${planCommand} --json`)]);
-    const plan = JSON.parse(json) as RestorePlan;
+    const plan = JSON.parse(json) as PlanJson;
     // Before the first step, the plan compares the possible data sources.
     const steps = text.slice(text.indexOf('\n1. '));
     const lines = steps.split('\n').filter((line) => line.startsWith('    '));
@@ -177,7 +179,7 @@ describe('the commands of a plan', () => {
   });
 
   test('park static pods, and put the same manifests back', async () => {
-    const plan = planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) }));
+    const plan = withBlocks(planRestore(plannedInput({ platform: 'kubeadm', source: plannedSource({ kubernetes: true }) })));
     const manifests = join(workDir, 'kubernetes/manifests');
     mkdirSync(manifests, { recursive: true });
     const pods = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'];
@@ -198,6 +200,8 @@ describe('the commands of a plan', () => {
 });
 
 test('a step that cannot do its job fails with an error', async () => {
-  const steps: PlanStep[] = planRestore(plannedInput({ platform: 'kubeadm' })).steps.filter(({ name }) => name === 'stop-etcd');
+  const steps: PlanStepJson[] = withBlocks(planRestore(plannedInput({ platform: 'kubeadm' }))).steps.filter(
+    ({ name }) => name === 'stop-etcd',
+  );
   await expect(paste(...commandsOf({ steps }, 'stop-etcd'))).rejects.toThrow('etcd.yaml');
 });

@@ -9,13 +9,13 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { planRestore } from '../../../src/restore/plan/plan.ts';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';
 import { freePorts, run, startProcess, until, type Running } from '../../support/processes.ts';
 import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { type PlanJson, withBlocks } from '../../support/command-forms.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../fixtures');
 const PODS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
@@ -136,16 +136,18 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
     const id = readdirSync(join(workDir, 'store/default'))
       .find((name) => name.endsWith('.db.zst'))!
       .replace('.db.zst', '');
-    const plan = planRestore(
-      plannedInput(
-        {
-          platform: 'kubeadm',
-          minor,
-          source: plannedSource({ name: id, cluster: 'default', kubernetes: true, stores: [] }),
-          sourceFlags: ['--from', join(workDir, 'store')],
-          targets: [{ member: 'cp1', dataDir: '/var/lib/etcd', walDir: undefined, here: true, occupied: true, clientUrls: undefined }],
-        },
-        'cp1=https://10.0.0.1:2380',
+    const plan = withBlocks(
+      planRestore(
+        plannedInput(
+          {
+            platform: 'kubeadm',
+            minor,
+            source: plannedSource({ name: id, cluster: 'default', kubernetes: true, stores: [] }),
+            sourceFlags: ['--from', join(workDir, 'store')],
+            targets: [{ member: 'cp1', dataDir: '/var/lib/etcd', walDir: undefined, here: true, occupied: true, clientUrls: undefined }],
+          },
+          'cp1=https://10.0.0.1:2380',
+        ),
       ),
     );
     const step = (name: string): readonly string[] => plan.steps.filter((each) => each.name === name).flatMap(({ commands }) => commands);
@@ -178,7 +180,7 @@ describe.each(RELEASES)('a cluster that kubeadm %s set up with etcd %s', (kubead
    * Asserts that the manifest lines that the command prints match the flags of the plan, except for flags that only
    * matter with an empty data directory.
    */
-  function expectLines(shown: string, { members: [cp1] }: RestorePlan): void {
+  function expectLines(shown: string, { members: [cp1] }: PlanJson): void {
     const present = shown.split('\n').flatMap((line) => /- (--\S+)$/u.exec(line)?.[1] ?? []);
     const wanted = cp1!.flags.map(relocate);
     expect(present.filter((flag) => !wanted.includes(flag))).toEqual([]);

@@ -7,7 +7,6 @@ import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
-import type { PlanStep } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
@@ -16,6 +15,7 @@ import { run } from '../../support/processes.ts';
 import { follow, type PrintedPlan, shellWith } from '../../support/restore/follow-plan.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import type { PlanStepJson } from '../../support/command-forms.ts';
 
 const directory = temporaryDirectory('printed-removals');
 afterAll(() => removeDirectory(directory));
@@ -59,7 +59,7 @@ function writeSnapshot(keys: readonly Key[]): string {
 
 interface Result {
   readonly warnings: readonly string[];
-  readonly steps: readonly PlanStep[];
+  readonly steps: readonly PlanStepJson[];
   readonly keyCount: number;
   readonly leftOutKeys: number;
 }

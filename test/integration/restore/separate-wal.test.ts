@@ -9,6 +9,7 @@ import { startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { run } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
+import { dataCommandsIn } from '../../support/screen.ts';
 
 test('a restore warns if the data that it replaces has its WAL elsewhere, and its repetition rolls back to the original pair', async () => {
   const directory = temporaryDirectory('separate-wal');
@@ -31,6 +32,6 @@ test('a restore warns if the data that it replaces has its WAL elsewhere, and it
   expect(await restore()).toContain('repeat the restore with the same --wal-dir');
   const output = await restore('--wal-dir', 'wal');
   expect(output).not.toContain('has no WAL');
-  await run('sh', ['-c', /sh -ec .*/.exec(output)![0]], {});
+  await run('sh', ['-c', dataCommandsIn(output)[0]!], {});
   expect(readHashes()).toEqual(original);
 });

@@ -3,6 +3,7 @@ import { renameSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { environmentIn, initialClusterOf, joinFlags } from '../etcd/member-replacement.ts';
 import type { Member } from '../etcd/member.ts';
+import { dataCommandsIn } from '../screen.ts';
 import type { Duty } from './disaster.ts';
 import { restoreByPlan } from './restore.ts';
 import type { World } from './world.ts';
@@ -107,7 +108,7 @@ export function replacementOperator(world: World): { readonly see: (text: string
   let [moving, starting]: (Promise<unknown> | undefined)[] = [];
   return {
     see(text) {
-      const move = /^move the old data of .*\n\n +(sh -ec .+)\n/m.exec(text)?.[1];
+      const move = dataCommandsIn(/^move the old data of [^]*/m.exec(text)?.[0] ?? '')[0];
       if (move !== undefined) moving ??= world.shell(move);
       const environment = environmentIn(text);
       const member = cluster.members.find(({ name }) => name === environment['ETCD_NAME']);

@@ -2,8 +2,9 @@
 import { credentialStorePath } from '../../../src/config/load/secret.ts';
 import { IDENTITY } from '../../../src/init/encryption.ts';
 import type { Host } from '../nodes/host.ts';
+import { commandsIn } from '../screen.ts';
 import type { Attempt } from './journey.ts';
-import { type Block, commandsIn, hostsAt, numberedBlocksIn } from './screen.ts';
+import { type Block, hostsAt, numberedBlocksIn } from './screen.ts';
 import type { Screen } from './terminals.ts';
 import { requireSuccess, typeBlock, typeLine, wasInterrupted } from './typing.ts';
 import type { World } from './world.ts';
@@ -56,7 +57,7 @@ export async function restoreByPlan(world: World, attempt: Attempt): Promise<Scr
     for (const line of block.lines) {
       if (!RESTORE_LINE.test(line)) {
         // A step for a peer has a note with the command that copies files to it.
-        await typeBlock(world, first, { ...block, where: line.includes('| ssh ') ? 'this host' : block.where, lines: [line] });
+        await typeBlock(world, first, { ...block, where: /\|\s+ssh /.test(line) ? 'this host' : block.where, lines: [line] });
         continue;
       }
       const screen = await typeRestore(world, hostsAt(block.where, first, hosts)[0]!, line, attempt);

@@ -1,8 +1,6 @@
 /** Finds the commands on a screen by their layout, as a reader does. */
 import type { Host } from '../nodes/host.ts';
-
-/** Prose is indented by at most three spaces. */
-const COMMAND_LINE = /^ {4,}\S/;
+import { commandsIn } from '../screen.ts';
 
 /** Commands, with the numbered title and the host that they stand under. */
 export interface Block {
@@ -24,10 +22,6 @@ export function numberedBlocksIn(text: string): Block[] {
       ...perHost.map((part) => ({ title, where: part.split('\n', 1)[0]!, lines: commandsIn(part) })),
     ];
   });
-}
-
-export function commandsIn(text: string): string[] {
-  return text.split('\n').flatMap((line) => (COMMAND_LINE.test(line) ? line.trim() : []));
 }
 
 /** Returns the commands in backticks. */

@@ -12,6 +12,7 @@ import { until } from '../processes.ts';
 import { GATEWAY, SHARED } from './network.ts';
 import type { SystemdHost } from './systemd/host.ts';
 import type { Site } from './systemd/site.ts';
+import { commandsIn } from '../screen.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const FILES = `${SHARED}/docker`;
@@ -156,8 +157,8 @@ export class Project {
   async follow(plan: string): Promise<string[]> {
     const failures: string[] = [];
     const steps = /^1\. .*/ms.exec(plan)?.[0] ?? '';
-    for (const [, command] of steps.matchAll(/^ {4}([a-z([].*)$/gm)) {
-      const { code, output } = await this.attempt(command!);
+    for (const command of commandsIn(steps).filter((each) => /^[a-z([{]/.test(each))) {
+      const { code, output } = await this.attempt(command);
       if (code !== 0) failures.push(`${command}: ${output.slice(-500)}`);
     }
     return failures;

@@ -1,12 +1,12 @@
 /** Executes the plan that `restore --latest --plan` prints, as an operator would in a shell. */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { type EtcdMinor, program } from '../../../tools/programs.ts';
 import type { Cluster } from '../etcd/cluster.ts';
 import { run, type Running, startProcess } from '../processes.ts';
 import { connect, type Rpc, type TlsFiles } from '../etcd/rpc.ts';
 import { WARDEN } from '../run-warden.ts';
+import type { PlanJson } from '../command-forms.ts';
 
 export interface Shell {
   /** A directory for backups. */
@@ -34,7 +34,7 @@ export function shellWith(minor: EtcdMinor, home: string): Shell {
   };
 }
 
-export interface PrintedPlan extends Pick<RestorePlan, 'steps' | 'members'> {
+export interface PrintedPlan extends Pick<PlanJson, 'steps' | 'members'> {
   readonly newest: {
     readonly why: string;
     readonly sources: readonly { readonly kind: string; readonly name: string; readonly revision: string }[];

@@ -6,15 +6,17 @@
  * Flux, `spec.suspend`. Flux reverts changes made
  * with kubectl, unless they use the field manager of the Flux CLI.
  */
+import type { Command } from '../../../block.ts';
 import { isObject, textOf } from '../../../kubernetes/json.ts';
 import type { KubernetesObject } from '../../../kubernetes/objects.ts';
 import { command } from '../../../util/quote.ts';
+import { and, described, group, or, sequence } from '../../../util/script.ts';
 
 export interface GitOps {
   readonly controller: 'Argo CD' | 'Flux';
   /** The object that is paused. */
   readonly target: { readonly namespace: string; readonly resource: string; readonly name: string };
-  readonly pause: readonly string[];
+  readonly pause: readonly Command[];
   readonly resume: readonly string[];
   /** What to do if the pause does not hold. */
   readonly notes: readonly string[];
@@ -49,13 +51,12 @@ export function argoOf(namespace: string, app: string): GitOps {
     kubectl('annotate', '--overwrite', 'application.argoproj.io', app, `${SKIP_RECONCILE}${change}`);
   const get = (path: string): string => kubectl('get', 'application.argoproj.io', app, '-o', `jsonpath={.metadata.${path}}`);
   const annotation = get(`annotations.${SKIP_RECONCILE.replaceAll('.', '\\.')}`);
+  const isPaused = `[ "$(${annotation})" = true ]`;
+  const report = or(and(isPaused, 'echo paused'), group(["echo 'NOT PAUSED: the annotation is gone'", 'false']));
   return {
     controller: 'Argo CD',
     target: { namespace, resource: 'applications.argoproj.io', name: app },
-    pause: [
-      annotate('=true'),
-      `sleep 5; [ "$(${annotation})" = true ] && echo paused || { echo 'NOT PAUSED: the annotation is gone'; false; }`,
-    ],
+    pause: [annotate('=true'), described('Check that the annotation stays.', sequence(['sleep 5', report]))],
     resume: [annotate('-')],
     notes: [
       [

@@ -1,8 +1,10 @@
 /** Builds the commands that create Jobs. Their YAML can be pasted with any indentation. */
+import type { Command } from '../../../block.ts';
 import { textOf } from '../../../kubernetes/json.ts';
 import type { Job } from '../../../kubernetes/objects.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { shortYamlOf } from '../../../kubernetes/yaml.ts';
+import { described, enclosed, loop, or, pipe, sequence } from '../../../util/script.ts';
 import { ORDINAL } from './types.ts';
 
 /** `replace --force` also replaces a failed Job. */
@@ -17,14 +19,15 @@ const CREATE = 'kubectl replace --force -f -';
 export function createCommands(
   manifests: ReadonlyMap<string, JsonObject>,
   pattern: JsonObject | undefined,
-  filter?: (ordinal: string) => string,
-): string[] {
-  const create = (ordinal: string): string => (filter === undefined ? CREATE : `${filter(ordinal)} | ${CREATE}`);
+  filter?: (ordinal: string) => Command,
+): Command[] {
+  const create = (ordinal: string): Command[] => (filter === undefined ? [CREATE] : [filter(ordinal), CREATE]);
   const texts = new Map([...manifests].map(([ordinal, manifest]) => [ordinal, shortYamlOf(manifest)]));
   const common = pattern && shortYamlOf(pattern);
   if (common === undefined || [...texts].some(([ordinal, text]) => text !== common.replaceAll(ORDINAL, ordinal)))
-    return [...texts].map(([ordinal, text]) => `printf %s ${quoted(text)} | ${create(ordinal)}`);
-  return [`for n in ${[...texts.keys()].join(' ')}; do printf %s ${quoted(common)} | sed "s/${ORDINAL}/$n/g" | ${create('$n')}; done`];
+    return [...texts].map(([ordinal, text]) => described('Create the Job.', pipe(`printf %s ${quoted(text)}`, ...create(ordinal))));
+  const createOne = pipe(`printf %s ${quoted(common)}`, `sed "s/${ORDINAL}/$n/g"`, ...create('$n'));
+  return [described('Create one Job for each volume.', loop(`for n in ${[...texts.keys()].join(' ')}`, [createOne]))];
 }
 
 /** Starts on a new line, so that all lines get the same indentation when pasted and the YAML stays valid. */
@@ -38,10 +41,19 @@ function quoted(text: string): string {
  * @param kubectl builds a kubectl command for the namespace
  * @param then runs after the polling and before the final check
  */
-export function waitCommand(names: readonly string[], kubectl: (...args: readonly string[]) => string, then = ''): string {
-  const finishedCount = `${kubectl('get', ...names, '-o', 'jsonpath={..conditions[*].type}')} | grep -owE 'Complete|Failed' | wc -l`;
-  const loop = `for i in $(seq 720); do ${kubectl('get', ...names)} || break; [ "$(${finishedCount})" -lt ${names.length} ] || break; sleep 5; done`;
-  return `${loop}; ${then}${kubectl('wait', '--for=condition=complete', ...names, '--timeout=5s')}`;
+export function waitCommand(
+  names: readonly string[],
+  kubectl: (...args: readonly string[]) => string,
+  then: readonly Command[] = [],
+): Command {
+  const finishedCount = pipe(kubectl('get', ...names, '-o', 'jsonpath={..conditions[*].type}'), "grep -owE 'Complete|Failed'", 'wc -l');
+  const poll = loop('for i in $(seq 720)', [
+    or(kubectl('get', ...names), 'break'),
+    or(enclosed('[ "$(', finishedCount, `)" -lt ${names.length} ]`), 'break'),
+    'sleep 5',
+  ]);
+  const check = kubectl('wait', '--for=condition=complete', ...names, '--timeout=5s');
+  return described('Wait up to an hour, and fail unless each Job is complete.', sequence([poll, ...then, check]));
 }
 
 export function nameOfJob(manifest: Job): string {

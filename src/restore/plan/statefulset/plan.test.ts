@@ -10,13 +10,15 @@ import { partOf } from '../../../kubernetes/json.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
 import { readManifests } from '../../../kubernetes/read-manifests.ts';
 import { planRestore } from '../plan.ts';
-import type { PlanStep, RestorePlan } from '../types.ts';
+import { type PlanJson, type PlanStepJson, withLines } from '../../../../test/support/command-forms.ts';
+import type { PlanInput } from '../types.ts';
 import { REMOVE_SCRIPT, MOVE_ASIDE_SCRIPT } from './jobs.ts';
 import type { PlannedJob } from './types.ts';
 
-const names = ({ steps }: RestorePlan): string[] => steps.map(({ name }) => name);
-const stepOf = ({ steps }: RestorePlan, name: string): PlanStep => steps.find((step) => step.name === name)!;
-const jobsOf = ({ jobs = [] }: RestorePlan, step: PlannedJob['step']): JsonObject[] =>
+const planOf = (input: PlanInput): PlanJson => withLines(planRestore(input));
+const names = ({ steps }: PlanJson): string[] => steps.map(({ name }) => name);
+const stepOf = ({ steps }: PlanJson, name: string): PlanStepJson => steps.find((step) => step.name === name)!;
+const jobsOf = ({ jobs = [] }: PlanJson, step: PlannedJob['step']): JsonObject[] =>
   jobs.filter((job) => job.step === step).map(({ manifest }) => manifest);
 const podOf = (job: JsonObject | undefined): JsonObject => partOf(job, 'spec', 'template', 'spec') as JsonObject;
 const containerOf = (job: JsonObject | undefined): JsonObject => (podOf(job)['containers'] as JsonObject[])[0]!;
@@ -34,8 +36,8 @@ function created(commands: readonly string[], indent = ''): Json[] {
 
 describe('the steps', () => {
   test('delete a leader key from inside a pod, without a flag that its environment has too', () => {
-    const stepsFor = (env: string): readonly PlanStep[] =>
-      planRestore(plannedInPods(bitnamiManifest({ env }), {}, { keysToDelete: ['/app/leader'] })).steps;
+    const stepsFor = (env: string): readonly PlanStepJson[] =>
+      planOf(plannedInPods(bitnamiManifest({ env }), {}, { keysToDelete: ['/app/leader'] })).steps;
     const commandsFor = (env: string): readonly string[] => stepsFor(env).find(({ name }) => name === 'delete-leader-keys')!.commands;
     expect(
       stepsFor('')
@@ -47,7 +49,7 @@ describe('the steps', () => {
   });
 
   test('stop all pods before the first volume is restored, and start the clients after the check', () => {
-    const plan = planRestore(plannedInPods(sidecarManifest()));
+    const plan = planOf(plannedInPods(sidecarManifest()));
     expect(names(plan)).toEqual([
       'read-backup',
       'pause-gitops',
@@ -71,13 +73,13 @@ describe('the steps', () => {
   });
 
   test('start with a fresh backup if the pods can remove their members', () => {
-    const plan = planRestore(plannedInPods(bitnamiManifest()));
+    const plan = planOf(plannedInPods(bitnamiManifest()));
     expect(names(plan)[0]).toBe('backup');
     expect(stepOf(plan, 'stop-etcd').commands[0]).toContain('kubectl -n shop scale statefulset/db --replicas=0');
   });
 
   test('do not stop etcd unless a Job has read the backup', () => {
-    const { commands } = stepOf(planRestore(plannedInPods(sidecarManifest())), 'stop-etcd');
+    const { commands } = stepOf(planOf(plannedInPods(sidecarManifest())), 'stop-etcd');
     const run = (status: string): string =>
       shell(`kubectl() { echo "$1"; case "$*" in *job/etcd-read-*) ${status};; esac; }`, ...commands, ':');
     expect(run('false')).toBe('wait\n');
@@ -85,7 +87,7 @@ describe('the steps', () => {
   });
 
   test('roll back only on request, each volume with the first line that its own restore printed', () => {
-    const { commands, notes } = stepOf(planRestore(plannedInPods(sidecarManifest())), 'roll-back');
+    const { commands, notes } = stepOf(planOf(plannedInPods(sidecarManifest())), 'roll-back');
     const kubectl = `kubectl() { for last; do :; done; case "$*" in
       "logs "*job-name=*) printf 'restored\\n  sh -ec "$old %s"\\n  sh -ec earlier\\n' "\${last##*-}";;
       "set env "*) grep -o 'data-etcd-.'; echo "$last";;
@@ -99,14 +101,14 @@ describe('the steps', () => {
   });
 
   test('stop the pods for a rollback only once their PVCs are retained again', () => {
-    const [, stop] = stepOf(planRestore(plannedInPods(sidecarManifest())), 'roll-back').notes[0]!.split('\n');
+    const [, stop] = stepOf(planOf(plannedInPods(sidecarManifest())), 'roll-back').notes[0]!.split('\n');
     const run = (patch: string): string => shell(`kubectl() { echo "$*"; [ "$1" != patch ] || ${patch}; }`, `${stop} || true`);
     expect(run('true')).toMatch(/"whenScaled":"Retain".*--replicas=0/s);
     expect(run('false')).not.toContain('--replicas=0');
   });
 
   test('fail the rollback of a volume whose line is missing, so that nobody takes it for rolled back', () => {
-    const [swap] = stepOf(planRestore(plannedInPods(sidecarManifest())), 'roll-back').notes;
+    const [swap] = stepOf(planOf(plannedInPods(sidecarManifest())), 'roll-back').notes;
     const [job] = readManifests(
       shell(
         'kubectl() { case "$*" in "set "*|"replace "*) cat; echo; echo ---;; *jsonpath*) echo Failed Failed Failed;; esac; }',
@@ -121,7 +123,7 @@ describe('the steps', () => {
 
   test('have an end to every wait', () => {
     const commands = [sidecarManifest(), bitnamiManifest()]
-      .flatMap((text) => planRestore(plannedInPods(text)).steps)
+      .flatMap((text) => planOf(plannedInPods(text)).steps)
       .flatMap((step) => step.commands);
     const waits = commands.flatMap((line) => line.match(/kubectl (?:-n \S+ )?wait [^;&]*/g) ?? []);
     expect(waits.length).toBeGreaterThan(10);
@@ -131,7 +133,7 @@ describe('the steps', () => {
 
   test('fail if an ApplicationSet has removed the annotation that pauses Argo CD, and say what to do', () => {
     const text = bitnamiManifest().replace('namespace: shop', 'namespace: shop, labels: { argocd.argoproj.io/instance: data }');
-    const { commands, notes } = stepOf(planRestore(plannedInPods(text)), 'pause-gitops');
+    const { commands, notes } = stepOf(planOf(plannedInPods(text)), 'pause-gitops');
     const run = (value: string): string =>
       shell(`sleep() { :; }; kubectl() { case "$*" in *jsonpath*) printf '${value}';; esac; }`, ...commands, 'echo $?');
     expect(run('true')).toBe('paused\n0\n');
@@ -141,7 +143,7 @@ describe('the steps', () => {
   });
 
   test('explain how to target a cluster other than the current context', () => {
-    const [first] = planRestore(plannedInPods(bitnamiManifest())).steps;
+    const [first] = planOf(plannedInPods(bitnamiManifest())).steps;
     const [sentence, line = ''] = first!.notes[0]!.split('\n');
     expect(sentence).toContain('the current kubectl context');
     // The shell function must not call itself.
@@ -150,7 +152,7 @@ describe('the steps', () => {
 
   test('take the backup where the pod addresses are reachable', () => {
     const backup = (manifest: string): readonly string[] =>
-      stepOf(planRestore(plannedInPods(`${bitnamiManifest()}---\n${manifest}`)), 'backup').commands;
+      stepOf(planOf(plannedInPods(`${bitnamiManifest()}---\n${manifest}`)), 'backup').commands;
     const pod = '{ spec: { containers: [{ name: warden, image: r.example.org/etcd-warden:1 }] } }';
     expect(backup('')).toEqual(['etcd-warden backup']);
     expect(backup(`{ kind: Deployment, metadata: { name: w }, spec: { template: ${pod} } }`)).toEqual([
@@ -163,8 +165,7 @@ describe('the steps', () => {
 
   test('pause the GitOps controller whose labels or annotations are on the StatefulSet', () => {
     const marked = (metadata: string): readonly string[] =>
-      stepOf(planRestore(plannedInPods(bitnamiManifest().replace('namespace: shop', `namespace: shop, ${metadata}`))), 'pause-gitops')
-        .commands;
+      stepOf(planOf(plannedInPods(bitnamiManifest().replace('namespace: shop', `namespace: shop, ${metadata}`))), 'pause-gitops').commands;
     expect(marked("annotations: { argocd.argoproj.io/tracking-id: 'data:apps/StatefulSet:shop/db' }")[0]).toBe(
       'kubectl -n argocd annotate --overwrite application.argoproj.io data argocd.argoproj.io/skip-reconcile=true',
     );
@@ -174,7 +175,7 @@ describe('the steps', () => {
     expect(marked('labels: { helm.toolkit.fluxcd.io/name: db, helm.toolkit.fluxcd.io/namespace: shop }')).toEqual([
       `kubectl -n shop patch helmrelease.helm.toolkit.fluxcd.io db --field-manager=flux-client-side-apply --type=merge -p '{"spec":{"suspend":true}}'`,
     ]);
-    const unknown = stepOf(planRestore(plannedInPods(bitnamiManifest())), 'pause-gitops');
+    const unknown = stepOf(planOf(plannedInPods(bitnamiManifest())), 'pause-gitops');
     expect(unknown).toMatchObject({ decision: true, commands: [] });
     expect(unknown.notes.join('\n')).toMatch(/skip-reconcile=true.*"suspend":true/s);
   });
@@ -185,7 +186,7 @@ describe('the commands that create the Jobs', () => {
     ['our chart', sidecarManifest(), ['read-backup', 'restore', 'clean-up']],
     ['the Bitnami chart', bitnamiManifest(), ['read-backup', 'restore', 'check', 'clean-up']],
   ] as const)('create the Jobs in the JSON output, even when pasted with indentation: %s', (_name, manifest, steps) => {
-    const plan = planRestore(plannedInPods(manifest));
+    const plan = planOf(plannedInPods(manifest));
     expect([...new Set(plan.jobs?.map(({ step }) => step))]).toEqual(steps);
     for (const step of steps)
       for (const indent of ['', '    ']) expect(created(stepOf(plan, step).commands, indent)).toEqual(jobsOf(plan, step));
@@ -194,7 +195,7 @@ describe('the commands that create the Jobs', () => {
   test('are separate if the member names do not follow from the pod names', () => {
     const text = customManifest(`command: [sh, -c]
 args: ['etcd --name m$\{HOSTNAME##*-} --data-dir /var/run/etcd/data --initial-advertise-peer-urls http://$HOSTNAME.kv:2380']`);
-    const plan = planRestore(plannedInPods(text));
+    const plan = planOf(plannedInPods(text));
     expect(created(stepOf(plan, 'restore').commands)).toEqual(jobsOf(plan, 'restore'));
     expect(stepOf(plan, 'restore').commands).toHaveLength(4);
     expect(containerOf(jobsOf(plan, 'restore')[2])['args']).toEqual(expect.arrayContaining(['--member', 'm2']));
@@ -202,7 +203,7 @@ args: ['etcd --name m$\{HOSTNAME##*-} --data-dir /var/run/etcd/data --initial-ad
 });
 
 describe('the command that waits for Jobs', () => {
-  const wait = stepOf(planRestore(plannedInPods(sidecarManifest())), 'restore').commands.at(-1)!;
+  const wait = stepOf(planOf(plannedInPods(sidecarManifest())), 'restore').commands.at(-1)!;
   const outcome = (conditions: string): string => {
     const kubectl = `kubectl() { case "$*" in *jsonpath*) echo ${conditions};; *) echo "$1";; esac; }`;
     return shell(kubectl, 'seq() { echo 1 2 3; }; sleep() { :; }', wait);
@@ -223,7 +224,7 @@ describe('the command that waits for Jobs', () => {
 });
 
 describe('a Job', () => {
-  const [first, second] = jobsOf(planRestore(plannedInPods(sidecarManifest())), 'restore');
+  const [first, second] = jobsOf(planOf(plannedInPods(sidecarManifest())), 'restore');
 
   test('restores one volume from the backup that all Jobs share', () => {
     expect(containerOf(second)['args']).toEqual([
@@ -271,7 +272,7 @@ describe('a Job', () => {
 
   test('that reads the backup differs from a restore Job only by the etcd volume, and prints no data', () => {
     const input = plannedInPods(sidecarManifest());
-    const [read] = jobsOf(planRestore({ ...input, content: { ...input.content, revision: 99n } }), 'read-backup');
+    const [read] = jobsOf(planOf({ ...input, content: { ...input.content, revision: 99n } }), 'read-backup');
     const env: unknown = containerOf(first)['env'];
     const volumes = (podOf(first)['volumes'] as JsonObject[]).filter(({ name }) => name !== 'data');
     expect(podOf(read)).toEqual({ ...podOf(first), volumes, containers: [expect.objectContaining({ env })] });
@@ -284,7 +285,7 @@ describe('a Job', () => {
     const text = bitnamiManifest().replace('securityContext: { fsGroup: 1001 }', '');
     const volumes = '[{ name: keys, secret: { secretName: keys, defaultMode: 256, items: [{ key: a, path: a, mode: 256 }] } }]';
     const spec = `{ containers: [{ name: etcd-warden, image: w, volumeMounts: [{ name: keys, mountPath: /keys }] }], volumes: ${volumes} }`;
-    const plan = planRestore(plannedInPods(`${text}---\n{ kind: Pod, metadata: { name: w }, spec: ${spec} }`, { secret: 'store' }));
+    const plan = planOf(plannedInPods(`${text}---\n{ kind: Pod, metadata: { name: w }, spec: ${spec} }`, { secret: 'store' }));
     const pod = podOf(jobsOf(plan, 'restore')[0]);
     expect(pod['volumes']).toContainEqual({
       name: 'keys',
@@ -295,10 +296,10 @@ describe('a Job', () => {
   });
 
   describe('with a daemon in a Deployment', () => {
-    const planned = (container: string, volumes = '[]', metadata = '{}'): RestorePlan => {
+    const planned = (container: string, volumes = '[]', metadata = '{}'): PlanJson => {
       const spec = `{ containers: [{ name: etcd-warden, image: w, ${container} }], volumes: ${volumes} }`;
       const daemon = `{ kind: Deployment, metadata: { name: w }, spec: { template: { metadata: ${metadata}, spec: ${spec} } } }`;
-      return planRestore(plannedInPods(`${bitnamiManifest()}---\n${daemon}`));
+      return planOf(plannedInPods(`${bitnamiManifest()}---\n${daemon}`));
     };
 
     test("has the labels for the daemon's cloud identity and for Bitnami's network policy, and no others", () => {
@@ -353,7 +354,7 @@ describe('a Job', () => {
       '      containers:',
       '      nodeSelector: { disk: fast }\n      tolerations: [{ key: etcd, operator: Exists }]\n      imagePullSecrets: [{ name: registry }]\n      containers:',
     );
-    const pod = podOf(jobsOf(planRestore(plannedInPods(text)), 'restore')[0]);
+    const pod = podOf(jobsOf(planOf(plannedInPods(text)), 'restore')[0]);
     expect(pod).toMatchObject({ tolerations: [{ key: 'etcd', operator: 'Exists' }], imagePullSecrets: [{ name: 'registry' }] });
     expect(pod).not.toHaveProperty('nodeSelector');
     expect(pod).not.toHaveProperty('affinity');
@@ -366,7 +367,7 @@ args: [--name=kv-0, --data-dir=/var/run/etcd/a, --initial-advertise-peer-urls=ht
 securityContext: ${security}`,
       { replicas: 1 },
     );
-    return containerOf(jobsOf(planRestore(plannedInPods(text, { owner })), 'restore')[0])['securityContext'];
+    return containerOf(jobsOf(planOf(plannedInPods(text, { owner })), 'restore')[0])['securityContext'];
   };
 
   test('runs as the etcd user, which defaults to root', () => {
@@ -377,7 +378,7 @@ securityContext: ${security}`,
   });
 
   test('gets local files and credentials through Secrets', () => {
-    const plan = planRestore(
+    const plan = planOf(
       plannedInPods(bitnamiManifest(), {
         secret: 'store-keys',
         flags: ['--from', 's3://bucket', '--identity-file', '/etc/etcd-restore/identity-file'],
@@ -397,7 +398,7 @@ securityContext: ${security}`,
   });
 
   test('that checks a Bitnami cluster authenticates with the password from its Secret', () => {
-    const [job] = jobsOf(planRestore(plannedInPods(bitnamiManifest())), 'check');
+    const [job] = jobsOf(planOf(plannedInPods(bitnamiManifest())), 'check');
     expect(containerOf(job)['args']).toEqual(
       expect.arrayContaining(['--user', 'root', '--password-file', '/etc/etcd-restore/etcd-password']),
     );
@@ -423,7 +424,7 @@ securityContext: ${security}`,
         '      volumes:',
         '      volumes:\n        - { name: tls, secret: { secretName: tls } }\n        - { name: login, secret: { secretName: db } }',
       );
-    const [job] = jobsOf(planRestore(plannedInPods(text)), 'check');
+    const [job] = jobsOf(planOf(plannedInPods(text)), 'check');
     const args = (containerOf(job)['args'] as string[]).join(' ');
     expect(args).toContain(`--cacert ${certs}/ca.crt --cert ${certs}/tls.crt --key ${certs}/tls.key --user root`);
     expect(args).toContain('--password-file /opt/bitnami/etcd/secrets/etcd-root-password');
@@ -432,7 +433,7 @@ securityContext: ${security}`,
 
   test('for an older Bitnami chart moves aside the file that would make a pod delete its data', () => {
     const before = (extra: string): unknown =>
-      podOf(jobsOf(planRestore(plannedInPods(bitnamiManifest({ extra }))), 'restore')[0])['initContainers'];
+      podOf(jobsOf(planOf(plannedInPods(bitnamiManifest({ extra }))), 'restore')[0])['initContainers'];
     expect(before('')).toBeUndefined();
     expect(before('          lifecycle: { preStop: { exec: { command: [/opt/bitnami/scripts/etcd/prestop.sh] } } }')).toMatchObject([
       {
@@ -466,12 +467,10 @@ test('the Node scripts remove only old directories, and move a file aside if it 
 });
 
 test('a plan for a cluster with Kubernetes keys also restarts the caching clients', () => {
-  expect(names(planRestore(plannedInPods(sidecarManifest(), {}, { source: plannedSource({ kubernetes: true }) })))).toContain(
-    'restart-caches',
-  );
+  expect(names(planOf(plannedInPods(sidecarManifest(), {}, { source: plannedSource({ kubernetes: true }) })))).toContain('restart-caches');
 });
 
 test('the plan survives a JSON round trip', () => {
-  const plan = planRestore(plannedInPods(bitnamiManifest()));
+  const plan = planOf(plannedInPods(bitnamiManifest()));
   expect(JSON.parse(JSON.stringify(plan))).toEqual(plan);
 });

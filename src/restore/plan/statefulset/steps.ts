@@ -1,4 +1,5 @@
 /** Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster. */
+import { type Command, noteWith } from '../../../block.ts';
 import { isObject, textOf } from '../../../kubernetes/json.ts';
 import type { Job } from '../../../kubernetes/objects.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
@@ -10,6 +11,7 @@ import { deleteKeysSteps } from '../delete-keys.ts';
 import { step } from '../step.ts';
 import { restartCaches } from '../restart-caches.ts';
 import type { PlanStep, PlannedRevisionBump } from '../types.ts';
+import { and, described } from '../../../util/script.ts';
 import { etcdctlInPod } from './etcdctl.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
 import { JOB_LABEL, restoreSecretName } from './job-manifest.ts';
@@ -34,7 +36,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
   const readJob = jobs.find((job) => job.step === 'read-backup')!.manifest;
   const wasRead = kubectl('wait', '--for=condition=complete', nameOfJob(readJob), '--timeout=5s');
   const retainClaims = kubectl('patch', object, ...policy({ whenDeleted: 'Retain', whenScaled: 'Retain' }));
-  const stopPods = `${wasRead} && ${kubectl('scale', object, '--replicas=0')} && ${waitForPodDeletion}`;
+  const stopPods = [wasRead, kubectl('scale', object, '--replicas=0'), waitForPodDeletion];
   const startPods = [
     kubectl('scale', object, `--replicas=${count}`),
     kubectl('wait', `--for=jsonpath={.status.readyReplicas}=${count}`, object, '--timeout=10m'),
@@ -66,7 +68,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       title: 'stop all etcd pods',
       why: 'two pods on the same node can mount the same volume, so all etcd pods must be gone before the volumes are restored',
       where: KUBECTL_HOST,
-      commands: [stopPods],
+      commands: [described('Stop the pods, but only if a Job has read the backup.', and(...stopPods))],
       answer: '"condition met" for the Job that read the backup, and for each pod that was running',
       notes: [
         `a pod on a dead node stays Terminating. Make sure that the node is powered off, and only then force-delete the pod:\n${kubectl('delete', '--force', 'pod', 'NAME')}`,
@@ -123,13 +125,13 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       where: KUBECTL_HOST,
       decision: true,
       notes: [
-        [
+        noteWith(
           'repeat the steps that pause Argo CD or Flux and stop the clients. Then swap the data:',
           // GitOps or the clean-up may have put the policy Delete back.
-          `${retainClaims} && ${stopPods}`,
+          described('Retain the PVCs, and stop the pods.', and(retainClaims, ...stopPods)),
           ...guarded(waitForPodDeletion, rollback.create),
           rollback.wait,
-        ].join('\n'),
+        ),
         [
           'the Job of a volume that had no data fails: replace its member afterwards. When each volume that had data is "rolled back" or "already back", start the pods. Then repeat the steps between the check and this one:',
           ...startPods,
@@ -163,8 +165,8 @@ function policy(persistentVolumeClaimRetentionPolicy: JsonObject): string[] {
 }
 
 /** Makes each command run only if no pod is left. */
-function guarded(waitForPodDeletion: string, [first = '', ...others]: readonly string[]): string[] {
-  return [`${waitForPodDeletion} && ${first}`, ...others.map((each) => `${waitForPodDeletion} && ${each}`)];
+function guarded(waitForPodDeletion: string, creations: readonly Command[]): Command[] {
+  return creations.map((each) => described('Create the Jobs, but only if no etcd pod is left.', and(waitForPodDeletion, each)));
 }
 
 type Manifests = Parameters<typeof createCommands>;
@@ -212,7 +214,7 @@ function readBackup({ warden, secret }: StatefulSetInput, job: Job, kubectl: (..
     title: 'check that a Job can read the backup',
     why: 'this Job has the image, credentials and keys of the restore Jobs, and changes nothing. Do not stop anything until it completes',
     where: KUBECTL_HOST,
-    commands: [...createCommands(new Map([['', job]]), undefined), waitCommand([name], kubectl, `${kubectl('logs', name)}; `)],
+    commands: [...createCommands(new Map([['', job]]), undefined), waitCommand([name], kubectl, [kubectl('logs', name)])],
     answer: '"condition met"',
     notes: [
       ...(warden === undefined && secret === undefined
@@ -242,7 +244,7 @@ function pauseGitOps(gitOps: ReturnType<typeof gitOpsOf>): PlanStep {
     ...common,
     title: 'pause Argo CD or Flux, if one of them manages the StatefulSet',
     decision: true,
-    notes: EXAMPLES.flatMap(({ controller, pause, notes }) => [[`${controller}:`, ...pause].join('\n'), ...notes]),
+    notes: EXAMPLES.flatMap(({ controller, pause, notes }) => [noteWith(`${controller}:`, ...pause), ...notes]),
   });
 }
 
@@ -281,6 +283,6 @@ function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...args: re
   const name = nameOfJob(job.manifest);
   return step({
     ...common,
-    commands: [...createCommands(new Map([['', job.manifest]]), undefined), waitCommand([name], kubectl, `${kubectl('logs', name)}; `)],
+    commands: [...createCommands(new Map([['', job.manifest]]), undefined), waitCommand([name], kubectl, [kubectl('logs', name)])],
   });
 }

@@ -1,0 +1,58 @@
+/** One statement can be long, because it names paths and members. Several statements never share a long line. */
+import { spawnSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { bitnamiManifest, plannedInPods, sidecarManifest } from '../../../test/support/kubernetes/statefulsets.ts';
+import { plannedInput, plannedPeers, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { Block, type Command } from '../../block.ts';
+import { rancherReplacement } from '../../member/replace/rancher.ts';
+import { moveDataCommand } from '../../member/replace/step-text.ts';
+import { setAsideClusterCommand, swapCommand } from '../../platform/data-commands.ts';
+import { PLATFORMS, serviceCommands } from '../../platform/platform-table.ts';
+import { K3S, RKE2 } from '../../platform/rancher.ts';
+import { planRestore } from '../../restore/plan/plan.ts';
+import { planText } from '../restore/plan-text.ts';
+import { indentedCommands, stepsText } from './steps.ts';
+import { render } from './text.ts';
+
+const SOURCES = [plannedSource(), plannedSource({ kubernetes: true }), plannedSource({ kind: 'file', name: '/srv/etcd.db', stores: [] })];
+const PEERS = plannedPeers({ files: ['/etc/credstore/etcd-warden.age-identity'] });
+const FROM_POD = { keys: ['identity'], volumes: [], certificates: ['/etc/kubernetes/pki/etcd/ca.crt'] };
+
+const PLANS = [
+  ...PLATFORMS.flatMap((platform) => SOURCES.map((source) => plannedInput({ platform, source, peers: PEERS }))),
+  plannedInput({ platform: 'kubeadm', fromPod: FROM_POD }),
+  plannedInput({ platform: 'rke2', rancherNode: { managedBy: '/marker', splitRoles: false } }),
+  plannedInPods(sidecarManifest()),
+  plannedInPods(bitnamiManifest()),
+].map((input) => planRestore(input));
+
+const WAL = { directory: '/var/lib/etcd-wal', old: '/var/lib/etcd-wal/old', aside: '/var/lib/etcd-wal/wal', blocker: 'unfinished.wal' };
+const OTHER_COMMANDS: readonly Command[] = [
+  ...PLATFORMS.flatMap((platform) => Object.values(serviceCommands(platform, 'etcd'))),
+  swapCommand({ data: '/var/lib/etcd', isMemberDirectory: false, old: '/var/lib/etcd.before-restore-20270101T000000Z', wal: WAL }),
+  moveDataCommand({ dataDir: '/var/lib/etcd', walDir: WAL.directory }),
+  setAsideClusterCommand('/var/lib/etcd/data', 0xe4b334d7b6b88540n),
+];
+
+const READABLE_LENGTH = 120;
+
+/** A pipeline is one statement, and the `command` in the YAML of a Job is data. */
+function isCrowded(line: string): boolean {
+  const hasSeveralStatements = / && | \|\| |; (?!do$|then$)/.test(line) && !line.startsWith('command: [');
+  return line.length > READABLE_LENGTH && hasSeveralStatements;
+}
+
+test('no plan or procedure has a long line with several statements', () => {
+  const procedures = [RKE2, K3S].map((rancher) => stepsText(rancherReplacement(rancher, 'node-a-1a2b3c4d')));
+  const text = render([PLANS.map(planText), procedures, indentedCommands(OTHER_COMMANDS, 4)], Infinity);
+  const commandLines = text.match(/(?<=^ {4,})[^\s#].*/gm)!;
+  expect(commandLines.filter(isCrowded)).toEqual([]);
+});
+
+test('bash reads a block to its last line before it runs anything', () => {
+  const commands = [...PLANS.flatMap(({ steps }) => steps.flatMap((step) => step.commands)), ...OTHER_COMMANDS];
+  const blocks = new Map(commands.filter((each) => each instanceof Block).map(({ lines }) => [lines[0]! + lines.length, lines]));
+  const isComplete = (lines: readonly string[]): boolean => spawnSync('bash', ['-n'], { input: lines.join('\n') }).status === 0;
+  expect(blocks.size).toBeGreaterThan(20);
+  for (const lines of blocks.values()) expect([isComplete(lines.slice(0, -1)), isComplete(lines)], lines.join('\n')).toEqual([false, true]);
+});
