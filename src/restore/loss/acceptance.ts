@@ -1,9 +1,10 @@
 /** Makes the account of keeping a running cluster: beside the backups that it does not continue, or beside another cluster. */
 import { loadIdentities } from '../../archive/age/identity.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { withChangesStores } from '../../changes/cluster-changes.ts';
-import { holdsHistory, newestBackupOf } from '../../changes/newest-point.ts';
+import { newestBackupOf } from '../../changes/newest-point.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
@@ -72,7 +73,7 @@ function backupsBeforeDiscontinuities({ discontinuities, backups }: Catalog): Ba
   const open = discontinuities.filter(({ accepted }) => !accepted);
   const before = open.flatMap(
     ({ generationId, asOfMs }) =>
-      backups.findLast((each) => holdsHistory(each) && each.generationId === generationId && each.asOfMs < asOfMs) ?? [],
+      newestFor('cluster-data', backups, (each) => each.generationId === generationId && each.asOfMs < asOfMs) ?? [],
   );
   return [...new Set(before)];
 }
