@@ -2,6 +2,7 @@
 import { readDropped } from '../cleanup/dropped.ts';
 import { retentionVerdictsOn } from '../cleanup/verdicts.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
+import { backupsFor, isRestorableFrom, newestFor } from '../../catalog/choice/selectors.ts';
 import { isAccepted } from '../../catalog/generations/states.ts';
 import { acceptedClusterIds, votersBeforeRestore, votersReached } from '../../catalog/generations/cluster-ids.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
@@ -185,17 +186,18 @@ export function inventoryOf(
   const { backups, unreachable } = catalog;
   const own = backupsOfCluster(catalog, clusterId);
   const count = (state: Backup['state']): number => backups.filter((backup) => backup.state === state).length;
-  const newest = own.findLast(({ state }) => state !== 'damaged');
-  const newestComplete = own.findLast(
+  const newest = newestFor('intact', own);
+  const newestComplete = newestFor(
+    'restorable',
+    own,
     (backup) =>
       backup.state === 'complete' &&
-      backup.copies.some(({ verified }) => verified) &&
       // A store may have a different name in this configuration.
       backup.manifest.stores.every(
-        (name) => backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isVerified(backup, name),
+        (name) => backup.unasked.includes(name) || backup.pruned?.includes(name) === true || isRestorableFrom(name, backup),
       ),
   );
-  const newestVerified = own.findLast(({ copies }) => copies.some(({ verified }) => verified));
+  const newestVerified = newestFor('restorable', own);
   const generation = generationFor(catalog, clusterId);
   const disagreement = proofHistory(catalog, generation?.id).disagreement;
   const unsigned = unsignedBackups(catalog);
@@ -213,9 +215,7 @@ export function inventoryOf(
     ...(limits.length === 0 ? {} : { limits }),
     doubted: backups.filter(({ doubt }) => doubt !== undefined).map(({ id }) => id),
     // Imported backups count here, as in `status`, because they can be restored too.
-    oldestMs: backups.find(
-      ({ suspect, copies, undated }) => suspect === undefined && undated !== true && copies.some(({ verified }) => verified),
-    )?.asOfMs,
+    oldestMs: backupsFor('restorable', backups).find(({ undated }) => undated !== true)?.asOfMs,
     unbrokenMs: maxAgeMs === undefined ? undefined : unbrokenMs(own, maxAgeMs),
     days: timelineOf(catalog, now.getTime()),
     stores: stores.map((store) => {
@@ -225,12 +225,12 @@ export function inventoryOf(
         store,
         backups: held.length,
         bytes: held.reduce((sum, { manifest }) => sum + manifest.stored.bytes, 0),
-        newestVerifiedMs: own.findLast((backup) => isVerified(backup, store))?.timeMs,
+        newestVerifiedMs: own.findLast((backup) => isRestorableFrom(store, backup))?.timeMs,
         missing:
           error === undefined
             ? pendingCopiesFor(catalog, store, policy).length + pendingSegmentsFor(catalog, changes, store, now.getTime()).length
             : 0,
-        oldestMs: held.find((backup) => backup.undated !== true && isVerified(backup, store))?.asOfMs,
+        oldestMs: held.find((backup) => backup.undated !== true && isRestorableFrom(store, backup))?.asOfMs,
         ...(policy.stores && {
           rules: describePolicy(policyOn(policy, store)),
           waiting: retentionVerdictsOn(catalog, store, policy, now, changes).filter(({ waitsFor }) => waitsFor !== undefined).length,
@@ -276,7 +276,7 @@ function historyOf(
 ): Pick<BackupInventory, 'successions' | 'head' | 'restored' | 'votersReached' | 'acceptedIds'> {
   const successions = successionsOf(catalog);
   const known = successions.length === 0 ? {} : { successions };
-  const newest = catalog.backups.findLast((backup) => backup.generationId === generationId && backup.suspect === undefined);
+  const newest = newestFor('reference', catalog.backups, (backup) => backup.generationId === generationId);
   if (newest === undefined) return known;
   const { id, clusterId, revision, raftTerm, time } = newest.manifest;
   const votersBefore = votersBeforeRestore(catalog, clusterId);
@@ -293,10 +293,6 @@ function unbrokenMs(backups: readonly Backup[], maxAgeMs: number): number | unde
   const complete = backups.filter(({ state }) => state === 'complete').map(({ timeMs }) => timeMs);
   const gap = complete.findLastIndex((timeMs, index) => index > 0 && timeMs - complete[index - 1]! > maxAgeMs);
   return complete[Math.max(0, gap)];
-}
-
-function isVerified({ copies }: Backup, store: string): boolean {
-  return copies.some((copy) => copy.store === store && copy.verified);
 }
 
 function newestReadable(backups: readonly Backup[]): string | undefined {
