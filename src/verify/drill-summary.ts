@@ -1,5 +1,6 @@
 /** Summarizes the recorded restore drills of one store. */
-import { isImported, type Catalog } from '../catalog/types.ts';
+import { backupsFor } from '../catalog/choice/selectors.ts';
+import type { Catalog } from '../catalog/types.ts';
 import type { StoredCheck, DrillStats } from '../format/types.ts';
 
 export interface DrillSummary {
@@ -23,8 +24,8 @@ export type DrillRecord = { readonly [Name in keyof DrillStats]?: DrillStats[Nam
 };
 
 export function drillsOn({ backups, addresses, drills: recorded }: Catalog, store: string): DrillSummary {
-  const held = backups.filter(
-    (backup) => !isImported(backup) && (backup.pruned?.includes(store) === true || backup.copies.some((copy) => copy.store === store)),
+  const held = backupsFor('own', backups).filter(
+    (backup) => backup.pruned?.includes(store) === true || backup.copies.some((copy) => copy.store === store),
   );
   const drills = recorded.filter((drill) => drill.store === store).map(({ check }) => drillRecordOf(check));
   return {
