@@ -2,11 +2,12 @@
  * Chooses the copies that the daemon re-verifies in one run: the newest copy on each store, and then the least recently
  * checked copies, as many as are needed to check every copy in time.
  */
+import { newestFor } from '../catalog/choice/selectors.ts';
 import { hasCompleteCopy } from '../catalog/copies.ts';
 import { parseKey } from '../format/object-keys.ts';
 import type { StoredCheck } from '../format/types.ts';
 import { isArchivedResult } from './drill-summary.ts';
-import { isImported, type Backup, type Catalog, type Copy } from '../catalog/types.ts';
+import type { Backup, Catalog, Copy } from '../catalog/types.ts';
 
 export interface VerificationPolicy {
   /** Each copy is checked at least once within this time, in ms. */
@@ -84,7 +85,9 @@ function copiesOn({ backups }: Catalog, store: string): StoredCopy[] {
 }
 
 function newestOf(copies: readonly StoredCopy[]): StoredCopy | undefined {
-  return copies.findLast(({ backup }) => !isImported(backup) && backup.behind === undefined) ?? copies.at(-1);
+  const backups = copies.map(({ backup }) => backup);
+  const newest = newestFor('scheduled-verify', backups);
+  return copies.find(({ backup }) => backup === newest);
 }
 
 /**
