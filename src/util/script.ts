@@ -123,5 +123,5 @@ function linesOf(command: Command): readonly string[] {
 }
 
 function endedWith(lines: readonly string[], words: string): string[] {
-  return lines.with(-1, `${lines.at(-1)} ${words}`);
+  return [...lines.slice(0, -1), `${lines.at(-1)} ${words}`];
 }
