@@ -5,11 +5,10 @@ import { asError } from '../errors.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import type { StepNote } from '../member/procedure.ts';
-import { readSuccession, writeSuccessions } from '../backup/succession/in-etcd.ts';
+import { writeSuccessions } from '../backup/succession/in-etcd.ts';
 import { publishSuccessions as publish } from '../backup/succession/in-stores.ts';
 import { newSuccession } from '../backup/succession/record.ts';
 import type { Store } from '../store/types.ts';
-import { withTimeout } from '../util/timeouts.ts';
 import { wait } from '../util/waiting.ts';
 import { hasConfiguredStore, type RecoverContext, withCluster } from './context.ts';
 import { withRestoredOrigins } from './decide/ancestors.ts';
@@ -21,7 +20,6 @@ import { listedOf } from './old-cluster.ts';
 /** A member that has just started elects itself first. */
 const WRITE_ATTEMPTS = 10;
 const RETRY_MS = 1_000;
-const READ_TIMEOUT_MS = 10_000;
 
 /** The part of a journal that says which cluster was built in place of which. */
 export type BuiltCluster = Pick<
@@ -33,37 +31,37 @@ export type BuiltCluster = Pick<
 export async function recordSuccession(journal: RebuildJournal, access: ClusterAccess, context: RecoverContext): Promise<StepNote[]> {
   addSuccessions(journal, context.cluster.name, context.now());
   await saveJournal(journal);
-  const notes = await writeRecords(journal, access, context);
-  journal.earlier = withRestoredOrigins(journal, journal.earlier, await readRestoredRecords(access, context));
+  const { notes, inKey } = await writeRecords(journal, access, context);
+  journal.earlier = withRestoredOrigins(journal, journal.earlier, inKey);
   return notes;
 }
 
-/** A failed read does not stop the recovery. */
-async function readRestoredRecords(access: ClusterAccess, { signal, cluster }: RecoverContext): Promise<readonly Succession[]> {
-  const served = await withTimeout(READ_TIMEOUT_MS, signal, (limited) =>
-    readSuccession(access, access.endpoints[0]!, { keyPrefix: cluster.keyPrefix, signal: limited }),
-  ).catch(() => undefined);
-  signal.throwIfAborted();
-  return served?.records ?? [];
+interface WrittenRecords {
+  readonly notes: StepNote[];
+  /** The records in the new cluster, including those that came with the restored data. */
+  readonly inKey: readonly Succession[];
 }
 
-export async function writeRecords(journal: BuiltCluster, access: ClusterAccess, { signal, cluster }: RecoverContext): Promise<StepNote[]> {
+export async function writeRecords(
+  journal: BuiltCluster,
+  access: ClusterAccess,
+  { signal, cluster }: RecoverContext,
+): Promise<WrittenRecords> {
   const { successor = '', successions = [], earlier } = journal;
-  if (successions.length === 0)
-    return [
-      { warning: 'the ID of the old cluster is unknown, so `recover --join` cannot work: add other hosts with `etcd-warden member add`' },
-    ];
+  if (successions.length === 0) {
+    const warning = 'the ID of the old cluster is unknown, so `recover --join` cannot work: add other hosts with `etcd-warden member add`';
+    return { notes: [{ warning }], inKey: [] };
+  }
   // With the earlier records, a member that has missed a recovery can join too.
   const records = mergeSuccessions([...earlier, ...successions]);
+  const notes = [`cluster ${successor} supersedes cluster ${successions.map(({ predecessor }) => predecessor).join(' and ')}`];
   for (let attempt = 1; ; attempt++)
     try {
-      await writeSuccessions(access, successor, records, { keyPrefix: cluster.keyPrefix, signal });
-      break;
+      return { notes, inKey: await writeSuccessions(access, successor, records, { keyPrefix: cluster.keyPrefix, signal }) };
     } catch (error) {
       if (attempt === WRITE_ATTEMPTS) throw error;
       await wait(RETRY_MS, signal);
     }
-  return [`cluster ${successor} supersedes cluster ${successions.map(({ predecessor }) => predecessor).join(' and ')}`];
 }
 
 /**
@@ -150,13 +148,13 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
   return [outcome === 'complete' ? `took backup ${id}` : { warning: `backup ${id} is not on every store` }];
 }
 
-/** @param withdrawn the records of a recovery that is undone */
+/** @param undone the records of a recovery that is undone */
 export async function withdrawSuccessions(
   journal: Pick<BuiltCluster, 'owesStores' | 'isPublished'>,
-  withdrawn: readonly Succession[],
+  undone: readonly Succession[],
   context: RecoverContext,
 ): Promise<StepNote[]> {
-  const outcomes = await publish(context.inputs.stores, context.cluster.name, withdrawn, context);
+  const outcomes = await publish(context.inputs.stores, context.cluster.name, undone, context);
   const failures = outcomes.flatMap(({ store, error }) => (error === undefined ? [] : [`store ${store}: ${error.message}`]));
   journal.owesStores = outcomes.length === 0 || failures.length > 0;
   if (!journal.owesStores) return [`recorded the undo in ${outcomes.map(({ store }) => store).join(', ')}`];

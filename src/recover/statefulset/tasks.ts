@@ -207,7 +207,8 @@ export const TASKS = {
     const access = responding ?? accessOf(context.cluster);
     // Only `--undo` needs the count, for its screen.
     const ownKeyCount = await countOwnKeys(access, context).catch(() => 0);
-    return { ownKeyCount, notes: await writeRecords(built, access, context) };
+    const { notes } = await writeRecords(built, access, context);
+    return { ownKeyCount, notes };
   },
 
   publish: async (built: BuiltCluster, context: TaskContext) => owing(built, await publishSuccessions(built, context)),
