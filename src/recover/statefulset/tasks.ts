@@ -8,7 +8,8 @@ import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
-import { supersededBy } from '../../format/succession.ts';
+import { asWithdrawn } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
@@ -114,7 +115,7 @@ export const TASKS = {
       takeFingerprints(records, head, { salt: FINGERPRINT_SALT, signal }),
     );
     const differs = directory && (await compareWithBackup(directory, inputs.catalog, disk.clusterId, signal));
-    const isSuperseded = supersededBy(storedSuccessions(context), disk.clusterId ?? '') !== undefined;
+    const isSuperseded = graphOf(storedSuccessions(context)).isSuperseded(disk.clusterId ?? '');
     const objection = isSuperseded ? 'superseded' : differs === undefined ? undefined : 'other-history';
     const memberIds = directory?.summary.members.map(({ id }) => hex(id)) ?? [];
     const volume: Volume = { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, objection };
@@ -216,8 +217,8 @@ export const TASKS = {
     owing(built, await backUpSuccessor(built, context.cluster.endpoints, context)),
 
   async withdraw(built: BuiltCluster, context: TaskContext) {
-    const withdrawn = (built.successions ?? []).map((each) => ({ ...each, withdrawn: true as const }));
-    return owing(built, await withdrawSuccessions(built, withdrawn, context));
+    const undone = (built.successions ?? []).map(asWithdrawn);
+    return owing(built, await withdrawSuccessions(built, undone, context));
   },
 
   async readWritten(built: BuiltCluster & { readonly ownKeyCount?: number }, context: TaskContext) {
