@@ -1,14 +1,15 @@
 /** What each step does to a modelled host. At each `yield`, other hosts act, and this one can crash. */
 import { WardenError } from '../../../src/errors.ts';
 import { type Claim, CLAIM_SCHEMA } from '../../../src/format/claim.ts';
-import { mergeSuccessions, type Succession, successionsAround, supersededBy } from '../../../src/format/succession.ts';
+import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
+import { graphOf } from '../../../src/format/succession-graph.ts';
 import { evaluateOthers, findSecondQuorum } from '../../../src/recover/decide/gates.ts';
 import { listsOnly, targetOf, unrelatedRefusal, waitedInVainHint, withoutParallel } from '../../../src/recover/decide/join.ts';
 import { allMembersOf, othersOf } from '../../../src/recover/decide/members.ts';
 import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/recover/decide/step-names.ts';
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Command, Target } from '../../../src/recover/decide/types.ts';
-import { claimedBy, recoveriesLeadingTo, withRestoredOrigins } from '../../../src/recover/decide/ancestors.ts';
+import { claimedBy, withRestoredOrigins } from '../../../src/recover/decide/ancestors.ts';
 import { hostOf } from '../../../src/restore/plan/shell.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { addLateMembers, addReportedMembers, unseenMembersOf } from './late-members.ts';
@@ -128,7 +129,7 @@ function record(journal: ModelRebuild, { world, host }: Run): void {
   }));
   journal.successions = [...journal.successions, ...added];
   const records = mergeSuccessions([...(journal.source?.records ?? []), ...journal.earlier, ...journal.successions]);
-  host.data!.records = successionsAround(records, journal.successor!);
+  host.data!.records = graphOf(records).familyOf(journal.successor!).records;
   journal.earlier = withRestoredOrigins(journal, journal.earlier, host.data!.records);
 }
 
@@ -281,7 +282,7 @@ function followsOtherSuccessor(id: string, { undoneRecovery: undone }: Successor
   const isWritable = world.quorums().some(([first]) => first!.data!.clusterId === id);
   const origins = isWritable || undone.successor === undefined ? [id] : [id, undone.successor];
   const records = mergeSuccessions([...journal.earlier, ...stored.successions]);
-  const heirs = origins.flatMap((origin) => supersededBy(records, origin) ?? []);
+  const heirs = origins.flatMap((origin) => graphOf(records).supersededBy(origin) ?? []);
   const knownToUndo = [undone.successor, ...undone.superseded];
   return heirs.some((heir) => supersededIdsOf(journal).includes(heir) && !knownToUndo.includes(heir));
 }
@@ -365,7 +366,7 @@ function startOld(journal: ModelJournal, run: Run): void {
   const recorded = run.hasStore && host.reachesStore ? readStore(world, host) : run.recorded;
   if (journal.old === undefined) return void (host.isHeld = false);
   const there = journal.mode === 'join' ? world.host(hostOf(journal.joining.endpoint)) : undefined;
-  const origins = recoveriesLeadingTo(journal.old.clusterId, journal.earlier);
+  const origins = graphOf(journal.earlier).ancestryOf(journal.old.clusterId).records;
   const known = { ...recorded, successions: [...recorded.successions, ...origins, ...withdrawnOn(host)] };
   const cluster = describe(world, host, journal.old.clusterId, journal.old.members);
   const left = host.aside.findLast(({ clusterId }) => clusterId === journal.successor)?.members ?? [];
