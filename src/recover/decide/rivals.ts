@@ -1,9 +1,8 @@
 /** Finds the clusters that have taken the place of the old one, or are about to. Another would be a second writable cluster. */
 import { majority } from '../../etcd/cluster/voters.ts';
-import { type Succession, successionsAround, supersededBy } from '../../format/succession.ts';
+import { graphOf, isUndone, type SuccessionGraph } from '../../format/succession-graph.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
-import { recoveriesFollowing } from './ancestors.ts';
 import { isNamedIn, lostClusterIdsOf, othersOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { Observation } from './types.ts';
@@ -29,113 +28,96 @@ interface Family {
   readonly ownIds: readonly string[];
   /** The own clusters, with all their predecessors and successors. */
   readonly ids: ReadonlySet<string>;
-  /** All known succession records. A contested one counts as won by its successor, which may accept writes meanwhile. */
-  readonly records: readonly Succession[];
+  /** All known recoveries, including those outside the family. */
+  readonly graph: SuccessionGraph;
 }
+
+type RunningMember = Observation['running'][number];
 
 /**
  * The central safety rule: at most one cluster may accept writes, so a recovery starts none while it has a rival.
  * A cluster is a rival if any of this is true:
  *
- * 1. The succession records show that it runs in place of a cluster of this host.
+ * 1. The succession records show that it may write in place of a cluster of the family.
  * 2. It was declared lost, and responds again.
- * 3. Another recovery is about to start it, and has claimed a cluster of the family, or runs on the host of an old member.
- * 4. It runs at the address of an old member, and its records cannot be read.
- * 5. It runs at the address of an old member, and belongs to the family or was built by any recovery.
- * 6. It belongs to the family, and most of its voters respond. If no record lists them, one member is enough.
- * 7. It was recovered from a cluster that one or more undos have taken out of the family.
+ * 3. It was recovered from a cluster that one or more undos have taken out of the family.
+ * 4. Another recovery is about to start it, and has claimed a cluster of the family, or runs on the host of an old member.
+ * 5. It runs at the address of an old member, and its records cannot be read.
+ * 6. It runs at the address of an old member, and belongs to the family or was built by any recovery.
+ * 7. It belongs to the family, and most of its voters respond. If no record lists them, one member is enough.
  *
  * A claim announces a recovery, in the stores and at the peer port of its stopped member. `gates.ts` applies the rule
  * again during the steps, because a rival may appear after the confirmation.
  *
- * Each rival is listed once.
+ * Each rival is listed once, as the first of these rules describes it.
  * @param successor the cluster that this host builds, which is no rival of itself
  */
 export function rivalsOf(observed: Observation, successor?: string): Rival[] {
   const family = familyOf(observed, successor);
+  const isRunningRival = (member: RunningMember): boolean =>
+    isUnidentifiedAtOldAddress(member, observed) ||
+    isRelatedAtOldAddress(member, observed, family) ||
+    mayHaveMajorityAgain(member, observed, family);
+  const foreignMembers = observed.running.filter(({ clusterId }) => !family.ownIds.includes(clusterId));
   return firstPerCluster([
-    ...supersedingRivals(observed, family),
-    ...returnedRivals(observed, family),
-    ...successorsOfUndone(observed, family),
-    ...claimingRivals(observed, family, successor),
-    ...rivalsAtOldAddresses(observed, family),
+    ...writersInPlaceOfFamily(observed, family),
+    ...returnedAfterDeclaredLost(observed, family),
+    ...recoveredFromUndone(observed, family),
+    ...claimedByOtherRecoveries(observed, family, successor),
+    ...foreignMembers.filter(isRunningRival).map((member) => runningRivalOf(member, family)),
   ]);
 }
 
 function familyOf({ clusters, successions }: Observation, successor: string | undefined): Family {
   const ownIds = clusters.flatMap(({ clusterId }) => clusterId ?? []);
   if (successor !== undefined) ownIds.push(successor);
-  const records = successions.map(({ contested: _contested, ...record }): Succession => record);
-  const inForce = records.filter(({ withdrawn }) => withdrawn !== true);
-  const relatives = ownIds.flatMap((id) => idsIn(successionsAround(inForce, id)));
-  return { ownIds, ids: new Set([...ownIds, ...relatives]), records };
+  const graph = graphOf(successions);
+  const standing = graph.withoutUndone();
+  const relatives = ownIds.flatMap((id) => [...standing.familyOf(id).clusterIds]);
+  return { ownIds, ids: new Set([...ownIds, ...relatives]), graph };
 }
 
-/** Follows each cluster of the family to the one that runs in its place. That must be one of our own. */
-function supersedingRivals(observed: Observation, family: Family): Rival[] {
+/** Rule 1. Only our own clusters may write in place of the family. */
+function writersInPlaceOfFamily(observed: Observation, family: Family): Rival[] {
   return [...family.ids]
-    .flatMap((id) => [...heirsOf(id, family), ...revivedByUndoOf(id, family)])
+    .flatMap((id) => family.graph.possibleWritersFor(id))
     .filter((id) => !family.ownIds.includes(id))
     .filter((id) => responds(id, observed) || !wasSupersededAlongside(id, family))
     .map((id) => recordedRivalOf(id, observed, family));
 }
 
 /**
- * Returns the clusters that may run in place of this one. Example: B supersedes A. A host of A declares B lost, recovers
- * again, and undoes that. The record of B is still in force, but A runs again.
- */
-function heirsOf(clusterId: string, { records }: Family): string[] {
-  const heir = supersededBy(records, clusterId);
-  if (heir === undefined) return [clusterId];
-  const last = records.findLast(({ predecessor }) => predecessor === clusterId);
-  if (last?.withdrawn !== true) return [heir];
-  const wasHeirGivenUp = records.some(({ predecessor, successor }) => predecessor === heir && successor === last.successor);
-  return wasHeirGivenUp ? [heir, clusterId] : [heir];
-}
-
-/** The records of an undone recovery can lead to a rival that it had declared lost, but the undo has started the other cluster. */
-function revivedByUndoOf(clusterId: string, { records }: Family): string[] {
-  const undone = records.filter(({ successor, withdrawn }) => successor === clusterId && withdrawn === true);
-  if (undone.every(listsMembers)) return [];
-  return undone.filter(listsMembers).map(({ predecessor }) => supersededBy(records, predecessor) ?? predecessor);
-}
-
-/** The record of a cluster that was declared lost lists none. */
-function listsMembers({ members }: Succession): boolean {
-  return members.length > 0;
-}
-
-/**
  * A recovery also supersedes the cluster of the newest backup, which a restore may have replaced before. Its undo goes
  * back to the cluster of this host, not to that one.
  */
-function wasSupersededAlongside(clusterId: string, { ownIds, ids, records }: Family): boolean {
+function wasSupersededAlongside(clusterId: string, { ownIds, ids, graph }: Family): boolean {
   if (ids.has(clusterId)) return false;
-  const undone = records.filter(({ withdrawn, successor }) => withdrawn === true && ownIds.includes(successor)).filter(listsMembers);
+  const undone = graph.linksIn('undone').filter(({ successor, isDeclaredLost }) => ownIds.includes(successor) && !isDeclaredLost);
   const listed = undone.find(({ predecessor }) => predecessor === clusterId);
   return undone.some(({ predecessor, successor }) => successor === listed?.successor && ownIds.includes(predecessor));
 }
 
-/** A cluster that was declared lost has no listed members, so nothing else would notice its return. */
-function returnedRivals(observed: Observation, family: Family): Rival[] {
+/** Rule 2. A cluster that was declared lost has no listed members, so nothing else would notice its return. */
+function returnedAfterDeclaredLost(observed: Observation, family: Family): Rival[] {
   return lostClusterIdsOf(observed.clusters)
     .filter((id) => responds(id, observed))
     .map((id) => recordedRivalOf(id, observed, family));
 }
 
-/** Example: B supersedes A. That recovery is undone while a member of B is stopped, whose host then recovers B as C. */
-function successorsOfUndone(observed: Observation, family: Family): Rival[] {
-  const { ids, records } = family;
-  const undone = recoveriesFollowing(ids, records).filter(({ withdrawn }) => withdrawn === true);
-  return records
-    .filter(({ predecessor, withdrawn }) => withdrawn !== true && undone.some(({ successor }) => successor === predecessor))
-    .map(({ successor }) => supersededBy(records, successor) ?? successor)
+/** Rule 3. Example: B supersedes A. That recovery is undone while a member of B is stopped, whose host then recovers B as C. */
+function recoveredFromUndone(observed: Observation, family: Family): Rival[] {
+  const { ids, graph } = family;
+  const undone = graph.descentOf(ids).linksIn('undone');
+  const standing = graph.withoutUndone().links;
+  return standing
+    .filter(({ predecessor }) => undone.some(({ successor }) => successor === predecessor))
+    .map(({ successor }) => graph.heirOf(successor) ?? successor)
     .filter((id) => !ids.has(id))
     .map((id): Rival => ({ ...recordedRivalOf(id, observed, family), kind: 'recovered' }));
 }
 
-/** A claim counts while its process responds. One that is only stored counts until its outcome is known. Live rivals come first. */
-function claimingRivals(observed: Observation, family: Family, ownSuccessor: string | undefined): Rival[] {
+/** Rule 4. A claim counts while its process responds. One that is only stored counts until its outcome is known. Live rivals come first. */
+function claimedByOtherRecoveries(observed: Observation, family: Family, ownSuccessor: string | undefined): Rival[] {
   // While no cluster responds, the records that relate an old member's recovery to this host may be out of reach.
   const isRelated = ({ predecessors, isLive, clientUrl }: Observation['claims'][number]): boolean =>
     predecessors.some((id) => family.ids.has(id)) || (isLive && isOldAddress(clientUrl, observed.clusters));
@@ -153,32 +135,31 @@ function claimingRivals(observed: Observation, family: Family, ownSuccessor: str
     .toSorted((a, b) => Number(b.isLive) - Number(a.isLive));
 }
 
-function isOutcomeKnown(clusterId: string, { ownIds, records }: Family): boolean {
-  const wasBuilt = records.some(({ successor }) => successor === clusterId);
+function isOutcomeKnown(clusterId: string, { ownIds, graph }: Family): boolean {
   // A recovery that was undone says nothing about a rival that it had declared lost.
-  const wasSuperseded = records.some(({ predecessor, withdrawn }) => predecessor === clusterId && withdrawn !== true);
-  return wasBuilt || wasSuperseded || ownIds.includes(clusterId);
+  const wasSuperseded = graph.withoutUndone().linksFrom(clusterId).length > 0;
+  return graph.isRecovered(clusterId) || wasSuperseded || ownIds.includes(clusterId);
+}
+
+/** Rule 5. The cluster may be unrelated. Nothing shows that, so the operator has to stop it during the recovery. */
+function isUnidentifiedAtOldAddress({ endpoint, isIdentified }: RunningMember, { clusters }: Observation): boolean {
+  return !isIdentified && isOldAddress(endpoint, clusters);
 }
 
 /**
- * An unidentified cluster may be unrelated. Nothing shows that, so the operator has to stop it during the recovery.
- * A superseded one may be in use again, because an undo that reached no store leaves the records as they were.
+ * Rule 6. Even a superseded cluster may be in use again, because an undo that reached no store leaves the records as
+ * they were. An unrelated cluster, such as that of a reinstalled host, is no rival.
  */
-function rivalsAtOldAddresses({ clusters, running }: Observation, family: Family): Rival[] {
-  return running
-    .filter(({ clusterId }) => !family.ownIds.includes(clusterId))
-    .filter(({ clusterId, endpoint }) => isOldAddress(endpoint, clusters) || mayHaveMajorityAgain(clusterId, running, family))
-    .flatMap(({ clusterId, endpoint, isIdentified }): Rival[] => {
-      const kind = isIdentified ? relationOf(clusterId, family) : 'unidentified';
-      return kind === undefined ? [] : [{ clusterId, kind, host: hostOf(endpoint), time: undefined, isLive: true }];
-    });
+function isRelatedAtOldAddress({ clusterId, endpoint }: RunningMember, { clusters }: Observation, { ids, graph }: Family): boolean {
+  const isRelated = ids.has(clusterId) || graph.isRecovered(clusterId);
+  return isRelated && isOldAddress(endpoint, clusters);
 }
 
-/** The hosts of an earlier cluster are no old members if they have never joined the later one. */
-function mayHaveMajorityAgain(clusterId: string, running: Observation['running'], { ids, records }: Family): boolean {
-  const replacements = records.filter(({ predecessor }) => predecessor === clusterId);
+/** Rule 7. The hosts of an earlier cluster are no old members if they have never joined the later one. */
+function mayHaveMajorityAgain({ clusterId }: RunningMember, { running }: Observation, { ids, graph }: Family): boolean {
+  const replacements = graph.linksFrom(clusterId);
   if (replacements.length === 0 || !ids.has(clusterId)) return false;
-  const record = replacements.findLast(listsMembers);
+  const record = replacements.findLast(({ isDeclaredLost }) => !isDeclaredLost)?.record;
   // An earlier recovery has declared it lost, so its voters are unknown, and one may be enough.
   if (record === undefined) return true;
   const endpoints = running.filter((each) => each.clusterId === clusterId).map(({ endpoint }) => endpoint);
@@ -186,19 +167,18 @@ function mayHaveMajorityAgain(clusterId: string, running: Observation['running']
   return serving.length >= majority(record.voters);
 }
 
-/** @returns undefined for an unrelated cluster, such as that of a reinstalled host */
-function relationOf(clusterId: string, { ids, records }: Family): Rival['kind'] | undefined {
-  const isRecovered = records.some(({ successor }) => successor === clusterId);
-  if (!isRecovered && !ids.has(clusterId)) return undefined;
-  const isUndone = records.some(({ successor, withdrawn }) => successor === clusterId && withdrawn === true);
-  const canBeAccepted = !isUndone && supersededBy(records, clusterId) !== undefined;
-  return canBeAccepted ? 'superseded' : 'recovered';
+/** Describes a rival that was found by one of its members. */
+function runningRivalOf({ clusterId, endpoint, isIdentified }: RunningMember, { graph }: Family): Rival {
+  const wasUndone = graph.linksTo(clusterId).some(isUndone);
+  const canBeAccepted = !wasUndone && graph.heirOf(clusterId) !== undefined;
+  const relation = canBeAccepted ? 'superseded' : 'recovered';
+  return { clusterId, kind: isIdentified ? relation : 'unidentified', host: hostOf(endpoint), time: undefined, isLive: true };
 }
 
-/** Adds what the refusal says about a rival: how it is related, and where and when it was recovered. */
-function recordedRivalOf(clusterId: string, { running, claims }: Observation, { ownIds, records }: Family): Rival {
-  const origin = records.findLast(({ successor }) => successor === clusterId);
-  const replacements = records.filter(({ predecessor }) => predecessor === clusterId);
+/** Describes a rival that was found in the records: how it is related, and where and when it was recovered. */
+function recordedRivalOf(clusterId: string, { running, claims }: Observation, { ownIds, graph }: Family): Rival {
+  const origin = graph.linksTo(clusterId).at(-1)?.record;
+  const replacements = graph.linksFrom(clusterId);
   const isOriginalCluster = origin === undefined && replacements.length > 0;
   const precedesOwnCluster = replacements.some(({ successor }) => ownIds.includes(successor));
   const live = running.find((each) => each.clusterId === clusterId);
@@ -228,10 +208,6 @@ export function isLeftRunning({ kind, isLive }: Rival): boolean {
 
 export function firstPerCluster(rivals: readonly Rival[]): Rival[] {
   return rivals.filter((rival) => rival === rivals.find(({ clusterId }) => clusterId === rival.clusterId));
-}
-
-function idsIn(records: readonly Succession[]): string[] {
-  return records.flatMap(({ predecessor, successor }) => [predecessor, successor]);
 }
 
 /**
