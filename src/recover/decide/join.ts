@@ -1,5 +1,6 @@
 /** Decides `recover --join`. */
-import { mergeSuccessions, type Succession, successionsAround, supersededBy, winnerOf } from '../../format/succession.ts';
+import { mergeSuccessions, type Succession } from '../../format/succession.ts';
+import { graphOf, isReversed, type Link, type SuccessionGraph } from '../../format/succession-graph.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { majorityOf, ownClusterOf } from './members.ts';
@@ -132,27 +133,27 @@ export function targetOf(
   const predecessor = member.clusterId ?? merged.findLast((record) => listsMember(record, member))?.predecessor;
   if (origin === undefined || predecessor === undefined) return unrelated;
 
-  const related = successionsAround(merged, predecessor);
-  const inForce = related.filter((each) => each.predecessor === predecessor && each.withdrawn !== true);
-  if (supersededBy(related, predecessor) !== clusterId) {
-    const dispute = findDispute(inForce);
+  const family = graphOf(merged).familyOf(predecessor);
+  const replacements = family.withoutUndone().linksFrom(predecessor);
+  if (family.supersededBy(predecessor) !== clusterId) {
+    const dispute = findDispute(replacements);
     if (dispute !== undefined) return dispute;
     // The recovery may not have known how this member's cluster leads to one that it supersedes, for example by an undo.
     const ofOthers = known.filter(({ successor }) => successor !== clusterId);
-    const all = mergeSuccessions([...merged, ...ofOthers]);
-    if (supersededBy(all, predecessor) !== clusterId)
+    const all = graphOf(mergeSuccessions([...merged, ...ofOthers]));
+    if (all.supersededBy(predecessor) !== clusterId)
       return supersedesRelative(clusterId, predecessor, all)
         ? { kind: 'successor', succession: origin, origin, isParallel: true }
         : unrelated;
   }
   const later = findLaterRecovery(mergeSuccessions([...merged, ...known]), clusterId);
-  return later ?? { kind: 'successor', succession: inForce.at(-1) ?? origin, origin };
+  return later ?? { kind: 'successor', succession: replacements.at(-1)?.record ?? origin, origin };
 }
 
 /** `recover` on the member's host then refuses to rebuild, and sends the operator to that cluster. */
-function supersedesRelative(clusterId: string, memberClusterId: string, records: readonly Succession[]): boolean {
-  const inForce = records.filter(({ withdrawn }) => withdrawn !== true);
-  return successionsAround(inForce, memberClusterId).some(({ predecessor }) => supersededBy(records, predecessor) === clusterId);
+function supersedesRelative(clusterId: string, memberClusterId: string, graph: SuccessionGraph): boolean {
+  const family = graph.withoutUndone().familyOf(memberClusterId);
+  return family.links.some(({ predecessor }) => graph.supersededBy(predecessor) === clusterId);
 }
 
 /** A member without data is known only by its name and address. */
@@ -161,7 +162,7 @@ function listsMember({ members }: Succession, member: Joiner): boolean {
 }
 
 function findLaterRecovery(records: readonly Succession[], clusterId: string): Target | undefined {
-  const newest = supersededBy(records, clusterId);
+  const newest = graphOf(records).supersededBy(clusterId);
   const later = records.findLast(({ successor }) => successor === newest);
   if (later === undefined) return undefined;
   const join = command('etcd-warden', 'recover', '--join', later.host);
@@ -172,11 +173,11 @@ function findLaterRecovery(records: readonly Succession[], clusterId: string): T
   );
 }
 
-function findDispute(records: readonly Succession[]): Target | undefined {
-  const disputed = records.find((each) => winnerOf(each) !== each.successor);
+function findDispute(links: readonly Link[]): Target | undefined {
+  const disputed = links.find(({ state }) => state !== 'in-force');
   if (disputed === undefined) return undefined;
-  const { predecessor, host } = disputed;
-  if (winnerOf(disputed) !== undefined)
+  const { predecessor, host } = disputed.record;
+  if (isReversed(disputed))
     return barred(`an operator chose cluster ${predecessor} over the recovered one`, `run \`etcd-warden recover --undo\` on ${host}`);
   return barred(
     `cluster ${predecessor} kept its quorum during the recovery, so the recovery may have been the mistake`,
