@@ -1,6 +1,7 @@
 /** A recovered cluster grows while its hosts join, also after the next recovery has listed its members. */
 import type { WardenError } from '../../errors.ts';
-import { type Succession, successionsAround } from '../../format/succession.ts';
+import type { Succession } from '../../format/succession.ts';
+import { graphOf, isLostCluster } from '../../format/succession-graph.ts';
 import { findUndeclared, isDeclared, isRunning, mustBeDeclared, othersOf, shareAddress } from './members.ts';
 import type { ConfirmedRebuild, OldCluster, OldMember, PastRun } from './types.ts';
 
@@ -14,7 +15,7 @@ export interface LateMember {
 export function possibleJoinersOf(clusters: readonly OldCluster[], records: readonly Succession[]): OldMember[] {
   const listedUrls = clusters.flatMap(({ members }) => members).flatMap(({ peerUrls }) => peerUrls);
   const unlisted = clusters
-    .flatMap(({ clusterId }) => (clusterId === undefined ? [] : successionsAround(records, clusterId)))
+    .flatMap(({ clusterId }) => (clusterId === undefined ? [] : graphOf(records).familyOf(clusterId).records))
     .flatMap(({ members }) => members)
     .filter(({ peerUrls }) => !peerUrls.some((url) => listedUrls.includes(url)))
     .map(({ id, name, peerUrls, clientUrls }): OldMember => ({ id, name, peerUrls, clientUrls, learner: false, state: 'unknown' }));
@@ -25,7 +26,7 @@ export function possibleJoinersOf(clusters: readonly OldCluster[], records: read
 export function withLateMembers(clusters: readonly OldCluster[], found: readonly LateMember[]): OldCluster[] {
   return clusters.map((cluster) => {
     const { clusterId, members } = cluster;
-    if (members.length === 0) return cluster;
+    if (isLostCluster(cluster)) return cluster;
     const late = found.filter((each) => each.clusterId === clusterId && members.every(({ id }) => id !== each.member.id));
     return { clusterId, members: [...members, ...late.map(({ member }): OldMember => ({ ...member, state: 'responds' }))] };
   });
