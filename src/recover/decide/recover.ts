@@ -1,5 +1,5 @@
 /** Decides between a resume, a repair and a rebuild. */
-import { supersededBy } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { findTwins, sourceChoices } from './history.ts';
 import { isRunning, locationOf, ownClusterOf, type Quorum, quorumOf } from './members.ts';
 import { effectiveRunOf, hasNamedSource, isHalfway, overtakenRefusal, RECORD_STEP, unfinishedRefusal } from './progress.ts';
@@ -65,7 +65,7 @@ function refuseSupersededCluster(facts: Facts, situation: SituationFacts, rivals
   const { command, host } = facts;
   const { clusterId } = ownClusterOf(situation);
   if (clusterId === undefined) return undefined;
-  const successor = supersededBy(situation.successions, clusterId);
+  const successor = graphOf(situation.successions).supersededBy(clusterId);
   if (successor === undefined) return undefined;
   const rival = rivals.find((each) => each.clusterId === successor);
   if (rival !== undefined && !isDeclaredLost(rival, command.lost)) return refuseRival(rival, host);
