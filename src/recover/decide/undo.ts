@@ -1,5 +1,5 @@
 /** Decides `recover --undo`. */
-import { supersededBy } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
@@ -66,7 +66,7 @@ function refuseWithoutData(run: PastRun, host: HostFacts): Refusal | undefined {
 
 /** The host of the recovery comes last, and ends the new cluster. */
 function decideEnd({ clusters, successions }: Observation, run: PastRebuild): Refusal | UndoDecision {
-  const later = supersededBy(successions, recordedIn(run, 'successor'));
+  const later = graphOf(successions).supersededBy(recordedIn(run, 'successor'));
   const recovery = successions.findLast(({ successor }) => successor === later);
   // An operator may have chosen one of the ancestors since.
   if (recovery !== undefined && !ancestorsOf(run, successions).includes(recovery.successor)) {
