@@ -1,5 +1,6 @@
 /** Decides, from a new observation, whether a step may stop or start a member. A confirmation can be hours old by then. */
-import { type Succession, supersededBy } from '../../format/succession.ts';
+import type { Succession } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { command } from '../../util/quote.ts';
 import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf, shareAddress } from './members.ts';
@@ -133,7 +134,7 @@ function undoOrJoinHint(host: string): string {
 }
 
 function isOverruled(observed: Observation, successor: string): boolean {
-  return supersededBy(observed.successions, successor) === ownClusterOf(observed).clusterId;
+  return graphOf(observed.successions).supersededBy(successor) === ownClusterOf(observed).clusterId;
 }
 
 /** The host after `--join` may only have joined too. The host of the recovery leaves last, so it has to be checked as well. */
@@ -141,7 +142,7 @@ function findRecoveringEndpoint(observed: Observation, { joining, successor }: P
   if (successor !== undefined && isOverruled(observed, successor)) return undefined;
   if (mayRecoverAt(joining.endpoint, observed, start)) return joining.endpoint;
 
-  if (successor === undefined || supersededBy(observed.successions, successor) !== undefined) return undefined;
+  if (successor === undefined || graphOf(observed.successions).isSuperseded(successor)) return undefined;
   const { lost, firstMember } = start;
   const origin = firstMember ?? observed.claims.find((each) => each.successor === successor);
   if (origin === undefined || hostOf(origin.clientUrl) === hostOf(joining.endpoint)) return undefined;
