@@ -1,5 +1,6 @@
 /** The rules about single members: which of them could form a quorum, and which the operator has declared off. */
 import { refused, usageError, type WardenError } from '../../errors.ts';
+import { isLostCluster } from '../../format/succession-graph.ts';
 import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
 import { command } from '../../util/quote.ts';
@@ -18,9 +19,8 @@ export function lostCluster({ clusterId }: Pick<OldCluster, 'clusterId'>): OldCl
   return { clusterId, members: [] };
 }
 
-/** Journals store no other mark for such a cluster than its empty member list. */
 export function lostClusterIdsOf(clusters: readonly OldCluster[]): string[] {
-  return clusters.filter(({ members }) => members.length === 0).flatMap(({ clusterId }) => clusterId ?? []);
+  return clusters.filter(isLostCluster).flatMap(({ clusterId }) => clusterId ?? []);
 }
 
 /** A member that is known only from `initial-cluster` has the ID 0. */
