@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
+import { sampleSuccession } from '../../../../test/support/backups/successions.ts';
 import type { Succession } from '../../../format/succession.ts';
 import { undoneWithNewerData } from './undone.ts';
 
-const inForce = { predecessor: 'old', successor: 'new', source: { kind: 'disk', revision: '20' } } as Succession;
+const inForce = sampleSuccession({ predecessor: 'old', successor: 'new', source: { kind: 'disk', revision: '20' } });
 const undone = { ...inForce, withdrawn: true } as const;
 
 test.each<[string, Succession, bigint, bigint, boolean]>([

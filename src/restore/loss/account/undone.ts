@@ -1,5 +1,6 @@
 /** Finds the writes of an old cluster that the stores have only in the backups of a recovery which was taken back. */
-import { type Succession, winnerOf } from '../../../format/succession.ts';
+import type { Succession } from '../../../format/succession.ts';
+import { isReversed, linkOf } from '../../../format/succession-graph.ts';
 
 /**
  * Returns those recoveries. Their backups do not count, but up to `source.revision`, they have the data of a survivor.
@@ -13,8 +14,7 @@ export function undoneWithNewerData(
   return records.filter((record) => {
     const { predecessor, source } = record;
     const reached = BigInt(source.revision);
-    const isUndone = winnerOf(record) === predecessor;
     const isPastBackups = open.some(({ clusterId, revision }) => clusterId === predecessor && revision < reached);
-    return isUndone && source.backup === undefined && isPastBackups && keptRevision < reached;
+    return isReversed(linkOf(record)) && source.backup === undefined && isPastBackups && keptRevision < reached;
   });
 }
