@@ -1,6 +1,7 @@
-/** Follows the succession records from a cluster, back and forward. */
+/** Finds the earlier recoveries that a recovery must name. */
 import { MAX_PREDECESSORS } from '../../format/claim.ts';
 import { mergeSuccessions, type Succession } from '../../format/succession.ts';
+import { graphOf } from '../../format/succession-graph.ts';
 import type { PastRebuild } from './types.ts';
 
 /** Returns the records of the recoveries that have built this cluster and its predecessors. */
@@ -20,7 +21,8 @@ export function recoveriesFollowing(clusterIds: Iterable<string>, records: reado
 /** Returns the clusters that this recovery replaces, and then those that the earlier ones have replaced. */
 export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): string[] {
   const ids = rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []);
-  const earlier = ids.flatMap((id) => recoveriesLeadingTo(id, records).toReversed());
+  const graph = graphOf(records);
+  const earlier = ids.flatMap((id) => graph.ancestryOf(id).links.toReversed());
   return [...new Set([...ids, ...earlier.map(({ predecessor }) => predecessor)])];
 }
 
@@ -29,10 +31,11 @@ export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Successi
  * that the record of its recovery has missed.
  */
 export function withRestoredOrigins({ rebuild }: PastRebuild, known: readonly Succession[], restored: readonly Succession[]): Succession[] {
-  const origins = new Set(rebuild.clusters.flatMap(({ clusterId }) => recoveriesLeadingTo(clusterId, restored)));
+  const graph = graphOf(restored);
+  const origins = new Set(rebuild.clusters.flatMap(({ clusterId }) => graph.ancestryOf(clusterId).records));
   const unknown = [...origins].filter(({ id }) => known.every((each) => each.id !== id));
   // Without its withdrawal, an undone recovery of an added cluster would become a rival.
-  const undone = unknown.length === 0 ? [] : restored.filter(({ withdrawn }) => withdrawn === true);
+  const undone = unknown.length === 0 ? [] : graph.linksIn('undone').map(({ record }) => record);
   return mergeSuccessions([...unknown, ...undone, ...known]);
 }
 
