@@ -1,6 +1,7 @@
 /**
  * A succession records that one cluster runs in place of another. It is kept in etcd and in the stores, and each copy
  * can learn more later. Copies are merged without clocks, because the two sides may disagree about the time.
+ * This is the codec; succession-graph.ts says what the records mean.
  */
 import { WardenError } from '../errors.ts';
 import { orUndefined } from '../util/fallback.ts';
@@ -103,13 +104,6 @@ export function isKnownTo(copies: readonly Succession[], succession: Succession)
   return contested === known.contested && choice === known.choice && withdrawn === known.withdrawn;
 }
 
-/** Returns the ID of the cluster that counts, or undefined while the succession is contested and no operator has chosen. */
-export function winnerOf({ predecessor, successor, contested, choice, withdrawn }: Succession): string | undefined {
-  if (withdrawn === true) return predecessor;
-  if (choice !== undefined) return choice.clusterId;
-  return contested === true ? undefined : successor;
-}
-
 /** Returns the record of a recovery during which the predecessor has kept its quorum. */
 export function asContested(succession: Succession): Succession {
   return { ...succession, contested: true };
@@ -124,33 +118,6 @@ export function asWithdrawn(succession: Succession): Succession {
 export function withChoice(succession: Succession, clusterId: string, now: Date, reason?: string): Succession {
   const why = reason === undefined ? {} : { reason: sanitizeText(reason) };
   return { ...succession, choice: { clusterId, serial: (succession.choice?.serial ?? 0) + 1, time: now.toISOString(), ...why } };
-}
-
-/**
- * Returns the records that connect this cluster to its predecessors and successors, and theirs. A restored database
- * carries the records of its source, which say nothing about a cluster with another ID.
- */
-export function successionsAround(records: readonly Succession[], clusterId: string): Succession[] {
-  const ids = new Set([clusterId]);
-  for (const known of ids)
-    for (const { predecessor, successor } of records) if (predecessor === known || successor === known) ids.add(predecessor).add(successor);
-  return records.filter(({ predecessor }) => ids.has(predecessor));
-}
-
-/**
- * Returns the cluster that runs in place of this one, after all later recoveries; undefined if this one is not superseded.
- * @param records merged, oldest first
- */
-export function supersededBy(records: readonly Succession[], clusterId: string): string | undefined {
-  const path = new Set([clusterId]);
-  for (const current of path) {
-    const winners = records.flatMap((each) => (each.predecessor === current || each.successor === current ? (winnerOf(each) ?? []) : []));
-    const next = winners.findLast((winner) => winner !== current);
-    // Damaged records could form a cycle.
-    if (next !== undefined && path.has(next)) return undefined;
-    if (next !== undefined) path.add(next);
-  }
-  return path.size === 1 ? undefined : [...path].at(-1);
 }
 
 function merge(one: Succession, other: Succession): Succession {

@@ -14,11 +14,6 @@ export function successionsOf({ facts }: Pick<Catalog, 'facts'>): Succession[] {
   return mergeSuccessions(factsOfKind(facts, 'succession').map(({ record }) => record));
 }
 
-/** Returns the IDs that the records name. */
-export function clusterIdsIn(records: readonly Succession[]): ReadonlySet<string> {
-  return new Set(records.flatMap(({ predecessor, successor }) => [predecessor, successor]));
-}
-
 /** Returns the ID of this cluster and those of its predecessors and successors. The set is empty if it has none. */
 export function relativesOf(catalog: Pick<Catalog, 'facts'>, clusterId: string): ReadonlySet<string> {
   return graphOf(successionsOf(catalog)).familyOf(clusterId).clusterIds;

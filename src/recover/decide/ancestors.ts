@@ -4,20 +4,6 @@ import { mergeSuccessions, type Succession } from '../../format/succession.ts';
 import { graphOf } from '../../format/succession-graph.ts';
 import type { PastRebuild } from './types.ts';
 
-/** Returns the records of the recoveries that have built this cluster and its predecessors. */
-export function recoveriesLeadingTo(clusterId: string | undefined, records: readonly Succession[]): Succession[] {
-  const ids = new Set([clusterId]);
-  for (const id of ids) for (const { predecessor, successor } of records) if (successor === id) ids.add(predecessor);
-  return records.filter(({ successor }) => ids.has(successor));
-}
-
-/** Returns the records of the recoveries that have replaced these clusters and their successors, even if they were undone. */
-export function recoveriesFollowing(clusterIds: Iterable<string>, records: readonly Succession[]): Succession[] {
-  const ids = new Set(clusterIds);
-  for (const id of ids) for (const { predecessor, successor } of records) if (predecessor === id) ids.add(successor);
-  return records.filter(({ predecessor }) => ids.has(predecessor));
-}
-
 /** Returns the clusters that this recovery replaces, and then those that the earlier ones have replaced. */
 export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): string[] {
   const ids = rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []);
