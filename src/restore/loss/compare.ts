@@ -8,9 +8,10 @@ import { asError } from '../../errors.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { parseFingerprint } from '../../format/fingerprint.ts';
+import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import { accountOf } from './account/account.ts';
-import { type Digests, evidenceOf } from './account/evidence.ts';
-import type { Evidence, LossAccount, Omission, OtherHistory } from './account/types.ts';
+import { compareDigests, type Digests, evidenceOf } from './account/evidence.ts';
+import type { LossAccount, Omission, OtherHistory } from './account/types.ts';
 import { encodeRevision, isRevision, mainOf, subOf } from '../../mvcc/revision.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { DataCopy, Records } from './types.ts';
@@ -42,7 +43,7 @@ export async function readAccount(
 
 /** @throws only when the signal aborts */
 export function compareCopies(kept: DataCopy, others: readonly DataCopy[], signal: AbortSignal): Promise<OtherHistory[]> {
-  return Promise.all(others.map(async (other) => ({ ...other.history, evidence: await readEvidence(kept, other, signal) })));
+  return Promise.all(others.map(async (other) => ({ ...other.history, evidence: evidenceOf(await compareCopy(kept, other, signal)) })));
 }
 
 /**
@@ -63,24 +64,24 @@ export async function readNewestFingerprints(copy: DataCopy, salt: string, signa
   }
 }
 
-async function readEvidence(kept: DataCopy, other: DataCopy, signal: AbortSignal): Promise<Evidence> {
+async function compareCopy(kept: DataCopy, other: DataCopy, signal: AbortSignal): Promise<HistoryComparison> {
   const [ours, theirs] = [kept.records, other.records];
-  if (theirs.kind === 'unreadable') return { kind: 'none', reason: theirs.reason };
-  if (ours.kind === 'unreadable') return { kind: 'none', reason: `the kept data cannot be compared: ${ours.reason}` };
+  if (theirs.kind === 'unreadable') return unknownBecause('unreadable', theirs.reason);
+  if (ours.kind === 'unreadable') return unknownBecause('unreadable', `the kept data cannot be compared: ${ours.reason}`);
   if (ours.kind === 'stored' && theirs.kind === 'stored') {
-    if (ours.branch === theirs.branch) return { kind: 'same' };
-    if (ours.salt !== theirs.salt) return { kind: 'none', reason: 'it is of another cluster' };
+    if (ours.branch === theirs.branch) return SAME_HISTORY;
+    if (ours.salt !== theirs.salt) return unknownBecause('not-compared', 'it is of another cluster');
   }
   const sample = sampleOf(kept, other);
-  if (sample === undefined) return { kind: 'none', reason: 'they have no revision in common' };
+  if (sample === undefined) return unknownBecause('no-overlap', 'they have no revision in common');
   try {
     const [ourDigests, theirDigests] = await withTimeout(COMPARE_TIMEOUT_MS, signal, (limited) =>
       Promise.all([readDigests(ours, sample, limited), readDigests(theirs, sample, limited)]),
     );
-    return evidenceOf(ourDigests, theirDigests, sample.last);
+    return compareDigests(ourDigests, theirDigests, sample.last);
   } catch (error) {
     signal.throwIfAborted();
-    return { kind: 'none', reason: `the comparison failed: ${asError(error).message}` };
+    return unknownBecause('unreadable', `the comparison failed: ${asError(error).message}`);
   }
 }
 

@@ -2,7 +2,7 @@
 import { mergeSuccessions } from '../../../src/format/succession.ts';
 import { graphOf, isReversed } from '../../../src/format/succession-graph.ts';
 import { accountOf, unreadable } from '../../../src/restore/loss/account/account.ts';
-import { type Digests, evidenceOf } from '../../../src/restore/loss/account/evidence.ts';
+import { compareDigests, type Digests, evidenceOf } from '../../../src/restore/loss/account/evidence.ts';
 import { openGenerationsOf } from '../../../src/restore/loss/account/generations.ts';
 import type { History, OtherHistory } from '../../../src/restore/loss/account/types.ts';
 import { undoneWithNewerData } from '../../../src/restore/loss/account/undone.ts';
@@ -105,7 +105,8 @@ export function showAccount(world: World, kept: Data | undefined, seen: readonly
   const others = seen.map(({ data: [data], isReadable, ...named }): OtherHistory => {
     if (!isReadable || data === undefined) return unreadable(named.kind, named.name, 'it does not respond');
     const last = revision < revisionOf(data) ? revision : revisionOf(data);
-    return { ...named, revision: String(revisionOf(data)), evidence: evidenceOf(digestsOf(kept, last), digestsOf(data, last), last) };
+    const comparison = compareDigests(digestsOf(kept, last), digestsOf(data, last), last);
+    return { ...named, revision: String(revisionOf(data)), evidence: evidenceOf(comparison) };
   });
   const { givenUp } = accountOf({ kind: 'disk', name: 'the kept data', revision: String(revision) }, others);
   for (const { name, after, until, message } of givenUp) {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { accountOf, lossLines, unreadable } from './account.ts';
-import { evidenceOf } from './evidence.ts';
+import { compareDigests, evidenceOf } from './evidence.ts';
 import { openGenerationsOf } from './generations.ts';
 import type { History, OtherHistory } from './types.ts';
 
@@ -44,11 +44,11 @@ test('certain losses come first, with their revisions and where they remain', ()
 
 test('only the end of the shorter history shows that two have not parted', () => {
   const digests = (text: string) => new Map(text.split(' ').map((digest, index) => [BigInt(index + 2), digest.split('+')]));
-  expect(evidenceOf(digests('a b'), digests('a b c'), 3n).kind).toBe('same');
-  expect(evidenceOf(digests('a b'), digests('x b'), 3n).kind).toBe('differs');
-  expect(evidenceOf(digests('a b+c'), digests('a b+x'), 3n).kind).toBe('differs');
-  expect(evidenceOf(digests('a b+c'), digests('a b'), 3n).kind).toBe('same');
-  expect(evidenceOf(digests('a b'), digests('a'), 3n).kind).toBe('none');
+  expect(evidenceOf(compareDigests(digests('a b'), digests('a b c'), 3n)).kind).toBe('same');
+  expect(evidenceOf(compareDigests(digests('a b'), digests('x b'), 3n)).kind).toBe('differs');
+  expect(evidenceOf(compareDigests(digests('a b+c'), digests('a b+x'), 3n)).kind).toBe('differs');
+  expect(evidenceOf(compareDigests(digests('a b+c'), digests('a b'), 3n)).kind).toBe('same');
+  expect(evidenceOf(compareDigests(digests('a b'), digests('a'), 3n)).kind).toBe('none');
 });
 
 test('the last accepted generation counts until a later one is accepted', () => {

@@ -14,7 +14,10 @@ export interface History {
   readonly raftIndex?: string | undefined;
 }
 
-/** How another history relates to the kept one. Equal member or cluster IDs are no evidence. */
+/**
+ * How another history relates to the kept one. Equal member or cluster IDs are no evidence. The journal of a
+ * StatefulSet stores these values, so `differs` and `none` keep their names.
+ */
 export type Evidence =
   /** Their records were compared: the longer history continues the shorter one. */
   | { readonly kind: 'same' }
