@@ -11,6 +11,7 @@ import { withMember } from '../etcd/client/member-client.ts';
 import { ownKey } from '../etcd/kv/own-keys.ts';
 import { NUL, type Range, readFirstRecords } from '../etcd/kv/pages.ts';
 import type { ClusterAccess, MemberStatus } from '../etcd/types.ts';
+import { differenceIn, type HistoryComparison, unknownBecause } from '../format/history-comparison.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
 import { keyOf, type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
@@ -19,48 +20,43 @@ import type { DataDirectory } from '../restore/from-member/inspect.ts';
 
 const SAMPLED_KEYS = 1_000;
 
-type Comparison = (records: Bucket, head: Head) => Promise<string | undefined>;
+type Compare = (records: Bucket, head: Head) => Promise<HistoryComparison>;
 
-/** @returns why they differ; undefined if they do not, or cannot be compared */
-export function compareWithBackup(
+export async function compareWithBackup(
   disk: DataDirectory,
   catalog: Catalog | undefined,
   clusterId: string | undefined,
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<HistoryComparison> {
   const backup = catalog && newestAcceptedBackup(catalog);
-  if (backup === undefined || backup.manifest.clusterId !== clusterId) return Promise.resolve(undefined);
+  if (backup === undefined || backup.manifest.clusterId !== clusterId)
+    return unknownBecause('not-compared', 'the newest backup is not of this cluster');
   const { id, manifest } = backup;
-  return compareWithFingerprints(disk, manifest.history?.records ?? [], { salt: saltOf(manifest), signal }).then(
-    (reason) => reason && `${reason} as in backup ${id}`,
-  );
+  const comparison = await compareWithFingerprints(disk, manifest.history?.records ?? [], { salt: saltOf(manifest), signal });
+  return comparison.kind === 'other' ? { kind: 'other', reason: `${comparison.reason} as in backup ${id}` } : comparison;
 }
 
-/** @returns as {@link compareWithBackup} */
 export function compareWithFingerprints(
   disk: DataDirectory,
   fingerprints: readonly string[],
   options: { readonly salt: string; readonly signal: AbortSignal },
-): Promise<string | undefined> {
-  return compareTwice(disk, options.signal, async (records, head) => {
-    const result = await compareFingerprints(fingerprints, records, head, options);
-    return result.kind === 'other' ? result.reason : undefined;
-  });
+): Promise<HistoryComparison> {
+  return compareTwice(disk, options.signal, (records, head) => compareFingerprints(fingerprints, records, head, options));
 }
 
-/** The reads are serializable, so they work without a quorum. @returns as {@link compareWithBackup} */
-export function compareWithMember(
+/** Searches only for a difference, so the result is never `same`. The reads are serializable, so they work without a quorum. */
+export async function compareWithMember(
   disk: DataDirectory,
   status: MemberStatus,
   { access, keyPrefix }: { readonly access: ClusterAccess; readonly keyPrefix: string },
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<HistoryComparison> {
   const { index, term } = disk.applied;
   // In one raft log, terms never fall.
   if (disk.log !== undefined && status.raftIndex >= BigInt(index) && status.raftTerm < BigInt(term))
-    return Promise.resolve(`it is in raft term ${status.raftTerm}, but this host has applied an entry of term ${term}`);
+    return { kind: 'other', reason: `it is in raft term ${status.raftTerm}, but this host has applied an entry of term ${term}` };
   return compareTwice(disk, signal, (records, head) =>
-    withMember(access, status.endpoint, async (client) => {
+    withMember(access, status.endpoint, async (client): Promise<HistoryComparison> => {
       const read = async (request: Parameters<typeof client.page>[0]): Promise<KeyValue[]> =>
         (await client.page({ ...request, serializable: true }, signal)).records.map(parseKeyValue);
       const identity = Buffer.from(ownKey(keyPrefix, 'identity'));
@@ -73,15 +69,16 @@ export function compareWithMember(
         if (createRevision > head.revision || status.revision < head.revision) return false;
         return found?.createRevision !== createRevision || (modRevision <= head.revision && found.modRevision !== modRevision);
       });
-      if (differing !== undefined) return `${displayKey(differing.key)} was written at other revisions`;
+      if (differing !== undefined) return { kind: 'other', reason: `${displayKey(differing.key)} was written at other revisions` };
       for (const record of [own.identity, own.newest]) {
         if (record === undefined || record.modRevision > status.revision) continue;
         // The identity key never changes. The newest record may be compacted by now, which proves nothing.
         const { key, value, modRevision } = record;
         const found = await read({ key, ...(record !== own.identity && { revision: modRevision }) }).catch(() => undefined);
-        if (found !== undefined && found[0]?.value.equals(value) !== true) return `${displayKey(key)} differs at revision ${modRevision}`;
+        if (found !== undefined && found[0]?.value.equals(value) !== true)
+          return { kind: 'other', reason: `${displayKey(key)} differs at revision ${modRevision}` };
       }
-      return undefined;
+      return unknownBecause('ambiguous', 'the sampled keys show no difference');
     }),
   );
 }
@@ -135,7 +132,11 @@ export async function withRecords<T>(
 }
 
 /** A running etcd can reuse the pages that are being read, so a difference counts only if a second read shows it too. */
-async function compareTwice({ database }: DataDirectory, signal: AbortSignal, compare: Comparison): Promise<string | undefined> {
-  const reason = await withRecords(database, signal, compare);
-  return reason !== undefined && (await withRecords(database, signal, compare)) === reason ? reason : undefined;
+async function compareTwice({ database }: DataDirectory, signal: AbortSignal, compare: Compare): Promise<HistoryComparison> {
+  const compareOnce = async (): Promise<HistoryComparison> =>
+    (await withRecords(database, signal, compare)) ?? unknownBecause('unreadable', 'a read has failed');
+  const first = await compareOnce();
+  if (first.kind !== 'other') return first;
+  const isConfirmed = differenceIn(await compareOnce()) === first.reason;
+  return isConfirmed ? first : unknownBecause('ambiguous', 'a second read does not show the same difference');
 }

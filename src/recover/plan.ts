@@ -230,8 +230,8 @@ async function compareHistories(situation: Situation, { cluster, signal }: Recov
   if (disk === undefined || own === undefined || access === undefined) return { differs: undefined };
   for (const { id, name } of current.members.filter(({ state }) => state === 'responds')) {
     const status = memberResponses.find((each) => each.status !== undefined && hex(each.status.memberId) === id)?.status;
-    const reason = status && (await compareWithMember(disk, status, { access, keyPrefix: cluster.keyPrefix }, signal));
-    if (reason !== undefined) return { differs: { member: name, reason } };
+    const comparison = status && (await compareWithMember(disk, status, { access, keyPrefix: cluster.keyPrefix }, signal));
+    if (comparison?.kind === 'other') return { differs: { member: name, reason: comparison.reason } };
   }
   return { differs: undefined };
 }

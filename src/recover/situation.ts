@@ -6,6 +6,7 @@ import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ListedMember } from '../etcd/types.ts';
+import { differenceIn } from '../format/history-comparison.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import { graphOf } from '../format/succession-graph.ts';
 import type { StoredMember } from '../mvcc/members.ts';
@@ -239,7 +240,7 @@ async function checkOwnDisk(
   return {
     revision: disk.summary.head.revision,
     isIntact: disk.log !== undefined && disk.warnings.length === 0,
-    differsFromBackup: await compareWithBackup(disk, inputs.catalog, clusterId, signal),
+    differsFromBackup: differenceIn(await compareWithBackup(disk, inputs.catalog, clusterId, signal)),
     isBackupUnconfirmed: inputs.catalog !== undefined && isNewestAcceptedUnconfirmed(inputs.catalog),
   };
 }

@@ -114,9 +114,9 @@ export const TASKS = {
     const fingerprints = await withRecords(directory?.database, signal, (records, head) =>
       takeFingerprints(records, head, { salt: FINGERPRINT_SALT, signal }),
     );
-    const differs = directory && (await compareWithBackup(directory, inputs.catalog, disk.clusterId, signal));
+    const comparison = directory && (await compareWithBackup(directory, inputs.catalog, disk.clusterId, signal));
     const isSuperseded = graphOf(storedSuccessions(context)).isSuperseded(disk.clusterId ?? '');
-    const objection = isSuperseded ? 'superseded' : differs === undefined ? undefined : 'other-history';
+    const objection = isSuperseded ? 'superseded' : comparison?.kind === 'other' ? 'other-history' : undefined;
     const memberIds = directory?.summary.members.map(({ id }) => hex(id)) ?? [];
     const volume: Volume = { kind: 'data', disk, fingerprints: fingerprints ?? [], memberIds, objection };
     return { volume, moved, before: { ...before, history: historyMarkOf(volume) } };

@@ -4,6 +4,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { probePort } from '../../etcd/cluster/port-state.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { Succession } from '../../format/succession.ts';
+import { evidenceOf } from '../../restore/loss/account/evidence.ts';
 import type { Evidence, LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
@@ -272,13 +273,13 @@ async function compareVolumes(
   if (disk === undefined) return comparisons;
   const own = await readDiskCopy(member, signal);
   for (const { name, fingerprints, disk: theirs } of others) {
-    const reason = await compareWithFingerprints(disk, fingerprints, { salt: FINGERPRINT_SALT, signal });
+    const sampled = await compareWithFingerprints(disk, fingerprints, { salt: FINGERPRINT_SALT, signal });
     const copy: DataCopy = {
       history: { kind: 'disk', name, revision: theirs.revision },
       records: { kind: 'stored', branch: name, salt: FINGERPRINT_SALT, fingerprints },
     };
     for (const { evidence } of await compareCopies(own, [copy], signal))
-      comparisons[name] = reason === undefined ? evidence : { kind: 'differs', reason };
+      comparisons[name] = sampled.kind === 'other' ? evidenceOf(sampled) : evidence;
   }
   return comparisons;
 }
