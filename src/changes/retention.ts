@@ -7,7 +7,7 @@ import { isIdentifiedAs } from '../catalog/generations/owner.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { type BaseBackup, neededBases } from '../retention/base-backups.ts';
 import { periodStart } from '../retention/period.ts';
-import { coverage, type Segment } from './segments/segments.ts';
+import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 import { firstRevision, revisionClock } from './recovery-window.ts';
 import { contestedIdsOf } from '../catalog/generations/successions.ts';
 import { foreignBackups } from '../catalog/generations/foreign.ts';
@@ -59,10 +59,33 @@ export function neededBackups(
     // After a hole in its own change log, the store needs a base that the others do not.
     const own = coverage(recorded.filter(({ stores }) => stores?.includes(store)));
     const needed = new Set([...neededBases(bases, ranges, since, stepMs), ...neededBases(bases, own, since)]);
+    const boundary = forLaterWindows && keepMs !== undefined ? boundaryBackupOf(bases, ranges, since, nowMs - keepMs) : undefined;
+    if (boundary !== undefined) needed.add(boundary.id);
     return catalog.backups
       .filter(({ id }) => needed.has(id))
       .map(({ id, asOfMs }) => ({ id, reason: `needed by changes since ${new Date(asOfMs).toISOString().slice(0, 19)}Z` }));
   });
+}
+
+/**
+ * Returns the last backup before the window, if it lies in a gap after changes that are kept only as a margin for wrong
+ * clocks. It is the base of nothing, but without it those changes would count as part of the window again, and every
+ * store would need their base.
+ * @param since the revision at the start of the margin
+ * @param startMs the start of the window
+ */
+function boundaryBackupOf(
+  bases: readonly BaseBackup[],
+  ranges: readonly RevisionRange[],
+  since: bigint,
+  startMs: number,
+): BaseBackup | undefined {
+  const boundary = bases.findLast(({ good, timeMs }) => good && timeMs <= startMs);
+  if (boundary === undefined) return undefined;
+  const { revision } = boundary;
+  const isInGap = !ranges.some(({ first, last }) => first - 1n <= revision && revision <= last);
+  const followsMargin = ranges.some(({ last }) => since <= last && last < revision);
+  return isInGap && followsMargin ? boundary : undefined;
 }
 
 /**

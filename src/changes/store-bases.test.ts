@@ -112,6 +112,24 @@ test('a backup that only shortens the replay is not copied', async () => {
   expect(await it.copyMissing()).toEqual([]);
 });
 
+test('a prune does not move the start of the window back to a base backup that a store has missed', async () => {
+  const it = recording({ disk: { keepLast: 1 }, bucket: { keepLast: 1 } }, 6);
+  it.advance(0.5, { up: [it.disk] });
+  it.advance(0.5, { up: [it.disk] });
+  // Only this backup, between two gaps, shows that the recorded changes are older than the window.
+  it.advance(0.5, { up: [it.disk], gap: true });
+  it.advance(12, { gap: true });
+  expect(await it.copyMissing()).toEqual([]);
+  await it.prune();
+  expect(it.on(it.disk)).toEqual([0, 2, 3]);
+  expect(limitsOf((await it.read()).catalog.backups, undefined)).toEqual([]);
+  expect(await it.copyMissing()).toEqual([]);
+  // It goes together with those changes.
+  for (let step = 0; step < 3; step += 1) it.advance(3);
+  await it.prune();
+  expect(it.on(it.disk).filter((number) => number < 3)).toEqual([]);
+});
+
 test('a store that lost segments is named, and keeps the base for the changes after them', async () => {
   const it = recording({ disk: { keepLast: 1 }, bucket: { keepLast: 1 } }, 168);
   it.advance(1);
