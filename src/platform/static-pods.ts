@@ -87,7 +87,7 @@ function endPods(pods: readonly string[], kill: string): Command[] {
 function holdManifest(pod: string): Command {
   const manifest = manifestPathOf(pod);
   const move = or(`[ ! -e ${quote(manifest)} ]`, command('mv', '--backup=numbered', manifest, heldPathOf(pod)));
-  return described('Move the manifest away, so that the kubelet does not start the pod again.', move);
+  return described(`Move the manifest of ${binaryOf(pod)} away, so that the kubelet does not restart it.`, move);
 }
 
 export function unparkPods(...pods: readonly string[]): Command[] {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { Block } from '../../block.ts';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
 import { ConfigError } from '../../config/load/problems.ts';
 import { WardenError } from '../../errors.ts';
@@ -59,4 +60,11 @@ describe('failures', () => {
   test('handles values that are not errors', () => {
     expect(describeFailure('text')).toMatchObject({ exitCode: 1, text: 'text' });
   });
+});
+
+test('a hint with a long command shows a block, and keeps one line in JSON', () => {
+  const hint = new Block('run `a; b`', ['run this:', '  a', '  b']);
+  const { text, json } = describeFailure(new WardenError('refused', 'no', { hint }));
+  expect(text).toBe('no\nhint: run this:\n  a\n  b');
+  expect(json).toMatchObject({ error: { hint: 'run `a; b`' } });
 });

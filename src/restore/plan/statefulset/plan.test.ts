@@ -10,7 +10,7 @@ import { partOf } from '../../../kubernetes/json.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
 import { readManifests } from '../../../kubernetes/read-manifests.ts';
 import { planRestore } from '../plan.ts';
-import { type PlanJson, type PlanStepJson, withLines } from '../../../../test/support/command-forms.ts';
+import { type PlanJson, type PlanStepJson, withBlocks, withLines } from '../../../../test/support/command-forms.ts';
 import type { PlanInput } from '../types.ts';
 import { REMOVE_SCRIPT, MOVE_ASIDE_SCRIPT } from './jobs.ts';
 import type { PlannedJob } from './types.ts';
@@ -35,6 +35,13 @@ function created(commands: readonly string[], indent = ''): Json[] {
 }
 
 describe('the steps', () => {
+  test.each([sidecarManifest(), bitnamiManifest()])('create the same Jobs as blocks and as lines (%#)', (manifest) => {
+    const { steps } = planRestore(plannedInPods(manifest));
+    const commands = steps.filter(({ name }) => ['read-backup', 'restore', 'clean-up'].includes(name)).flatMap((step) => step.commands);
+    expect(created(withLines(commands))).toHaveLength(7);
+    expect(created(withBlocks(commands), '    ')).toEqual(created(withLines(commands)));
+  });
+
   test('delete a leader key from inside a pod, without a flag that its environment has too', () => {
     const stepsFor = (env: string): readonly PlanStepJson[] =>
       planOf(plannedInPods(bitnamiManifest({ env }), {}, { keysToDelete: ['/app/leader'] })).steps;
