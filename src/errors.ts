@@ -1,5 +1,5 @@
 /** All error codes, with the exit code of a command that fails with them. Scripts and alerts match on the codes: never rename one. */
-import { Block, lineOf, type Note } from './block.ts';
+import { Block, lineOf, type Note } from './step.ts';
 export const ERRORS = {
   failed: { exit: 1, meaning: 'unexpected error; the message names the cause' },
   usage: { exit: 2, meaning: 'the command line is invalid' },

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { lineOf } from '../block.ts';
+import { lineOf } from '../step.ts';
 import { recordedOutput } from '../../test/support/recorded-output.ts';
 import { plannedInput, plannedSource, FULL_CONTENT } from '../../test/support/restore/restore-plans.ts';
 import { OPTIONS } from '../config/options/table.ts';

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Command } from '../block.ts';
+import type { Command } from '../step.ts';
 import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { command } from '../util/quote.ts';

@@ -5,7 +5,7 @@
  * Each is one `sh -ec`: it stops at its first error, works after `sudo`, and does nothing if only a part of it is pasted.
  */
 import { join } from 'node:path/posix';
-import type { Command } from '../block.ts';
+import type { Command } from '../step.ts';
 import { hex } from '../etcd/ids.ts';
 import { varintBytes } from '../mvcc/protobuf.ts';
 import { quote } from '../util/quote.ts';

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { screenLinesOf } from '../block.ts';
+import { screenLinesOf } from '../step.ts';
 import { type PlatformName, PLATFORM_TABLE } from './platform-table.ts';
 
 const SETTINGS = [{ flag: 'quota-backend-bytes', value: '4294967296' }];

@@ -1,7 +1,6 @@
 /** Defines how each platform stops, starts, configures and locates etcd. All manual steps for operators are built from this table. */
-import type { Command } from '../block.ts';
 import { command } from '../util/quote.ts';
-import type { Step } from '../step.ts';
+import type { Command, Step } from '../step.ts';
 import { described, sequence } from '../util/script.ts';
 import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
 import type { NewSetting } from './settings.ts';

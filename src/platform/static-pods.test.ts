@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { screenLinesOf } from '../block.ts';
+import { screenLinesOf } from '../step.ts';
 import { withBlocks } from '../../test/support/command-forms.ts';
 import { changeHostPath, heldPathOf, stopPods, unparkPods } from './static-pods.ts';
 

@@ -3,7 +3,7 @@
  * partially written files.
  */
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import type { Command } from '../block.ts';
+import type { Command } from '../step.ts';
 import { command, quote } from '../util/quote.ts';
 import { described, enclosed, group, loop, or, pipe } from '../util/script.ts';
 import { waitForApiServer } from './wait-commands.ts';

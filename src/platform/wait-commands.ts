@@ -1,5 +1,5 @@
 /** Builds printed commands that wait. Each has a deadline, and needs only a shell and coreutils. */
-import type { Command } from '../block.ts';
+import type { Command } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { described, loop, runBy } from '../util/script.ts';
 

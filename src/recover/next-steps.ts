@@ -1,11 +1,10 @@
 /** The steps that are left to the operator after a recovery. Pure. */
-import { noteWith } from '../block.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
 import { deleteKeysSteps, etcdctlOnHost } from '../restore/plan/delete-keys.ts';
 import { NEWER_OBJECTS_NOTE, restartCaches } from '../restore/plan/restart-caches.ts';
 import { hostOf } from '../restore/plan/shell.ts';
-import { type Step, WHERE_PHRASES } from '../step.ts';
+import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { shortList } from '../util/plural.ts';
 import { sequence } from '../util/script.ts';

@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { expect, test } from 'vitest';
-import { lineOf } from '../block.ts';
+import { lineOf } from '../step.ts';
 import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
 import { resolveLocation } from './build/directory/location.ts';
 import { findRollbacks } from './rollback.ts';

@@ -6,7 +6,7 @@
  *     etcd.before-restore-T3   restored; never used     skipped, because its backup has the same data
  */
 import { basename, join } from 'node:path';
-import type { Command } from '../block.ts';
+import type { Command } from '../step.ts';
 import { formerNameOf, moveReasonOf, stampOf } from '../data-dir/moved-away.ts';
 import { listSetAside } from '../data-dir/set-aside.ts';
 import { readAttempts, type SetAsideData } from '../platform/attempts/read.ts';

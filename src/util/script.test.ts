@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { withBlocks } from '../../test/support/command-forms.ts';
 import { type Random, seeded } from '../../test/support/random.ts';
-import { Block, type Command, lineOf, noteWith } from '../block.ts';
+import { Block, type Command, lineOf, noteWith } from '../step.ts';
 import { command } from './quote.ts';
 import { and, described, enclosed, group, ifThen, loop, or, pipe, prefixed, runBy, sequence, subshell, withInput } from './script.ts';
 

@@ -11,7 +11,7 @@
  * No line of a block but the last completes the command. A shell therefore reads all of it before it runs anything, so
  * ssh or kubectl cannot consume the rest of a paste. Blocks are indented with spaces, because a pasted tab completes.
  */
-import { Block, type Command, lineOf } from '../block.ts';
+import { Block, type Command, lineOf } from '../step.ts';
 import { inQuotes, quote } from './quote.ts';
 
 /** A command of up to this many characters stays on one line. */

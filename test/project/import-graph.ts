@@ -60,7 +60,6 @@ const PLAIN_FILES = new Set([
   'util/yaml-errors.ts',
   'util/quote.ts',
   'util/script.ts',
-  'block.ts',
   'step.ts',
   'format/claim.ts',
   'format/fingerprint.ts',

@@ -1,5 +1,5 @@
 /** Replaces each block in a plan or a step with the text of one of its two forms. */
-import { Block, screenLinesOf } from '../../src/block.ts';
+import { Block, screenLinesOf } from '../../src/step.ts';
 import type { PlanStep, RestorePlan } from '../../src/restore/plan/types.ts';
 
 export type WithTexts<T> = T extends Block

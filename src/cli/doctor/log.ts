@@ -1,7 +1,6 @@
 /** Implements `doctor --log`, which analyzes an etcd log. It needs neither etcd nor a store. */
 import { createReadStream, statSync } from 'node:fs';
 import { addAbortSignal, type Readable } from 'node:stream';
-import { lineOf } from '../../block.ts';
 import { readFailure } from '../../config/load/file-access.ts';
 import { count, times } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
@@ -16,7 +15,7 @@ import type { Names } from '../../doctor/log/names.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { quote } from '../../util/quote.ts';
-import type { Step } from '../../step.ts';
+import { lineOf, type Step } from '../../step.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';

@@ -1,6 +1,6 @@
 /** Implements `member replace`. */
 import { resolve } from 'node:path';
-import { lineOf } from '../../block.ts';
+import { lineOf } from '../../step.ts';
 import { completeCommand, withCommands } from '../../doctor/advice/commands.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';

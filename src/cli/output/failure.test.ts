@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Block } from '../../block.ts';
+import { Block } from '../../step.ts';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
 import { ConfigError } from '../../config/load/problems.ts';
 import { WardenError } from '../../errors.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { bitnamiManifest, plannedInPods, sidecarManifest } from '../../../test/support/kubernetes/statefulsets.ts';
 import { plannedInput, plannedPeers, plannedSource } from '../../../test/support/restore/restore-plans.ts';
-import { Block, type Command } from '../../block.ts';
+import { Block, type Command } from '../../step.ts';
 import { rancherReplacement } from '../../member/replace/rancher.ts';
 import { moveDataCommand } from '../../member/replace/step-text.ts';
 import { setAsideClusterCommand, swapCommand } from '../../platform/data-commands.ts';

@@ -1,6 +1,5 @@
 /** Prints steps. Commands are never wrapped, so that they can be copied. */
-import { type Command, type Note, screenLinesOf } from '../../block.ts';
-import { locationSuffix, memberNameOf, type Step } from '../../step.ts';
+import { type Command, locationSuffix, memberNameOf, type Note, screenLinesOf, type Step } from '../../step.ts';
 import { indented, render, type Text, verbatim } from './text.ts';
 
 const INDENT = 3;

@@ -1,5 +1,5 @@
 /** The screen before a recovery: what was found, which data is used, and what is lost. */
-import { lineOf } from '../../block.ts';
+import { lineOf } from '../../step.ts';
 import type { Proposal } from '../../recover/assess.ts';
 import { othersOf, ownClusterOf } from '../../recover/decide/members.ts';
 import { hasApiServer } from '../../recover/decide/order.ts';

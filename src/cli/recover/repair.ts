@@ -1,5 +1,5 @@
 /** Confirms and runs the repair of this host's member, in a cluster that has a quorum. */
-import { lineOf } from '../../block.ts';
+import { lineOf } from '../../step.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';

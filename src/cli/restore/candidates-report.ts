@@ -1,5 +1,4 @@
 /** Formats the candidates from which lost data could be restored, as text and JSON. */
-import { noteWith } from '../../block.ts';
 import { memberText } from '../../util/names.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -11,7 +10,7 @@ import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import { rankSources } from '../../restore/candidates/rank.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
-import { type Step, stepJson } from '../../step.ts';
+import { noteWith, type Step, stepJson } from '../../step.ts';
 import { stepsText } from '../output/steps.ts';
 import { table } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';

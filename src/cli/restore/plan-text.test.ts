@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { screenLinesOf } from '../../block.ts';
+import { screenLinesOf } from '../../step.ts';
 import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from '../../restore/plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../../restore/plan/types.ts';

@@ -1,5 +1,5 @@
 /** Formats a restore plan. Commands are never wrapped, so that they can be copied. */
-import { screenLinesOf } from '../../block.ts';
+import { screenLinesOf } from '../../step.ts';
 import { clusterText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { leftOutText } from '../../restore/plan/notes.ts';

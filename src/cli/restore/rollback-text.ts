@@ -1,5 +1,5 @@
 /** Formats the way back from a restore: stop, swap and start. */
-import { type Command, lineOf } from '../../block.ts';
+import { type Command, lineOf } from '../../step.ts';
 import { stampText } from '../../data-dir/moved-away.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import type { Rollback } from '../../restore/rollback.ts';

@@ -1,7 +1,6 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
-import type { Command, Note } from '../../block.ts';
 import { command } from '../../util/quote.ts';
-import type { Step } from '../../step.ts';
+import type { Command, Note, Step } from '../../step.ts';
 
 /**
  * @param present the flags that the command has already

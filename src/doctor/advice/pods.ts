@@ -1,12 +1,11 @@
 /** Advice for members that are pods of a StatefulSet. */
-import { noteWith } from '../../block.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { strayOf } from '../../etcd/cluster/presence.ts';
 import type { Member } from '../../etcd/types.ts';
 import { setAsideClusterCommand } from '../../platform/data-commands.ts';
 import { DATA_DIR_VARIABLE, podWithPeerUrl, START_GUARD, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
-import type { Step } from '../../step.ts';
+import { noteWith, type Step } from '../../step.ts';
 import { and, described, loop, prefixed } from '../../util/script.ts';
 import { recoverPodsStep } from './recover.ts';
 import type { AdviceFacts } from './types.ts';

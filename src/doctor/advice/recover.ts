@@ -1,11 +1,10 @@
 /** Advice for a cluster that only a restore can bring back. */
-import { lineOf } from '../../block.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
 import { mayRecover } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { describeSource, isSurvivor } from '../../restore/candidates/rank.ts';
-import type { Step } from '../../step.ts';
+import { lineOf, type Step } from '../../step.ts';
 import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import type { Adviser, AdviceFacts } from './types.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { lineOf } from '../../block.ts';
+import { lineOf } from '../../step.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { podMember, sidecarPod } from '../../../test/support/kubernetes/sidecar-pods.ts';
 import type { Member } from '../../etcd/types.ts';

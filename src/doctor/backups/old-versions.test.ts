@@ -1,6 +1,6 @@
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import { describe, expect, test } from 'vitest';
-import { lineOf } from '../../block.ts';
+import { lineOf } from '../../step.ts';
 import { storeConfig } from '../../../test/support/stores/s3-gateway.ts';
 import { evaluateVersioning, removesOldVersions } from './old-versions.ts';
 

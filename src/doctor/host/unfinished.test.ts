@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import type { OpenJournal } from '../../platform/attempts/journals.ts';
 import { hasChangedHost, unfinishedFinding } from './unfinished.ts';
 

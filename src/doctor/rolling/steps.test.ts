@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type Command, lineOf } from '../../block.ts';
+import { type Command, lineOf } from '../../step.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';

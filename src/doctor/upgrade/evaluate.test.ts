@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/etcd/membership.ts';
 import type { JobContext } from '../../context.ts';

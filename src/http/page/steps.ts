@@ -1,5 +1,4 @@
-import { type Note, screenLinesOf } from '../../block.ts';
-import { memberNameOf, type Step, wherePrefix } from '../../step.ts';
+import { memberNameOf, type Note, screenLinesOf, type Step, wherePrefix } from '../../step.ts';
 import { commands, html, prose, type Html } from './html.ts';
 import { capitalize } from '../../util/capitalize.ts';
 

@@ -1,5 +1,5 @@
 /** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
-import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../block.ts';
+import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../step.ts';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { lineOf } from '../../block.ts';
+import { lineOf } from '../../step.ts';
 import { CLUSTER, memberView, clusterViewOf, type MemberOverrides } from '../../../test/support/etcd/membership.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import type { DataState } from '../../data-dir/data-dir.ts';

@@ -1,5 +1,5 @@
 /** Descriptions of the steps of a replacement. */
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';

@@ -1,4 +1,4 @@
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Launch } from '../instances/types.ts';
 import type { FileEdit, SettingChange } from './settings-text.ts';

@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import { createCa } from '../../../test/support/network/certificates.ts';
 import { checkEndpoint, waitForApiServer } from './api-server.ts';
 import { endpointUrlOf } from './client.ts';

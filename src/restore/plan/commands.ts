@@ -1,6 +1,6 @@
 /** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
 import { dirname } from 'node:path';
-import { type Command, noteWith } from '../../block.ts';
+import { type Command, noteWith } from '../../step.ts';
 import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { setAsideCommand, swapCommand } from '../../platform/data-commands.ts';

@@ -1,5 +1,5 @@
 /** Builds the steps that prove that each host can do its part, before etcd is stopped. */
-import { type Note, noteWith } from '../../block.ts';
+import { type Note, noteWith } from '../../step.ts';
 import { PREFER_CONFIG } from '../../config/load/default-file.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { and, pipe } from '../../util/script.ts';

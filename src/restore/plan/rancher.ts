@@ -6,7 +6,7 @@
  * Sources: pkg/cli/server, pkg/etcd and pkg/nodepassword of k3s, on which RKE2 is built (about 1.32), and the
  * documentation of both (`etcd-snapshot`, `backup_restore`).
  */
-import { noteWith } from '../../block.ts';
+import { noteWith } from '../../step.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { beforeRestoreSuffix, exportedFile, exportToStagingDir, needsCopyToHosts, receiveOn, sourceCommand } from './commands.ts';
 import { setAsideCommand } from '../../platform/data-commands.ts';

@@ -2,12 +2,11 @@
  * Chooses the steps that remain after a restore, and shortens them to one screen. The commands are those of the plan.
  * Its explanations, and whatever does not apply to this host, are left out. This module is pure.
  */
-import type { Command } from '../../block.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
 import { RESTART_KUBELET } from '../../platform/static-pods.ts';
-import type { Step } from '../../step.ts';
+import type { Command, Step } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
 import { described, sequence } from '../../util/script.ts';
 import { settingsToChange } from './changed-settings.ts';

@@ -1,5 +1,5 @@
 /** Builds the commands before and after the swap of a rollback. This module is pure. */
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
 import { killPods, unparkPods } from '../../platform/static-pods.ts';
 import { described, sequence } from '../../util/script.ts';

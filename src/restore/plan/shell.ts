@@ -1,5 +1,5 @@
 /** Builds the commands of a plan, which operators paste into a POSIX shell. */
-import type { Command } from '../../block.ts';
+import type { Command } from '../../step.ts';
 import { quote } from '../../util/quote.ts';
 import { runBy } from '../../util/script.ts';
 

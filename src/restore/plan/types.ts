@@ -1,5 +1,4 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
-import type { Command, Note } from '../../block.ts';
 import type { ConnectionSettings } from '../../etcd/client/etcdctl.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
@@ -8,7 +7,7 @@ import type { ContainerNetwork, Directories } from '../../platform/instances/typ
 import type { Setting, UsedSettings } from '../../platform/settings.ts';
 import type { Platform } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
-import type { Step } from '../../step.ts';
+import type { Command, Note, Step } from '../../step.ts';
 import type { BuilderChoice, BuildRequest, BuildTarget, EtcdMinor } from '../build/types.ts';
 import type { Replacement } from '../membership/types.ts';
 import type { PlannedJob } from './statefulset/types.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { type Command, lineOf } from '../../../src/block.ts';
+import { type Command, lineOf } from '../../../src/step.ts';
 import { indentedCommands } from '../../../src/cli/output/steps.ts';
 import { render } from '../../../src/cli/output/text.ts';
 import { swapCommand } from '../../../src/platform/data-commands.ts';

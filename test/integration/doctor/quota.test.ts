@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Command } from '../../../src/block.ts';
+import type { Command } from '../../../src/step.ts';
 import { readTrustedCatalog } from '../../../src/catalog/load.ts';
 import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import type { CheckReport, Finding, DoctorState } from '../../../src/doctor/types.ts';

@@ -6,7 +6,7 @@
  * Flux, `spec.suspend`. Flux reverts changes made
  * with kubectl, unless they use the field manager of the Flux CLI.
  */
-import type { Command } from '../../../block.ts';
+import type { Command } from '../../../step.ts';
 import { isObject, textOf } from '../../../kubernetes/json.ts';
 import type { KubernetesObject } from '../../../kubernetes/objects.ts';
 import { command } from '../../../util/quote.ts';

@@ -1,5 +1,5 @@
 /** Builds the commands that create Jobs. Their YAML can be pasted with any indentation. */
-import type { Command } from '../../../block.ts';
+import type { Command } from '../../../step.ts';
 import { textOf } from '../../../kubernetes/json.ts';
 import type { Job } from '../../../kubernetes/objects.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';

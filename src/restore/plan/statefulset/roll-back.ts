@@ -2,7 +2,7 @@
  * Builds the commands that put the old data of each volume back. Only its restore Job knows where that data is, so a
  * second Job runs the line from the log of the first.
  */
-import type { Command } from '../../../block.ts';
+import type { Command } from '../../../step.ts';
 import { enclosed, loop, pipe } from '../../../util/script.ts';
 import { createCommands, nameOfJob, waitCommand } from './job-commands.ts';
 import { type JobPlan, restoreJobName, ROLLBACK_VARIABLE, rollbackJob } from './jobs.ts';

@@ -1,11 +1,10 @@
 /** Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster. */
-import { type Command, noteWith } from '../../../block.ts';
 import { isObject, textOf } from '../../../kubernetes/json.ts';
 import type { Job } from '../../../kubernetes/objects.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
 import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
-import { WHERE_PHRASES } from '../../../step.ts';
+import { type Command, noteWith, WHERE_PHRASES } from '../../../step.ts';
 import { plural } from '../../../util/plural.ts';
 import { deleteKeysSteps } from '../delete-keys.ts';
 import { step } from '../step.ts';
