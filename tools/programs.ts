@@ -104,7 +104,7 @@ export const PROVIDED_BY: Partial<Record<OtherCommand, string>> = {
 export function program(command: EtcdCommand, minor: EtcdMinor): string;
 export function program(command: OtherCommand): string;
 export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor): string {
-  const name = minor === undefined ? (PROVIDED_BY[command as OtherCommand] ?? command) : `etcd-${minor}`;
+  const name = minor === undefined ? (PROVIDED_BY[command as OtherCommand] ?? command) : nameOfEtcd(minor);
   assertDeclared(name);
   const path = readManifest()[name]?.paths[command];
   if (path !== undefined) return path;
@@ -112,9 +112,29 @@ export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor):
   throw new Error(`${command}${minor === undefined ? '' : ` ${minor}`} is not set up; run: node tools/setup.cjs ${name}`);
 }
 
+/** Returns the minor version of `etcd-any`, which is the host's or its distribution's etcd. Such an etcd may lack etcdutl. */
+export function minorOfAnyEtcd(): EtcdMinor {
+  assertDeclared('etcd-any');
+  const version = readManifest()['etcd-any']?.version;
+  if (version === undefined) throw new Error('etcd is not set up; run: node tools/setup.cjs etcd-any');
+  const minor = ETCD_MINORS.find((each) => version.startsWith(`${each}.`));
+  if (minor !== undefined) return minor;
+  throw new Error(`the tests do not know etcd ${version}; add a directory with etcd ${NEWEST_STABLE_MINOR} to ETCD_WARDEN_TOOLS`);
+}
+
+function nameOfEtcd(minor: EtcdMinor): string {
+  const usesAnyEtcd = readDeclared()?.includes('etcd-any') === true;
+  return usesAnyEtcd && minor === minorOfAnyEtcd() ? 'etcd-any' : `etcd-${minor}`;
+}
+
+/** Returns the binaries that the running test file declares, or undefined outside of tests. */
+function readDeclared(): readonly string[] | undefined {
+  return process.env['ETCD_WARDEN_NAMED']?.split(' ').filter(Boolean);
+}
+
 /** Fails even if the binary is set up, because it would be missing on a fresh host. */
 function assertDeclared(name: string): void {
-  const declared = process.env['ETCD_WARDEN_NAMED']?.split(' ').filter(Boolean);
+  const declared = readDeclared();
   if (declared !== undefined && !expandPrograms(declared).includes(name)) throw new Error(undeclaredMessage(name, declared));
 }
 

@@ -23,7 +23,7 @@ const USAGE = `usage: node tools/setup.cjs [${Object.keys(MODES).join('|')}|PROG
 
   unit    the locked packages and the pinned Node
   demo    the same, and one etcd; with --s3 VersityGW too
-  core    the same as unit, and what \`npm test\` runs: etcd 3.6 and VersityGW
+  core    the same as unit, and what \`npm test\` runs: the distribution's etcd, and VersityGW
   test    the same as unit, and every binary that the integration tests run
   nodes   the same as unit, and what a kubeadm cluster of test nodes runs
   stores  the same as unit, and MinIO, Garage and SeaweedFS, which the store tests run

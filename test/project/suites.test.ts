@@ -22,10 +22,10 @@ test('npm test and test:slow together run each integration test file once, excep
   expect([...selected, ...extended].toSorted()).toEqual(listFiles(['--project', 'integration']).toSorted());
 });
 
-test('npm test builds only one etcd and one S3 server', () => {
+test("npm test needs only the distribution's etcd and one S3 server", () => {
   const declared = CORE_FILES.flatMap((path) => declaredPrograms(readFileSync(join(ROOT, path), 'utf8')));
   expect(new Set(declared)).toEqual(new Set(MODES.core));
-  expect(MODES.core).toEqual(['etcd-3.6', 'versitygw']);
+  expect(MODES.core).toEqual(['etcd-any', 'versitygw']);
 });
 
 test('each node test of test:slow exists', () => {

@@ -50,7 +50,7 @@ const PROGRAMS = {
     install: 'etcd 3.4',
   },
   ...Object.fromEntries(['3.5', '3.6', '3.7', '3.8'].map((minor) => [`etcd-${minor}`, etcd(minor)])),
-  // The demo can use the distribution's etcd. Ubuntu 22.04 has 3.3, so one is built there.
+  // The demo and `npm test` use the distribution's etcd. Ubuntu 22.04 has 3.3, so one is built there.
   'etcd-any': {
     commands: ['etcd', 'etcdctl'],
     oldest: '3.4',
@@ -258,7 +258,7 @@ const TESTED = [
 const MODES = {
   unit: [],
   demo: ['one-etcd'],
-  core: ['etcd-3.6', 'versitygw'],
+  core: ['etcd-any', 'versitygw'],
   test: TESTED,
   nodes: ['ip', 'busybox', 'containerd', 'etcd-3.6', 'etcd-3.7', 'versitygw', 'age', 'helm', 'kube-apiserver', 'kubeadm', 'coredns'],
   stores: ['minio', 'garage', 'seaweedfs'],

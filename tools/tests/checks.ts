@@ -25,26 +25,13 @@ export interface Check {
   needs?: string;
 }
 
-/** These integration tests prove the everyday job. They may run only the binaries of the setup mode `core`. */
-export const CORE_FILES = [
-  'backup/several-stores',
-  'changes/each-store',
-  'changes/restore',
-  'cli/backup',
-  'cli/maintenance',
-  'daemon/daemon',
-  'daemon/damage-soak',
-  'daemon/drill',
-  'daemon/once',
-  'doctor/backups',
-  'http/daemon',
-  'http/healthcheck',
-  'maintenance/quota',
-  'restore/elsewhere',
-  'restore/plan',
-  'store/local-conformance',
-  'store/s3-conformance',
-].map((name) => `test/integration/${name}.test.ts`);
+/**
+ * These integration tests prove the everyday job. They may run only the binaries of the setup mode `core`, so that the
+ * first `npm test` builds no etcd.
+ */
+export const CORE_FILES = ['everyday', 'http/daemon', 'http/healthcheck', 'store/local-conformance', 'store/s3-conformance'].map(
+  (name) => `test/integration/${name}.test.ts`,
+);
 
 /** Only `npm run test:all` runs these slow files. Each comment names the tests that cover the main case in CI. */
 export const EXTENDED_FILES = [
@@ -116,7 +103,7 @@ export const SHORT_NODES_FILES = [
 /** The summary of a suite names what it has left out. */
 export const LEFT_OUT: Record<Suite, string[]> = {
   quick: [
-    'npm run test:slow   faults, other etcd versions, Azure, packages, the chart, alerts, and real nodes (as root)',
+    'npm run test:slow   each command in depth, faults, other etcd versions, Azure, packages, the chart, alerts, and real nodes (as root)',
     'npm run test:all    everything, with every etcd version, more S3 servers, and all tests on real nodes',
   ],
   slow: [
