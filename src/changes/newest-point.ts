@@ -1,6 +1,6 @@
 /** Finds the newest data that the stores have of one history. Pure. */
 import { newestFor } from '../catalog/choice/selectors.ts';
-import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import { coverage, type Segment } from './segments/segments.ts';
 
 export interface NewestPoint {
@@ -8,11 +8,6 @@ export interface NewestPoint {
   readonly revision: string;
   /** The arguments of `recover` and `restore` that name it. */
   readonly args: readonly string[];
-}
-
-/** Whether a backup shows what its cluster had, even if it was never verified. */
-export function holdsHistory(backup: Backup): boolean {
-  return !isImported(backup) && backup.suspect === undefined && backup.behind === undefined && backup.state !== 'damaged';
 }
 
 /** The cluster may be superseded. */

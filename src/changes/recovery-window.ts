@@ -79,11 +79,6 @@ export function recoveryWindow({ backups, generations }: Listed, segments: reado
   };
 }
 
-/** Whether `--at` may choose the backup. The others are used only by their ID. */
-export function isChosenByTime(backup: Backup): boolean {
-  return !isImported(backup) && backup.supersededBy === undefined && backup.emptiedAfter === undefined;
-}
-
 /** A range in which every point from `first` to `last` can be restored. */
 interface RestorableRange {
   readonly first: TimedRevision;
@@ -118,11 +113,6 @@ function restorableRangesOf(generationId: string, backups: readonly Backup[], se
       recorded: inside.some(({ recorded }) => recorded),
     };
   });
-}
-
-/** Whether the change log can be applied on top of the backup. */
-export function isBase({ suspect, copies }: Pick<Backup, 'suspect' | 'copies'>): boolean {
-  return suspect === undefined && copies.some(({ verified }) => verified);
 }
 
 /** Returns the first revision in the backup's own history. etcd still has the state at the compacted revision itself. */
