@@ -7,33 +7,37 @@ import { SHARED } from '../support/nodes/network.ts';
 import { recover, untilWaiting } from '../support/nodes/recovery.ts';
 import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
-import { buildCommit, LAST_RELEASE } from '../support/releases.ts';
+import { buildCommit, LAST_RELEASE, RELEASE_1_6 } from '../support/releases.ts';
 import { temporaryDirectory } from '../support/watchdog.ts';
 
 const LAST = { executable: `${SHARED}/last/bin/etcd-warden` };
+const OLDER = { executable: `${SHARED}/older/bin/etcd-warden` };
 const STORE = ['--from', '/var/store'];
 
 let site: Site;
 beforeAll(async () => {
   site = await startSite();
-  const executable = await buildCommit(LAST_RELEASE, temporaryDirectory('release'));
-  await site.network.copyIn(dirname(dirname(executable)), `${SHARED}/last`);
+  for (const [name, commit] of Object.entries({ last: LAST_RELEASE, older: RELEASE_1_6 })) {
+    const executable = await buildCommit(commit, temporaryDirectory('release'));
+    await site.network.copyIn(dirname(dirname(executable)), `${SHARED}/${name}`);
+  }
 });
 afterEach(async () => void (await Promise.all((await Host.poweredOn(site.network)).map((host) => host.powerOff()))));
 afterAll(() => site.stop());
 
-/** The key is `saved` in the backup of `source`, and `original` in the cluster. */
+/** The key is `saved` in the backup of `source`, which all three releases must read, and `original` in the cluster. */
 async function start(...names: string[]): Promise<{ victim: Victim; source: string[] }> {
   const victim = await startVictim(site, names, '3.6');
   const [host] = victim.hosts;
   await victim.etcd.etcdctl(host, 'put', 'key', 'saved');
-  const { id } = JSON.parse(await host.sh(`${LAST.executable} backup --json --to /var/store`));
+  const { id } = JSON.parse(await host.sh(`${OLDER.executable} backup --json --to /var/store`));
   await victim.etcd.etcdctl(host, 'put', 'key', 'original');
   return { victim, source: [id, ...STORE] };
 }
 
 test.each([
   ['an upgrade', 'up', LAST, {}],
+  ['an upgrade from 1.6.0', 'older', OLDER, {}],
   ['a downgrade', 'down', {}, LAST],
 ])('after %s, an interrupted recovery can be undone, or finished and then undone', async (_, name, before, after) => {
   const { victim, source } = await start(name);
@@ -49,17 +53,20 @@ test.each([
   expect(await victim.read(host, 'key')).toBe('original');
 });
 
-test('a recovery and a join of the last release are finished after an upgrade, while a third host keeps that release', async () => {
-  const { victim, source } = await start('m1', 'm2', 'm3');
+test.each([
+  ['the last release', ['m1', 'm2', 'm3'], LAST],
+  ['1.6.0', ['o1', 'o2', 'o3'], OLDER],
+])('a recovery and a join of %s are finished after an upgrade, while a third host keeps that release', async (_, names, release) => {
+  const { victim, source } = await start(...names);
   const [first, second, third] = victim.hosts;
   const join = ['--join', first.address];
   const upgrade = async (host: Host, args: string[], crashAt: string): Promise<void> => {
-    await recover(host, args, { ...LAST, crashAt });
+    await recover(host, args, { ...release, crashAt });
     await recover(host, args);
   };
   await Promise.all([
     upgrade(first, source, 'recover-configure'),
-    untilWaiting(first).then(() => Promise.all([upgrade(second, join, 'recover-wait'), recover(third, join, LAST)])),
+    untilWaiting(first).then(() => Promise.all([upgrade(second, join, 'recover-wait'), recover(third, join, release)])),
   ]);
-  expect([await victim.listVoters(first), await victim.read(second, 'key')]).toEqual([['m1', 'm2', 'm3'], 'saved']);
+  expect([await victim.listVoters(first), await victim.read(second, 'key')]).toEqual([names, 'saved']);
 });

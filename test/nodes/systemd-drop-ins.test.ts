@@ -7,10 +7,9 @@ import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
-import { buildCommit } from '../support/releases.ts';
+import { buildCommit, RELEASE_1_6 } from '../support/releases.ts';
 import { temporaryDirectory } from '../support/watchdog.ts';
 
-const RELEASE_1_6 = '7df86024';
 const OLD = `${SHARED}/old/bin/etcd-warden`;
 const DATA = '/var/lib/etcd/default';
 /** Test hosts have no block devices. To systemd, a loop of links is like a failed disk: an error other than ENOENT. */

@@ -7,8 +7,10 @@ const ROOT = join(import.meta.dirname, '../..');
 
 /** 0.1.0 */
 export const FIRST_RELEASE = 'eb648394';
-/** 1.6.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
-export const LAST_RELEASE = '7df86024';
+/** Its `init` wrote harmful drop-ins, and its backups and journals lack what 1.7.0 has added. */
+export const RELEASE_1_6 = '7df86024';
+/** 1.7.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
+export const LAST_RELEASE = 'cc85539d';
 
 /** @param path relative to the root of the repository */
 export async function readFromCommit(commit: string, path: string): Promise<string> {

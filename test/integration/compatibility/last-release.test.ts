@@ -1,23 +1,26 @@
-// @programs etcd-3.6
+// @programs etcd-3.6 versitygw
 /**
  * The last release and today's code take turns on one host, with the same configuration, state directory, store and
- * etcd. Each test runs as an upgrade and as a downgrade: `before` writes, and `after` takes over. Only the CLI is used.
+ * etcd. Each test runs as an upgrade and as a downgrade: `before` writes, and `after` takes over. Only the CLI writes.
+ * `npm run test:all` also runs them as an upgrade from 1.6.0.
  */
-import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
+import { variants } from '../../../tools/programs.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { freePorts, until } from '../../support/processes.ts';
-import { buildCommit, LAST_RELEASE } from '../../support/releases.ts';
+import { buildCommit, LAST_RELEASE, RELEASE_1_6 } from '../../support/releases.ts';
 import { runWarden, startWarden, WARDEN, type WardenResult } from '../../support/run-warden.ts';
+import { startGateway } from '../../support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-type Release = 'last' | 'today';
+type Release = '1.6.0' | 'last' | 'today';
 type Settings = Readonly<Record<string, unknown>>;
 
 interface Verdict {
@@ -41,12 +44,17 @@ interface Listed {
 
 const QUOTA = 16 * 2 ** 20;
 const root = temporaryDirectory('last-release');
-const executables: Record<Release, string> = { today: WARDEN, last: '' };
+const executables: Record<Release, string> = { today: WARDEN, last: '', '1.6.0': '' };
 let encryptedAndSigned: Settings;
 
 beforeAll(async () => {
-  mkdirSync(join(root, 'release'));
-  executables.last = await buildCommit(LAST_RELEASE, join(root, 'release'));
+  for (const [release, commit] of [
+    ['last', LAST_RELEASE],
+    ['1.6.0', RELEASE_1_6],
+  ] as const) {
+    mkdirSync(join(root, release));
+    executables[release] = await buildCommit(commit, join(root, release));
+  }
   const identity = await generateIdentity();
   encryptedAndSigned = {
     encryption: { recipients: [await identityToRecipient(identity)], identityFile: writeSecret('identity', identity) },
@@ -161,11 +169,16 @@ async function dataOf(etcd: PlainEtcd): Promise<unknown> {
   return (JSON.parse(await etcd.etcdctl('get', 'k', '--prefix', '--write-out=json')) as { kvs: unknown }).kvs;
 }
 
+/** Matches the JSON of `status` if a successful drill of this backup counts. */
+function drillSuccessOf(id: string): RegExp {
+  return new RegExp(`"success":\\{[^}]*${id}`);
+}
+
 async function revisionOf(etcd: PlainEtcd): Promise<string> {
   return String((JSON.parse(await etcd.etcdctl('get', 'k', '--write-out=json')) as { header: { revision: number } }).header.revision);
 }
 
-test.concurrent('the last release reads the backup of data that was replaced after its acceptance, and counts it as accepted', async (context) => {
+test.concurrent('earlier releases read the backup of data that was replaced after its acceptance, and only 1.6.0 counts it as accepted', async (context) => {
   const host = new Host(context, encryptedAndSigned);
   for (const [command, keys] of [
     ['backup', 20],
@@ -177,9 +190,24 @@ test.concurrent('the last release reads the backup of data that was replaced aft
     await host.run('today', command);
     await etcd.stop();
   }
+  await host.run('1.6.0', 'verify', '--all');
   await host.run('last', 'verify', '--all');
-  context.expect(await host.run('last', 'list')).toMatchObject({ generations: [{}, { accepted: true }], oddities: [] });
-  context.expect(await host.run('today', 'list')).toMatchObject({ generations: [{}, { accepted: false }], oddities: [] });
+  context.expect(await host.run('1.6.0', 'list')).toMatchObject({ generations: [{}, { accepted: true }], oddities: [] });
+  context.expect(await host.agreedView()).toMatchObject({ generations: [{}, { accepted: false }] });
+});
+
+test.concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {
+  const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true }, retention: { keepLast: 2 } });
+  const etcd = await host.startEtcd('original');
+  const id = await host.backUp('last');
+  await host.run('today', 'drill');
+  const [record] = globSync(join(host.store, 'main/checks', id, '*-drill-*'));
+  context.expect(JSON.parse(readFileSync(record!, 'utf8'))).toHaveProperty('source.address');
+  await host.backUp('last', '--prune');
+  await host.agreedView();
+
+  host.use(etcd.endpoint, { stores: { renamed: { type: 'local', path: host.store } } });
+  context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
 });
 
 test.concurrent("the last release leaves a daemon's record of notifications alone, and the daemon ends its problems", async (context) => {
@@ -209,16 +237,64 @@ test.concurrent("the last release leaves a daemon's record of notifications alon
   await host.run('last', 'run', '--once');
 });
 
-describe.concurrent.for([
-  { name: 'a downgrade', before: 'today', after: 'last' },
-  { name: 'an upgrade', before: 'last', after: 'today' },
-] as const)('after $name', ({ before, after }) => {
+const CHANGES_OF_RELEASE = variants<{ name: string; before: Release; after: Release }>(
+  [
+    { name: 'a downgrade', before: 'today', after: 'last' },
+    { name: 'an upgrade', before: 'last', after: 'today' },
+  ],
+  [{ name: 'an upgrade from 1.6.0', before: '1.6.0', after: 'today' }],
+);
+
+describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) => {
+  test("the daemon's last listing shows that a backup was deleted since", async (context) => {
+    const host = new Host(context, { retention: { keepLast: 5 } });
+    const etcd = await host.startEtcd('original');
+    const deleted = await host.backUp(before);
+    await host.backUp(before);
+    const [port] = await freePorts(1);
+    host.use(etcd.endpoint, { http: { listen: `127.0.0.1:${port}` } });
+    const listing = join(host.directory, 'state/listings/main.json');
+    async function runDaemonUntilListed(release: Release, text: string): Promise<void> {
+      const daemon = startWarden(['run', '--config', host.config], { executable: executables[release], timeoutMs: 150_000 });
+      context.onTestFinished(() => daemon.kill('SIGKILL'));
+      await until(() => existsSync(listing) && readFileSync(listing, 'utf8').includes(text), daemon.stderr, { timeoutMs: 120_000 });
+      daemon.kill('SIGTERM');
+      await daemon.done;
+    }
+
+    await runDaemonUntilListed(before, deleted);
+    for (const path of globSync(join(host.store, 'main', `${deleted}.*`))) rmSync(path);
+    await runDaemonUntilListed(after, 'foundMs');
+    context.expect((await host.attempt(before, 'status')).stdout).toContain('backups-lost');
+  });
+
+  test('a dismissal that a read-only store has rejected is found in the state directory', async (context) => {
+    await using owner = await startGateway();
+    await owner.createBucket('shared');
+    const host = new Host(context);
+    const etcd = await host.startEtcd('original');
+    host.use(etcd.endpoint, { stores: { shared: { type: 'local', path: join(owner.root, 'shared') } } });
+    await host.backUp(before);
+
+    await using reader = await startGateway({ readOnly: owner });
+    const { endpoint, region, accessKey, secretKey } = reader;
+    const keys = {
+      accessKeyIdFile: writeSecret(`id-${before}`, accessKey),
+      secretAccessKeyFile: writeSecret(`key-${before}`, secretKey),
+    };
+    const stores = { shared: { type: 's3', bucket: 'shared', endpoint, region, pathStyle: true, ...keys } };
+    host.use(etcd.endpoint, { watch: true, clusters: undefined, stores });
+    await host.run(before, 'dismiss', 'main');
+    context.expect(globSync('**/*-ended-*', { cwd: join(host.directory, 'state/results') })).toHaveLength(1);
+    context.expect((await host.attempt(after, 'status')).json<Settings>()).toMatchObject({ dismissed: ['main'] });
+  });
+
   test('a signed drill counts, and its record disturbs nothing once its backup is gone', async (context) => {
     const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true } });
     await host.startEtcd('original');
     const id = await host.backUp(before);
     await host.run(before, 'drill');
-    context.expect(JSON.stringify(await host.run(after, 'status'))).toMatch(new RegExp(`"success":\\{[^}]*${id}`));
+    context.expect(JSON.stringify(await host.run(after, 'status'))).toMatch(drillSuccessOf(id));
     await host.backUp('today', '--prune');
     context.expect((await host.agreedView()).backups).toHaveLength(1);
   });
