@@ -93,7 +93,7 @@ spec:
           operator: Exists
       containers:
         - name: etcd-warden
-          image: etcd-warden:1.7.0
+          image: etcd-warden:1.8.0
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/etcd-warden/config.yaml]
           terminationMessagePolicy: FallbackToLogsOnError

@@ -113,7 +113,7 @@ spec:
               operator: Exists
           containers:
             - name: backup
-              image: etcd-warden:1.7.0
+              image: etcd-warden:1.8.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

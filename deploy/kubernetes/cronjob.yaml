@@ -103,7 +103,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: etcd-warden:1.7.0
+              image: etcd-warden:1.8.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

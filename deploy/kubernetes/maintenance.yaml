@@ -87,7 +87,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: maintenance
-              image: etcd-warden:1.7.0
+              image: etcd-warden:1.8.0
               imagePullPolicy: IfNotPresent
               args:
                 - maintain
