@@ -58,7 +58,9 @@ async function recoverOnFirst(cluster: Cluster, lost: readonly Member[], clockAh
   const ids = { predecessor: hex(old.clusterId), successor: hex((await m1.status()).clusterId) };
   const recovery = { cluster: 'default', ...ids, source: { kind: 'survivor', revision }, revision, members: old.members };
   const record = newSuccession({ ...recovery, lost: ['m2', 'm3'] }, new Date(Date.now() + clockAheadMs));
-  await writeSuccessions(access, record.successor, [record], key);
+  expect(await writeSuccessions(access, record.successor, [record], key)).toEqual([record]);
+  // A recovery learns from this result what the restored data already had.
+  expect(await writeSuccessions(access, record.successor, [], key)).toEqual([record]);
   return {
     ...ids,
     record,
