@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { hashStored } from '../../archive/decode.ts';
 import { createSpool } from '../../archive/spool.ts';
-import { hasCompleteCopy, sourcesOf } from '../../catalog/copies.ts';
+import { hasCompleteCopy, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
 import { idOfManifest } from '../../catalog/find.ts';
 import { isPublished } from '../../catalog/removal/removal-guard.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
@@ -115,7 +115,7 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
     return { id, from, to: to.name, outcome: 'copied', bytes: await copyFiles(backup, stores, to, context) };
   }
   let lastError: Error | undefined;
-  for (const name of sourcesOf(backup)) {
+  for (const name of sourcesToCopyFrom(backup)) {
     const from = stores.find((store) => store.name === name);
     if (from === undefined || from.name === to.name) continue;
     const fields = { id, from: from.name, to: to.name };
@@ -149,6 +149,12 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
   throw new WardenError('nothing-found', `no other store has a complete copy of ${id}`, {
     hint: `\`${command('etcd-warden', 'show', id)}\` lists its copies`,
   });
+}
+
+/** A source whose failure may have been synced comes last, and only if the SHA-256 check of the copy would find that damage. */
+function sourcesToCopyFrom(backup: Backup): string[] {
+  const mayBeIntact = possibleSourcesOf(backup).filter((name) => hasDamagedBytes(backup, name));
+  return [...sourcesOf(backup), ...mayBeIntact];
 }
 
 /**

@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 /** Stores and clusters get other names: by an edit, or because a command runs with flags. */
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { segmentKey } from '../../../src/changes/segments/segments.ts';
@@ -66,16 +66,41 @@ test('a mirror stays damaged when the checks of its intact original are synced t
   expect((await runInProcess(['list', '--json', '--from', path('mirror')])).json()).toMatchObject({ backups: [{ state: 'damaged' }] });
 });
 
-test('export reads an intact mirror to which the failure of its original was synced', async () => {
+/** The store `a` is damaged. Its mirror is intact, but has the record of the failure too. */
+async function newHostWithSyncedFailure() {
   const { path, warden, backUp } = newHost({ disk: 'a' });
   const id = await backUp();
   cpSync(path('a'), path('mirror'), { recursive: true });
   damage(path('a/main', `${id}.db.zst`));
   expect((await warden('verify')).code).toBe(13);
   cpSync(path('a'), path('mirror'), { recursive: true, force: false });
+  const copy = async (from: string, to: string) => (await runInProcess(['copy', id, '--from', path(from), '--to', path(to)])).code;
+  return { path, warden, id, copy };
+}
+
+test('export reads an intact mirror to which the failure of its original was synced', async () => {
+  const { path, id } = await newHostWithSyncedFailure();
   expect((await runInProcess(['export', id, path('intact.db'), '--from', path('mirror')])).code).toBe(0);
   expect((await runInProcess(['export', id, path('damaged.db'), '--from', path('a')])).code).toBe(13);
   expect(existsSync(path('damaged.db'))).toBe(false);
+});
+
+test('copy repairs a store from an intact mirror to which its failure was synced, and does not spread the damage', async () => {
+  const { path, warden, id, copy } = await newHostWithSyncedFailure();
+  expect(await copy('a', 'third')).toBe(13);
+  expect(await copy('a', 'mirror')).toBe(13);
+  expect(existsSync(path('third/main', `${id}.db.zst`))).toBe(false);
+  expect(await copy('mirror', 'third')).toBe(0);
+  expect(await copy('mirror', 'a')).toBe(0);
+  expect((await warden('verify', id)).code).toBe(0);
+});
+
+test('copy refuses a source whose failure under another name is inside the snapshot', async () => {
+  const { path, id, copy } = await newHostWithSyncedFailure();
+  const checks = path('mirror/main/checks', id);
+  for (const file of readdirSync(checks).map((name) => join(checks, name)))
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), level: 'proved' }));
+  expect(await copy('mirror', 'third')).toBe(10);
 });
 
 test('a drill through another path counts for the store that was read, also after its backup is pruned', async () => {
