@@ -27,8 +27,6 @@ const HARMLESS = [
   /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|directory)\}/,
   /mkdir -p \$\{directory\}/,
   /mount (?:that|the) disk /,
-  // Both values are quoted in the preceding lines of the source.
-  /--reference=\$\{oldDir\} \$\{restoredPaths\}/,
 ];
 
 test('every command that is printed for the user is built with the quoting functions', () => {

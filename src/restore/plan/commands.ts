@@ -191,13 +191,14 @@ function etcdutlRollback({ dataDir, walDir = dataDir }: PlanTarget, time: string
 function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): Command[] {
   const restoredPaths = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');
   if (owner !== undefined) return [`chown -R ${quote(owner)} ${restoredPaths}`];
-  const oldDir = quote(beforeRestorePath(dataDir, time));
-  const chownLike = (path: string): string => `chown -R --reference=${path} ${restoredPaths}`;
-  const likeOldDir = described('Give the new data to the owner of the old directory.', or(`[ ! -e ${oldDir} ]`, chownLike(oldDir)));
+  const oldPath = beforeRestorePath(dataDir, time);
+  const oldDir = quote(oldPath);
+  const chownLike = (path: string): string => `chown -R --reference=${quote(path)} ${restoredPaths}`;
+  const likeOldDir = described('Give the new data to the owner of the old directory.', or(`[ ! -e ${oldDir} ]`, chownLike(oldPath)));
   if (platform === 'docker') {
     // A container's volume often belongs to another user than the data in it.
-    const oldData = quote(`${beforeRestorePath(dataDir, time)}/member`);
-    return [likeOldDir, described('Prefer the owner of the old data in it.', or(`[ ! -e ${oldData} ]`, chownLike(oldData)))];
+    const oldData = `${oldPath}/member`;
+    return [likeOldDir, described('Prefer the owner of the old data in it.', or(`[ ! -e ${quote(oldData)} ]`, chownLike(oldData)))];
   }
   if (platform === 'systemd') {
     // If the unit runs as root, the user name is empty and chown changes nothing.
@@ -206,7 +207,7 @@ function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { da
   }
   // A static pod runs as root.
   if (platform !== 'plain') return [likeOldDir];
-  const likeParent = or(`[ -e ${oldDir} ]`, '[ "$(id -u)" != 0 ]', chownLike(quote(dirname(dataDir))));
+  const likeParent = or(`[ -e ${oldDir} ]`, '[ "$(id -u)" != 0 ]', chownLike(dirname(dataDir)));
   return [likeOldDir, described('Without an old directory, give it to the owner of the parent directory.', likeParent)];
 }
 
