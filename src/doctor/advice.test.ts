@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { memberView, clusterViewOf } from '../../test/support/etcd/membership.ts';
 import { fullCluster, POLICY, TIDY } from '../../test/support/maintenance/planner.ts';
 import { WardenError } from '../errors.ts';
+import { lineOf } from '../step.ts';
 import { command } from '../util/quote.ts';
 import { remedyWithNote } from '../telemetry/findings/remedy.ts';
 import { advise, nextSteps } from './advice.ts';
@@ -29,7 +30,7 @@ function stepLines(facts: Partial<AdviceFacts>, more: readonly Finding[] = []): 
   const findings = [...(allFacts.view === undefined ? [] : evaluateMembers(allFacts.view)), ...more];
   return nextSteps(advise(findings, allFacts)).map(
     ({ title, where, commands, decision }) =>
-      `${decision === true ? '! ' : ''}${title}${where === undefined ? '' : ` @ ${where}`}${commands.map((line) => `\n  ${line}`).join('')}`,
+      `${decision === true ? '! ' : ''}${title}${where === undefined ? '' : ` @ ${where}`}${commands.map((line) => `\n  ${lineOf(line)}`).join('')}`,
   );
 }
 

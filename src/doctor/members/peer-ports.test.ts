@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import { unknownLaunch } from '../../platform/instances/launch.ts';
 import { givenSettings } from '../../platform/settings.ts';
+import { lineOf } from '../../step.ts';
 import { type ClosedPeerPort, peerPortConditions } from './peer-ports.ts';
 
 const [OLD, NEW, ANY, DEFAULT] = ['http://10.0.0.1:2380', 'http://10.0.0.9:2380', 'http://0.0.0.0:2380', 'http://localhost:2380'];
@@ -16,7 +17,7 @@ function local(listens: string, advertises: string, hasAddress: boolean): Closed
 
 function adviceFor(port: ClosedPeerPort): string[] {
   const conditions = peerPortConditions(view, [port], (_, ...args) => args.join(' '));
-  return conditions.map(({ finding: { code, steps = [] } }) => `${code}: ${steps[0]?.commands[0] ?? steps[0]?.title}`);
+  return conditions.map(({ finding: { code, steps = [] } }) => `${code}: ${steps[0]?.commands.map(lineOf)[0] ?? steps[0]?.title}`);
 }
 
 test.each<[string, ClosedPeerPort, string]>([
