@@ -25,11 +25,13 @@ async function prepareGo(name) {
 
 async function buildWithGo(name, directory) {
   const go = await prepareGo(name);
-  const { go: commands, versionVariable, unoptimized } = PROGRAMS[name];
+  const { go: commands, versionVariable, unoptimized, unusedPackages = [] } = PROGRAMS[name];
   const flags = [
     // The linker strips debug information, so the compiler need not generate it. If inlining is also disabled,
     // compiling takes a third less time.
     `-gcflags=all=-dwarf=false${unoptimized ? ' -l' : ''}`,
+    // The last flag that matches a package replaces the earlier ones.
+    ...unusedPackages.map((pattern) => `-gcflags=${pattern}=-dwarf=false -N -l`),
     `-ldflags=-s -w${versionVariable ? ` -X ${versionVariable}=v${pinnedVersion(name)}` : ''}`,
   ];
   for (const [command, source] of Object.entries(commands))

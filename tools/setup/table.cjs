@@ -3,7 +3,8 @@
 // the versions that Go builds, and `conda` those from conda-forge.
 // `goFiles` is a directory of the module `pinnedBy`, which is copied without a build.
 // `unoptimized` is for large binaries that run only for seconds and in no benchmark, so
-// that compile time dominates. `paths` are environment variables that lead an unpacked Debian package to its own files.
+// that compile time dominates. `unusedPackages` are Go packages that the binary links, but that no test or benchmark
+// spends time in. `paths` are environment variables that lead an unpacked Debian package to its own files.
 
 const GO = 'Go 1.21 or newer, or';
 const KUBEADM = ['kubeadm', 'kubelet', 'kube-controller-manager', 'kube-scheduler'];
@@ -27,6 +28,21 @@ const VERSION = {
   // ssh-keygen has no version flag, so the version of `ssh` is used for both.
   'ssh-keygen': null,
 };
+
+// VersityGW's own test suite, the clients of its other backends, identity and event services, and HTTP compression.
+const UNUSED_BY_VERSITYGW = [
+  'github.com/versity/versitygw/tests/...',
+  'github.com/versity/versitygw/iamapi/...',
+  'github.com/aws/aws-sdk-go-v2/service/...',
+  'github.com/Azure/...',
+  'github.com/AzureAD/...',
+  'github.com/hashicorp/...',
+  'github.com/segmentio/...',
+  'github.com/nats-io/...',
+  'github.com/rabbitmq/...',
+  'github.com/andybalholm/...',
+  'github.com/klauspost/...',
+];
 
 const APT = 'apt and dpkg-deb, with a Debian mirror in the sources of apt';
 const DEBIAN_BASE = [
@@ -58,7 +74,12 @@ const PROGRAMS = {
     debian: ['etcd-server', 'etcd-client'],
     install: `${GO} etcd`,
   },
-  versitygw: { commands: ['versitygw'], go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' }, install: `${GO} VersityGW` },
+  versitygw: {
+    commands: ['versitygw'],
+    go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' },
+    unusedPackages: UNUSED_BY_VERSITYGW,
+    install: `${GO} VersityGW`,
+  },
   seaweedfs: { commands: ['weed'], go: { weed: 'github.com/seaweedfs/seaweedfs/weed' }, install: 'Go 1.26 or newer, or SeaweedFS' },
   minio: conda('minio', 'minio-server', '2025.01.20.14.49.07'),
   garage: conda('garage', 'garage', '2.2.0'),
