@@ -12,6 +12,15 @@ const ISOLATED_TESTS = [
   'src/cli/output/terminal.test.ts',
   'src/util/net/ca-certificates.test.ts',
 ];
+/** These unit tests are simulations, or take as long as one. `npm run test:slow` runs them. */
+const LONG_TESTS = [
+  'backup/take/snapshot/history-check',
+  'changes/segments/signature',
+  'cli/run',
+  'daemon/unchecked-alerts',
+  'recover/decide/pods/simulation',
+  'recover/decide/simulation',
+].map((name) => `src/${name}.test.ts`);
 /** The tests of the executable, of setup and of .ci/run start processes, like integration tests. */
 const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
 /** tools/test.ts sets this path and reads the report. */
@@ -32,6 +41,14 @@ const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=
  * glibc request huge pages and keep the pages of freed buffers.
  */
 const MALLOC_TUNABLES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=268435456';
+const UNIT_OPTIONS = {
+  setupFiles: [...PROCESS_STATE, ...SEEDS],
+  // Test files share modules. The modules hold no state between tests, and reloading them for each file took a third
+  // of the time.
+  isolate: false,
+  testTimeout: UNIT_TIMEOUT_MS,
+  expect: PATIENT_POLL,
+};
 
 export default defineConfig({
   test: {
@@ -43,15 +60,11 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['src/**/*.test.ts', 'test/project/**/*.test.ts'],
-          exclude: [...ISOLATED_TESTS, PROCESS_TESTS],
-          setupFiles: [...PROCESS_STATE, ...SEEDS],
-          // Test files share modules. The modules hold no state between tests, and reloading them for each file took a
-          // third of the time.
-          isolate: false,
-          testTimeout: UNIT_TIMEOUT_MS,
-          expect: PATIENT_POLL,
+          exclude: [...ISOLATED_TESTS, ...LONG_TESTS, PROCESS_TESTS],
+          ...UNIT_OPTIONS,
         },
       },
+      { test: { name: 'unit-long', include: LONG_TESTS, ...UNIT_OPTIONS } },
       { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: SEEDS, testTimeout: UNIT_TIMEOUT_MS } },
       // These tests run only with `npm run test:stores`, because their servers take too long to build for every run.
       { test: { name: 'stores', include: ['test/stores/**/*.test.ts'], setupFiles: PROGRAMS, testTimeout: 300_000, hookTimeout: 300_000 } },

@@ -18,7 +18,7 @@ jobs:
       fail-fast: false
       matrix:
         part:
-          - lint format unused types unit core
+          - lint format unused types unit core unit-long
           - integration --shard=1/4
           - integration --shard=2/4
           - integration --shard=3/4

@@ -22,6 +22,13 @@ test('npm test and test:slow together run each integration test file once, excep
   expect([...selected, ...extended].toSorted()).toEqual(listFiles(['--project', 'integration']).toSorted());
 });
 
+test('npm test and test:slow together run each unit test file once', { timeout: 120_000 }, () => {
+  const checks = (['quick', 'slow'] as const).flatMap((suite) => checksOf(suite, { hasSupportChanged: false }));
+  const unit = checks.filter(({ name }) => name.startsWith('unit'));
+  const selected = unit.flatMap(({ args }) => listFiles(args.slice(1)));
+  expect(selected.toSorted()).toEqual(listFiles(['--project', 'unit*']).toSorted());
+});
+
 test("npm test needs only the distribution's etcd and one S3 server", () => {
   const declared = CORE_FILES.flatMap((path) => declaredPrograms(readFileSync(join(ROOT, path), 'utf8')));
   expect(new Set(declared)).toEqual(new Set(MODES.core));
@@ -33,7 +40,9 @@ test('each node test of test:slow exists', () => {
 });
 
 test('a test file that shares its process neither mocks a module nor imports one for its side effects', () => {
-  const paths = listFiles(['--project', 'unit', '--project', 'integration']).map((line) => line.replace(/^\[\w+\] /, ''));
+  const paths = listFiles(['--project', 'unit', '--project', 'unit-long', '--project', 'integration']).map((line) =>
+    line.replace(/^\[[\w-]+\] /, ''),
+  );
   expect(paths.length).toBeGreaterThan(CORE_FILES.length);
   const outlastsItsFile = /^import '|^\s*vi\.(?:mock|doMock)\(/m;
   expect(paths.filter((path) => outlastsItsFile.test(readFileSync(join(ROOT, path), 'utf8')))).toEqual([]);

@@ -103,7 +103,7 @@ export const SHORT_NODES_FILES = [
 /** The summary of a suite names what it has left out. */
 export const LEFT_OUT: Record<Suite, string[]> = {
   quick: [
-    'npm run test:slow   each command in depth, faults, other etcd versions, Azure, packages, the chart, alerts, and real nodes (as root)',
+    'npm run test:slow   simulations, each command, faults, other etcd versions, Azure, packages, the chart, alerts, and real nodes (as root)',
     'npm run test:all    everything, with every etcd version, more S3 servers, and all tests on real nodes',
   ],
   slow: [
@@ -121,9 +121,11 @@ const QUICK_CHECKS: Check[] = [
   { name: 'format', script: 'oxfmt/bin/oxfmt', args: ['--check'] },
   { name: 'unused', script: 'knip/bin/knip.js', args: [] },
   { name: 'types', script: 'typescript/bin/tsc', args: ['--noEmit', '-p', '.'] },
-  { name: 'unit', ...vitest('unit*') },
+  { name: 'unit', ...vitest('unit', '--project', 'unit-alone') },
   { name: 'core', ...vitest('integration'), files: CORE_FILES, workers: INTEGRATION_WORKERS, retry: true, needs: 'core' },
 ];
+
+const UNIT_LONG: Check = { name: 'unit-long', ...vitest('unit-long') };
 
 export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChanged: boolean }): Check[] {
   switch (suite) {
@@ -131,11 +133,18 @@ export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChange
       return QUICK_CHECKS;
     case 'slow':
       return [
+        UNIT_LONG,
         integrationWithout([...CORE_FILES, ...EXTENDED_FILES, ...(hasSupportChanged ? [] : ['test/integration/support/**'])]),
         { ...nodes(), files: SHORT_NODES_FILES },
       ];
     case 'all':
-      return [...QUICK_CHECKS, integrationWithout(CORE_FILES), { name: 'stores', ...vitest('stores'), needs: 'stores' }, nodes()];
+      return [
+        ...QUICK_CHECKS,
+        UNIT_LONG,
+        integrationWithout(CORE_FILES),
+        { name: 'stores', ...vitest('stores'), needs: 'stores' },
+        nodes(),
+      ];
   }
 }
 
