@@ -47,3 +47,10 @@ test('both READMEs have the same commands and figures', () => {
 test('the terminal picture shows the transcript of docs/demo.md', () => {
   expectGenerated('docs/images/daemon.svg', terminalSvg(transcriptOf(read('docs/demo.md'), 'The daemon at work')));
 });
+
+test('every image tag in the examples is the current version', () => {
+  const { version } = JSON.parse(read('package.json')) as { version: string };
+  const files = [...PAGES, ...globSync('deploy/**/*.yaml', { cwd: ROOT })];
+  const tags = files.flatMap((file) => read(file).match(/etcd-warden:\d+\.\d+\.\d+/g) ?? []);
+  expect(new Set(tags)).toEqual(new Set([`etcd-warden:${version}`]));
+});
