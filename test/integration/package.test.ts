@@ -164,7 +164,7 @@ describe('a release', () => {
     const prefix = join(work, 'usr-local');
     for (const directory of ['man', 'share']) mkdirSync(join(prefix, directory), { recursive: true, mode: 0o750 });
     symlinkSync('../man', join(prefix, 'share/man'));
-    const [, command = ''] = /^ {4}(tar .*)$/m.exec(readFileSync(join(ROOT, 'docs/install.md'), 'utf8')) ?? [];
+    const [, command = ''] = /^ {4}(tar .* etcd-warden-.*)$/m.exec(readFileSync(join(ROOT, 'docs/install.md'), 'utf8')) ?? [];
     await run('bash', ['-ec', command.replace('/usr/local', prefix)], { cwd: packages.directory, env: process.env });
     expect(await run(join(prefix, 'bin/etcd-warden'), ['--version'])).toBe(`${version}\n`);
     expect(readdirSync(join(prefix, 'lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
