@@ -35,7 +35,7 @@ export const PURPOSES = {
   },
   'read-by-time': {
     use: 'a time instead of an ID in those commands, and `latest` if all backups are imported or damaged',
-    why: 'An imported snapshot can be the only data from that time.',
+    why: 'An imported snapshot can be the only backup of that time.',
     marks: { imported: YES, clone: NO, superseded: NO, suspect: LAST, emptied: NO, lagging: NO, damaged: NO, unverified: LAST },
   },
   verify: {
