@@ -20,9 +20,12 @@ export interface SentNotice {
   readonly host?: string | undefined;
   /** When the next run should have confirmed the problem. Set for Alertmanager, and with `host`. */
   readonly untilMs?: number | undefined;
+  /** The IDs of the stores of the single run that last found the problem. */
+  readonly storeIds?: readonly string[] | undefined;
 }
 
 const MAX_NOTICES = 1_000;
+const MAX_STORES = 1_000;
 
 export const readNotices = list(
   record<SentNotice>({
@@ -33,6 +36,7 @@ export const readNotices = list(
     sentMs: integer,
     host: optional(text),
     untilMs: optional(integer),
+    storeIds: optional(list(text, MAX_STORES)),
   }),
   MAX_NOTICES,
 );

@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
+import { storeIdsOf } from '../../config/store-locations.ts';
+import type { Config } from '../../config/types.ts';
 import { type DaemonFacts, mayEnd } from './ownership.ts';
 
 const ACTIVE: DaemonFacts = {
@@ -41,4 +43,21 @@ test.each([
 ] as const)('%s %s %s in the record %s, found on %s', (daemon, verdict, code, record, host) => {
   const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, host } as const;
   expect(mayEnd({ record, notice }, DAEMONS[daemon])).toBe(verdict === 'ends');
+});
+
+const STORES = { disk: { type: 'local', path: '/disk' }, nas: { type: 'local', path: '/nas' } } as unknown as Config['stores'];
+
+test.each([
+  ['ends', 'backup-failed', ['disk'], ['disk']],
+  ['ends', 'store-unreachable', ['disk'], ['disk', 'nas']],
+  ['leaves', 'backup-failed', ['nas'], ['disk']],
+  ['leaves', 'store-unreachable', ['disk', 'nas'], ['disk']],
+  ['leaves', 'retention-failed', ['nas'], ['disk']],
+  ['leaves', 'verification-failed', ['nas'], ['disk']],
+  ['ends', 'no-quorum', ['nas'], ['disk']],
+] as const)('a daemon %s %s of a timer with the stores %j, if it has %j', (verdict, code, ofTimer, ofDaemon) => {
+  const storeIds = storeIdsOf(ofTimer, STORES);
+  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, storeIds } as const;
+  const daemon = { ...ACTIVE, config: { clusters: {}, stores: STORES }, cluster: clusterConfig({ backup: { stores: ofDaemon } }) };
+  expect(mayEnd({ record: 'a', notice }, daemon)).toBe(verdict === 'ends');
 });

@@ -1,4 +1,5 @@
 /** Decides which daemon ends a recorded problem: one that would find it, if it still existed. Pure. */
+import { storeIdsOf } from '../../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { type Host, isLocalProblem } from '../../notify/host.ts';
 import { isAboutBackups } from '../../telemetry/findings/findings.ts';
@@ -25,6 +26,7 @@ export function mayEnd(entry: Entry, daemon: DaemonFacts): boolean {
   const isOwnRecord = record === daemon.ownRecord;
   // The active daemon also ends its own problems with work that was turned off since.
   if (!isWorkEnabled(code, cluster) && !(isOwnRecord && isActive(leadership))) return false;
+  if (mayBeOfOtherStore(entry, daemon)) return false;
 
   const isLocal = isLocalProblem({ cluster: cluster.name, code }, daemon.config);
   const isElected = leadership?.role === 'leader';
@@ -52,6 +54,12 @@ export function isOfOtherNode(entry: Entry, daemon: DaemonFacts): boolean {
 
 function mayBeOfOtherPod({ notice }: Entry, { inPod, host }: DaemonFacts): boolean {
   return inPod && notice.host !== host.label;
+}
+
+/** A timer may back up the same cluster to stores that this daemon does not have. */
+function mayBeOfOtherStore({ notice: { code, storeIds = [] } }: Entry, { cluster, config }: DaemonFacts): boolean {
+  const ownIds = storeIdsOf(cluster.backup.stores, config.stores);
+  return isAboutBackups(code) && storeIds.some((id) => !ownIds.includes(id));
 }
 
 /** A timer may still take the backups beside a daemon that only maintains, or the other way round. */

@@ -18,6 +18,7 @@ const facts = {
   firing: [],
   isUnchecked: () => false,
   host: { label: 'node n1', isStable: true },
+  storeIds: ['4f0c2a9be1d7'],
 } as const;
 const { after: before } = planNotices(facts);
 

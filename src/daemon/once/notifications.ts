@@ -1,4 +1,5 @@
 /** Tells the receivers about the problems that remain at the end of a single run, and about those that have cleared. */
+import { storeIdsOf } from '../../config/store-locations.ts';
 import type { ClusterConfig, Receiver } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -98,7 +99,8 @@ export async function notify(problems: Problems, context: JobContext): Promise<E
   const { cluster, sender, ttlMs, retryUntilMs } = problems;
   const { config, logger, signal, now } = context;
   const { receivers, repeatMs } = config.notify;
-  const facts = { ...problems, cluster: cluster.name, nowMs: now().getTime(), repeatMs };
+  const storeIds = storeIdsOf(cluster.backup.stores, config.stores);
+  const facts = { ...problems, cluster: cluster.name, storeIds, nowMs: now().getTime(), repeatMs };
   const errors: Error[] = [];
 
   const notifyReceiver = async (receiver: Receiver, record: readonly SentNotice[]): Promise<readonly SentNotice[]> => {

@@ -11,6 +11,7 @@ interface NoticeFacts {
   readonly conditions: readonly Condition[];
   readonly isUnchecked: IsUnchecked;
   readonly host: Host;
+  readonly storeIds: readonly string[];
   /** What this receiver was told by earlier runs. */
   readonly before: readonly SentNotice[];
   /** The alerts that Alertmanager lists. Empty for other receivers. */
@@ -43,13 +44,14 @@ export function planNotices(facts: NoticeFacts): { readonly due: Notice[]; reado
 }
 
 function decidePresent(condition: Condition, facts: NoticeFacts): Decision {
-  const { receiver, before, nowMs } = facts;
+  const { receiver, before, nowMs, storeIds } = facts;
   const { code, severity, host } = condition;
   const earlier = before.find((entry) => entry.code === code);
   const untilMs = receiver === 'alertmanager' || host !== undefined ? expiryOf(facts) : undefined;
-  if (earlier?.severity === severity && !isRepeatDue(earlier, facts)) return { entry: { ...earlier, host, untilMs } };
+  if (earlier?.severity === severity && !isRepeatDue(earlier, facts)) return { entry: { ...earlier, host, untilMs, storeIds } };
   const sinceMs = Math.min(earlier?.sinceMs ?? nowMs, nowMs);
-  return { notice: { ...condition, sinceMs, resolved: false }, entry: { receiver, code, severity, sinceMs, sentMs: nowMs, host, untilMs } };
+  const entry = { receiver, code, severity, sinceMs, sentMs: nowMs, host, untilMs, storeIds };
+  return { notice: { ...condition, sinceMs, resolved: false }, entry };
 }
 
 function decideAbsent(entry: SentNotice, facts: NoticeFacts): Decision {

@@ -57,3 +57,21 @@ test.concurrent('a daemon ends the problem of the timer that it replaces', async
   await using daemon = await startDaemon(config);
   await until(() => hasHeard('resolved'), daemon.output, WAIT);
 });
+
+test.concurrent.for([['run', '--once'], ['backup']])(
+  'a daemon leaves the failure of `%s`, which backs up to another store',
+  async (command, context) => {
+    const { cluster, config, directory, hasHeard } = await startSite(context);
+    const file = join(directory, 'config.yaml');
+    writeFileSync(file, JSON.stringify({ ...config, stateDir: join(directory, 'state') }));
+    await runWarden([...command, '--config', file]);
+    context.expect(hasHeard('firing')).toBe(true);
+    // The end of this problem shows that the daemon has read the records, and has taken a backup.
+    const earlier = [{ receiver: 'webhook', code: 'retention-failed', severity: 'warning', sinceMs: 0, sentMs: 0 }];
+    const key = `/etcd-warden/notified/main/${hostname()}/daemon`;
+    await cluster.etcdctl(['put', key, JSON.stringify(earlier)]);
+    await using daemon = await startDaemon({ ...config, stores: { disk: { type: 'local', path: join(directory, 'other') } } });
+    await until(async () => !(await cluster.etcdctl(['get', key])).includes('retention-failed'), daemon.output, WAIT);
+    context.expect(hasHeard('resolved')).toBe(false);
+  },
+);
