@@ -92,6 +92,7 @@ function otherFindings(alerts: readonly Alert[]): string {
   return [
     '### Other findings\n',
     'These alerts fire while the daemon reports the finding of the same name. Each links to its problem and remedy.\n',
+    '**Run `etcd-warden doctor` to check the settings and the disk of a store.** No daemon reports `old-versions-stay`, `store-ephemeral` or `shared-device`, so their alerts do not fire. A daemon reports `backups-hidden` only for a [watched](watch.md) cluster. For its own cluster, a hidden backup counts as [lost](findings.md#backups-lost).\n',
     'The *critical* alerts:\n',
     list('critical'),
     'The *warning* alerts:\n',
