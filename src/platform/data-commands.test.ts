@@ -128,6 +128,12 @@ describe.each([
       expect(pasteWhileRunning(setAside()).status).toBe(1);
       expect(read()).toEqual(OLD);
     });
+
+    test('does not take the probe of a waiting `member replace` for a running etcd', () => {
+      write(OLD);
+      expect(paste(command('flock', '-s', at(`etcd/${DB}`), 'sh', '-c', setAside())).status).toBe(0);
+      expect(read()).toEqual({ [`etcd.old/${DB}`]: 'old', 'wal.old/0.wal': 'old' });
+    });
   });
 
   test('a user who may not see the data gets an error, not the report that nothing is left to do', () => {

@@ -100,10 +100,13 @@ export function setAsideClusterCommand(dataDir: string, clusterId: bigint): Comm
   ]);
 }
 
-/** A running etcd locks its database. flock(1) then exits with 1; any other code means that it cannot tell, or is not installed. */
+/**
+ * A running etcd locks its database exclusively. flock(1) then exits with 1; any other code means that it cannot tell, or
+ * is not installed. The lock is shared, because a waiting command may probe the same file at that moment.
+ */
 function refuseIfLocked(database: string): Command {
   const refuse = group(['echo "nothing changed: etcd is running"', 'exit 1']);
-  return or(`[ ! -e ${database} ]`, `flock -n ${database} true`, '[ $? != 1 ]', refuse);
+  return or(`[ ! -e ${database} ]`, `flock -ns ${database} true`, '[ $? != 1 ]', refuse);
 }
 
 function script(purpose: string, statements: readonly Command[]): Command {

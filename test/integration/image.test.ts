@@ -71,7 +71,7 @@ test('etcd-warden is on the PATH, in any working directory', async () => {
 });
 
 test('flock tells a locked database from a free one, as a printed rollback needs', async () => {
-  const running = image.start(['/bin/sh', '-c', 'flock -n /tmp/db true; echo $?; flock /tmp/db flock -n /tmp/db true; echo $?']);
+  const running = image.start(['/bin/sh', '-c', 'flock -ns /tmp/db true; echo $?; flock /tmp/db flock -ns /tmp/db true; echo $?']);
   await running.exited;
   expect(running.output().trim()).toBe('0\n1');
 });

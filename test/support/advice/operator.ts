@@ -6,7 +6,7 @@ import type { Member } from '../etcd/member.ts';
 import { dataCommandsIn } from '../screen.ts';
 import type { Duty } from './disaster.ts';
 import { restoreByPlan } from './restore.ts';
-import type { World } from './world.ts';
+import type { ShellResult, World } from './world.ts';
 
 /** A step of `status --json` and `doctor --json`. */
 export interface PrintedStep {
@@ -105,7 +105,8 @@ export async function decide(world: World, step: PrintedStep): Promise<Decision>
 /** `member replace` waits for an operator to move the data, and then to start etcd with the settings that it prints. */
 export function replacementOperator(world: World): { readonly see: (text: string) => void; readonly done: () => Promise<unknown> } {
   const { cluster, flags } = world;
-  let [moving, starting]: (Promise<unknown> | undefined)[] = [];
+  let moving: Promise<ShellResult> | undefined;
+  let starting: Promise<unknown> | undefined;
   return {
     see(text) {
       const move = dataCommandsIn(/^move the old data of [^]*/m.exec(text)?.[0] ?? '')[0];
@@ -115,6 +116,9 @@ export function replacementOperator(world: World): { readonly see: (text: string
       if (member === undefined || environment['ETCD_INITIAL_CLUSTER_STATE'] === undefined) return;
       starting ??= member.restart({ flags: joinFlags(cluster, environment, flags), wait: false });
     },
-    done: () => Promise.all([moving, starting]),
+    async done() {
+      const [moved] = await Promise.all([moving, starting]);
+      if (moved !== undefined && moved.code !== 0) throw new Error(`the printed move failed: ${moved.stdout}${moved.stderr}`);
+    },
   };
 }
