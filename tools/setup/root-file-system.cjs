@@ -39,7 +39,9 @@ async function makeRootFileSystem(command, { packages, suite }, directory) {
   write('etc/nsswitch.conf', 'passwd: files systemd\ngroup: files systemd\nhosts: files\n');
   fs.symlinkSync('mawk', path.join(root, 'usr/bin/awk'));
   fs.symlinkSync('which.debianutils', path.join(root, 'usr/bin/which'));
-  const unused = ['doc', 'man', 'locale', 'info'].map((name) => `--exclude=./usr/share/${name}/*`);
+  // Debian's slim images keep the copyright files too, and the Dockerfile copies some.
+  await run('find', [path.join(root, 'usr/share/doc'), '-type', 'f', '!', '-name', 'copyright', '-delete']);
+  const unused = ['man', 'locale', 'info'].map((name) => `--exclude=./usr/share/${name}/*`);
   await run('tar', ['-cf', path.join(directory, 'root.tar'), '--owner=0', '--group=0', '--mode=go+rX', ...unused, '-C', root, '.']);
   const script = `#!/bin/sh\n[ "$1" != --version ] || exec echo ${read('etc/debian_version').trim()}\nexec cat "$(dirname "$0")/root.tar"\n`;
   fs.writeFileSync(path.join(directory, command), script, { mode: 0o755 });
