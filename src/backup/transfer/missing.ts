@@ -1,5 +1,5 @@
 /** Finds the backups that a store lacks. */
-import { hasCompleteCopy, isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
+import { hasCompleteCopy, isIntendedFor, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
 import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -11,6 +11,14 @@ export function missingOn(catalog: Catalog, store: string): Backup[] {
   return catalog.backups.filter(
     (backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0 && !isRetiredOn(catalog, store, backup.id),
   );
+}
+
+/** Returns the backups that one of these stores lacks, and whose only sources have a failure that may have been synced. */
+export function missingWithDoubtfulSource({ backups }: Catalog, stores: readonly string[]): Backup[] {
+  const withoutSource = backups.filter((backup) => sourcesOf(backup).length === 0);
+  const mayBeRepaired = (backup: Backup, store: string): boolean =>
+    !isPresent(backup, store) && possibleSourcesOf(backup).some((source) => source !== store);
+  return withoutSource.filter((backup) => stores.some((store) => mayBeRepaired(backup, store)));
 }
 
 /** Whether the store has a complete, undamaged copy of the backup, including its extra files. */

@@ -68,14 +68,14 @@ test('a mirror stays damaged when the checks of its intact original are synced t
 
 /** The store `a` is damaged. Its mirror is intact, but has the record of the failure too. */
 async function newHostWithSyncedFailure() {
-  const { path, warden, backUp } = newHost({ disk: 'a' });
+  const { path, configure, warden, backUp } = newHost({ disk: 'a' });
   const id = await backUp();
   cpSync(path('a'), path('mirror'), { recursive: true });
   damage(path('a/main', `${id}.db.zst`));
   expect((await warden('verify')).code).toBe(13);
   cpSync(path('a'), path('mirror'), { recursive: true, force: false });
   const copy = async (from: string, to: string) => (await runInProcess(['copy', id, '--from', path(from), '--to', path(to)])).code;
-  return { path, warden, id, copy };
+  return { path, configure, warden, id, copy };
 }
 
 test('export reads an intact mirror to which the failure of its original was synced', async () => {
@@ -93,6 +93,19 @@ test('copy repairs a store from an intact mirror to which its failure was synced
   expect(await copy('mirror', 'third')).toBe(0);
   expect(await copy('mirror', 'a')).toBe(0);
   expect((await warden('verify', id)).code).toBe(0);
+});
+
+test.each(['a file', 'flags'])('copy --missing with %s names what it skips for a synced failure, and its advice works', async (kind) => {
+  const { path, configure, id } = await newHostWithSyncedFailure();
+  configure({ disk: 'a', mirror: 'mirror' });
+  const where = kind === 'flags' ? ['--from', path('mirror'), '--to', path('third')] : ['--config', path('config.yaml')];
+  const skipped = await runInProcess(['copy', '--missing', ...where]);
+  expect(skipped).toMatchObject({ code: 0, stdout: 'nothing was copied' });
+  const advice = /was not copied.*`etcd-warden (verify [^`]+)`/.exec(skipped.stderr)![1]!;
+  await runInProcess(advice.split(' '));
+  const repaired = await runInProcess(['copy', '--missing', '--json', ...where]);
+  expect(repaired.json()).toMatchObject({ results: [{ id, outcome: 'copied' }] });
+  expect(repaired.stderr).not.toContain('was not copied');
 });
 
 test('copy refuses a source whose failure under another name is inside the snapshot', async () => {

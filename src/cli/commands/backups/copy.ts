@@ -7,6 +7,7 @@ import type { Backup, Catalog } from '../../../catalog/types.ts';
 import { usageError } from '../../../errors.ts';
 import { IMPORTED_GENERATION } from '../../../format/ids.ts';
 import type { Store } from '../../../store/types.ts';
+import { command } from '../../../util/quote.ts';
 import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
@@ -40,7 +41,7 @@ export const definition = defineCommand({
         { loadCatalog },
         { asCopyLine, tryCopy },
         { copySegments },
-        { isPresent, missingOn, pendingCopiesFor },
+        { isPresent, missingOn, missingWithDoubtfulSource, pendingCopiesFor },
         { readChangesAndBases },
       ] = await Promise.all([
         import('../../../catalog/load.ts'),
@@ -79,12 +80,16 @@ export const definition = defineCommand({
         const segments = id === undefined ? await guarded(() => copySegments({ catalog, changes, sources, to }, context)) : undefined;
         if (segments !== undefined) segmentLines.push(segments);
       }
+      const destinationNames = destinations.map(({ name }) => name);
+      const skipped = id === undefined ? missingWithDoubtfulSource(catalog, destinationNames) : [];
+      for (const backup of skipped) printNote(output, doubtfulSourceWarning(backup), 'warning');
+      const nothingCopied = skipped.length === 0 ? 'nothing is missing' : 'nothing was copied';
       const rows = [...lines, ...segmentLines.map(asCopyLine)];
       const hints = [...new Set(rows.flatMap(({ error }) => error?.hint ?? []))];
       return {
         exitCode: commonExitCode(rows.map(({ error }) => error?.code)),
         json: { cluster, results: lines, ...(segmentLines.length > 0 && { changes: segmentLines }) },
-        text: rows.length === 0 ? 'nothing is missing' : [table(COLUMNS, rows), hints.map((hint) => hintLine(hint))],
+        text: rows.length === 0 ? nothingCopied : [table(COLUMNS, rows), hints.map((hint) => hintLine(hint))],
       };
     });
   },
@@ -96,6 +101,11 @@ function onSources(catalog: Catalog, sources: readonly Store[], id: string): Cat
   const names = new Set(sources.map(({ name }) => name));
   const backups = catalog.backups.filter(({ copies }) => copies.some(({ store, data }) => names.has(store) && data === 'present'));
   return backups.length === 0 ? catalog : { ...catalog, backups };
+}
+
+function doubtfulSourceWarning({ id }: Backup): string {
+  const verify = command('etcd-warden', 'verify', id);
+  return `${id} was not copied, because every copy has a failed check. A mirror may have only the synced failure of its original. Run \`${verify}\`, and then copy again`;
 }
 
 /** Different clusters often have the same name, such as `default`. */
