@@ -95,18 +95,22 @@ test('copy repairs a store from an intact mirror to which its failure was synced
   expect((await warden('verify', id)).code).toBe(0);
 });
 
-test.each(['a file', 'flags'])('copy --missing with %s names what it skips for a synced failure, and its advice works', async (kind) => {
-  const { path, configure, id } = await newHostWithSyncedFailure();
-  configure({ disk: 'a', mirror: 'mirror' });
-  const where = kind === 'flags' ? ['--from', path('mirror'), '--to', path('third')] : ['--config', path('config.yaml')];
-  const skipped = await runInProcess(['copy', '--missing', ...where]);
-  expect(skipped).toMatchObject({ code: 0, stdout: 'nothing was copied' });
-  const advice = /was not copied.*`etcd-warden (verify [^`]+)`/.exec(skipped.stderr)![1]!;
-  await runInProcess(advice.split(' '));
-  const repaired = await runInProcess(['copy', '--missing', '--json', ...where]);
-  expect(repaired.json()).toMatchObject({ results: [{ id, outcome: 'copied' }] });
-  expect(repaired.stderr).not.toContain('was not copied');
-});
+test.each(['--config', '--from --to', '--config --to'])(
+  'copy --missing %s names what it skips for a synced failure, and its advice works',
+  async (flags) => {
+    const { path, configure, id } = await newHostWithSyncedFailure();
+    configure({ disk: 'a', mirror: 'mirror' });
+    const values: Record<string, string> = { '--config': 'config.yaml', '--from': 'mirror', '--to': 'third' };
+    const where = flags.split(' ').flatMap((flag) => [flag, path(values[flag]!)]);
+    const skipped = await runInProcess(['copy', '--missing', ...where]);
+    expect(skipped).toMatchObject({ code: 0, stdout: 'nothing was copied' });
+    const advice = /was not copied.*`etcd-warden (verify [^`]+)`/.exec(skipped.stderr)![1]!;
+    await runInProcess(advice.split(' '));
+    const repaired = await runInProcess(['copy', '--missing', '--json', ...where]);
+    expect(repaired.json()).toMatchObject({ results: [{ id, outcome: 'copied' }] });
+    expect(repaired.stderr).not.toContain('was not copied');
+  },
+);
 
 test('copy refuses a source whose failure under another name is inside the snapshot', async () => {
   const { path, id, copy } = await newHostWithSyncedFailure();

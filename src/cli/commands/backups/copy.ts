@@ -1,8 +1,10 @@
 import type { CopyLine } from '../../../backup/transfer/copy.ts';
 import type { SegmentCopyLine } from '../../../backup/transfer/copy-segments.ts';
 import { backupsFor } from '../../../catalog/choice/selectors.ts';
+import { possibleSourcesOf } from '../../../catalog/copies.ts';
 import { isAccepted } from '../../../catalog/generations/states.ts';
 import { findBackup } from '../../../catalog/find.ts';
+import { isEncrypted } from '../../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../../catalog/types.ts';
 import { usageError } from '../../../errors.ts';
 import { IMPORTED_GENERATION } from '../../../format/ids.ts';
@@ -12,7 +14,7 @@ import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
-import { resolveCluster, clusterSettings, withCopyStores } from '../../selection.ts';
+import { resolveCluster, clusterSettings, configuredStores, withCopyStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
@@ -82,7 +84,9 @@ export const definition = defineCommand({
       }
       const destinationNames = destinations.map(({ name }) => name);
       const skipped = id === undefined ? missingWithDoubtfulSource(catalog, destinationNames) : [];
-      for (const backup of skipped) printNote(output, doubtfulSourceWarning(backup), 'warning');
+      // The suggested command would otherwise inherit --to, and read only the destination.
+      const unnamedSources = named && loaded.selected.from.length === 0 ? configuredStores(loaded) : [];
+      for (const backup of skipped) printNote(output, doubtfulSourceWarning(backup, unnamedSources), 'warning');
       const nothingCopied = skipped.length === 0 ? 'nothing is missing' : 'nothing was copied';
       const rows = [...lines, ...segmentLines.map(asCopyLine)];
       const hints = [...new Set(rows.flatMap(({ error }) => error?.hint ?? []))];
@@ -103,9 +107,11 @@ function onSources(catalog: Catalog, sources: readonly Store[], id: string): Cat
   return backups.length === 0 ? catalog : { ...catalog, backups };
 }
 
-function doubtfulSourceWarning({ id }: Backup): string {
-  const verify = command('etcd-warden', 'verify', id);
-  return `${id} was not copied, because every copy has a failed check. A mirror may have only the synced failure of its original. Run \`${verify}\`, and then copy again`;
+function doubtfulSourceWarning(backup: Backup, unnamedSources: readonly string[]): string {
+  const from = possibleSourcesOf(backup).filter((name) => unnamedSources.includes(name));
+  const verify = command('etcd-warden', 'verify', backup.id, ...from.flatMap((name) => ['--from', name]));
+  const withKey = isEncrypted(backup) ? ' with the identity' : '';
+  return `${backup.id} was not copied, because every copy has a failed check. A mirror may have only the synced failure of its original. Run \`${verify}\`${withKey}, and then copy again`;
 }
 
 /** Different clusters often have the same name, such as `default`. */
