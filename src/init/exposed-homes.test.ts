@@ -22,7 +22,7 @@ async function fixed(bound: readonly string[], mounts: Record<string, string[]>)
   return readFileSync(file, 'utf8');
 }
 
-test.each(['/root/missing.yaml', '/home/missing/conf/a.yaml'])('%s is mounted without the home directory', async (path) => {
+test.each(['/home/missing/a.yaml', '/home/missing/conf/a.yaml'])('%s is mounted without the home directory', async (path) => {
   expect([...(await listHostFileMounts([path])).values()]).toEqual([[path]]);
 });
 
@@ -32,13 +32,13 @@ test('the fix replaces a home directory with its host files, and keeps the other
 });
 
 test('the fix keeps access to host files that were added after init', async () => {
-  expect(await fixed(['/root'], { '/root/pki': ['/root/pki'] })).toBe(textOf(['/root/pki']));
+  expect(await fixed(['/home/ops'], { '/home/ops/pki': ['/home/ops/pki'] })).toBe(textOf(['/home/ops/pki']));
 });
 
 test('the fix removes a home directory that has no host file any more', async () => {
-  expect(await fixed(['/root'], {})).toBe(textOf([]));
+  expect(await fixed(['/home/ops'], {})).toBe(textOf([]));
 });
 
 test('a home directory that backup.files names stays', async () => {
-  expect(await fixed(['/root'], { '/root': ['/root'] })).toBe(textOf(['/root']));
+  expect(await fixed(['/home/ops'], { '/home/ops': ['/home/ops'] })).toBe(textOf(['/home/ops']));
 });

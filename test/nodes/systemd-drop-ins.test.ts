@@ -74,16 +74,16 @@ test("the daemon starts while etcd's disk fails or hangs, and measures it again 
 
 test('a host of 1.6.0 keeps working, and the fixes that doctor prints remove its harms', async () => {
   const host = await addHost('upgraded');
-  for (const path of ['/root/a', '/root/pki/b', '/root/c', '/root/.ssh/key']) await host.write(path, 'text', '600');
-  const init = 'init --yes --encrypt --to /root/backups --backup-files /root/a,/root/pki/b,/root/c';
-  await host.sh(`chmod 700 /root; http_proxy=http://user:secret@127.0.0.1:7890 ${OLD} ${init}`);
+  for (const path of ['/home/ops/a', '/home/ops/pki/b', '/home/ops/c', '/home/ops/.ssh/key']) await host.write(path, 'text', '600');
+  const init = 'init --yes --encrypt --to /home/ops/backups --backup-files /home/ops/a,/home/ops/pki/b,/home/ops/c';
+  await host.sh(`chmod 700 /home/ops; http_proxy=http://user:secret@127.0.0.1:7890 ${OLD} ${init}`);
   await host.sh(`${START} etcd-warden-backup; ${SEES_DISK}`);
   const [ofInit, ofDoctor] = [await readWarnings(host, `${init} --dry-run`), await readWarnings(host, 'doctor')];
-  expect(ofInit.join()).toMatch(/proxy of an earlier init.*read all of \/root/);
+  expect(ofInit.join()).toMatch(/proxy of an earlier init.*read all of \/home\/ops/);
   expect([ofInit, ofDoctor].join()).not.toContain('secret');
 
-  for (const topic of ['226/NAMESPACE', 'read all of /root', 'proxy http://127.0.0.1:7890']) await follow(host, ofDoctor, topic);
-  expect(await host.sh(`${SEES_DISK}; ls -A ${DAEMON}/root/root`)).toBe('a\nbackups\nc\npki\n');
+  for (const topic of ['226/NAMESPACE', 'read all of /home/ops', 'proxy http://127.0.0.1:7890']) await follow(host, ofDoctor, topic);
+  expect(await host.sh(`${SEES_DISK}; ls -A ${DAEMON}/root/home/ops`)).toBe('a\nbackups\nc\npki\n');
   expect(await host.sh(`cat ${DAEMON}/environ`)).not.toContain('proxy');
   expect(await readWarnings(host, 'doctor')).toEqual([]);
   expect((await readWarnings(host, init)).join()).not.toMatch(/proxy|read all of|inside etcd-warden/);

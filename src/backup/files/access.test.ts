@@ -28,11 +28,16 @@ test('a stored file may be stale if the host has moved the source of its mount a
 });
 
 test.each([
-  ['a file that was moved aside', '/root/.kube/config.old', false],
-  ['a link to a mounted directory', '/root/v1/config', true],
+  ['a file that was moved aside', '/home/ops/.kube/config.old', false],
+  ['a link to a mounted directory', '/home/ops/v1/config', true],
   ['a link out of the home directory', '/etc/kubernetes/admin.conf', true],
 ])('the source of a mount shows whether it is %s', (_, source, isLink) => {
   const root = '1 0 8:1 / / rw - ext4';
-  const own = [root, '2 1 0:9 / /root ro - tmpfs', '3 2 8:1 /root/v1 /root/v1 ro - ext4', `4 2 8:1 ${source} /root/.kube/config ro - ext4`];
-  expect(mayBeLink('/root/.kube/config', parseMounts(own.join('\n')), parseMounts(root))).toBe(isLink);
+  const own = [
+    root,
+    '2 1 0:9 / /home/ops ro - tmpfs',
+    '3 2 8:1 /home/ops/v1 /home/ops/v1 ro - ext4',
+    `4 2 8:1 ${source} /home/ops/.kube/config ro - ext4`,
+  ];
+  expect(mayBeLink('/home/ops/.kube/config', parseMounts(own.join('\n')), parseMounts(root))).toBe(isLink);
 });
