@@ -129,6 +129,12 @@ export async function withCopyStores(
   );
 }
 
+/** A suggested command inherits `--to`. Without `--from`, it then reads only the destination, and not these stores. */
+export function storesHiddenByTo(loaded: LoadedConfig): readonly string[] {
+  const { from, to } = loaded.selected;
+  return to.length > 0 && from.length === 0 ? configuredStores(loaded) : [];
+}
+
 /**
  * Returns the store selected by `--store`, or all stores.
  * @throws WardenError `usage` for an unknown name
