@@ -29,6 +29,17 @@ test.each([
   expect(withFlags(printed, flagsOf({ ...FILELESS, options: {} }))).toBe(printed);
 });
 
+test.each([
+  ['verify 2026', '--from s3://bucket/etcd --from gs://bucket/etcd --s3-region eu-1 --gs-retries 2'],
+  ['verify 2026 --from mirror', ''],
+  ["list --from '/mnt/my backups'", ''],
+  ['list --from s3://other/etcd', '--s3-region eu-1'],
+  ["copy 2026 --from /mnt --to 'gs://other/my etcd'", '--gs-retries 2'],
+])('a suggested command inherits object store flags only for the stores that it uses: %s', (line, inherited) => {
+  const options = { to: ['s3://bucket/etcd', 'gs://bucket/etcd'], s3Region: 'eu-1', gsRetries: '2' };
+  expect(completeCommand(`etcd-warden ${line}`, flagsOf({ ...FILELESS, options }))).toBe(`etcd-warden ${line} ${inherited}`.trim());
+});
+
 test('a suggested recovery keeps the StatefulSet and the base image', () => {
   const flagsFor = flagsOf({ ...FILELESS, options: { statefulset: 'shop/etcd', baseImage: 'mirror/debian' } });
   expect(flagsFor('recover')).toEqual(['--statefulset', 'shop/etcd', '--base-image', 'mirror/debian']);

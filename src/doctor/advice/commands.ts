@@ -1,4 +1,6 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
+import { parseStoreAddress } from '../../config/formats/store-address.ts';
+import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { command } from '../../util/quote.ts';
 import type { Command, Note, Step } from '../../step.ts';
 
@@ -39,13 +41,23 @@ export function completeCommand(line: string, flagsFor: FlagsFor): string {
   const written = line.match(/(?<=\s)--[a-z0-9-]+/g) ?? [];
   const present = new Set(written.map((flag) => FLAG_ALIASES[flag] ?? flag));
   const alsoConnects = ALSO_ETCD.test(line) || ACCEPTS_THIS_CLUSTER.test(line);
+  const unusedTypes = unusedStoreTypesOf(line);
+  const isRefused = (flag: string): boolean => unusedTypes.some((type) => flag.startsWith(`--${type}-`));
   let isMissing = true;
   const missing = flagsFor(NO_STORE.test(line) ? 'member' : alsoConnects ? 'status' : commandName, written).filter((arg) => {
     // A value follows its flag.
-    if (arg.startsWith('--')) isMissing = !present.has(FLAG_ALIASES[arg] ?? arg);
+    if (arg.startsWith('--')) isMissing = !present.has(FLAG_ALIASES[arg] ?? arg) && !isRefused(arg);
     return isMissing;
   });
   return missing.length === 0 ? line : `${line} ${command(...withStoreDirection(commandName, missing))}`;
+}
+
+/** A line that names its own stores inherits no others, and a command refuses `--s3-region` without an S3 address. */
+function unusedStoreTypesOf(line: string): readonly string[] {
+  const addresses = line.match(/(?<=\s--(?:from|to) '?)[^\s']+/g) ?? [];
+  const kinds = new Set<string>(addresses.map((address) => parseStoreAddress(address, '/').kind));
+  if (kinds.size === 0) return [];
+  return OBJECT_STORE_TYPES.filter((type) => !kinds.has(type));
 }
 
 /**
