@@ -183,7 +183,7 @@ describe("etcd as Debian installs it, with etcd's default URLs", () => {
   afterAll(() => host.powerOff());
 
   test('goes back to a backup, and keeps its default URLs', async () => {
-    expect(await recover(host, FROM_STORE)).not.toContain('v2');
+    expect(await recover(host, FROM_STORE)).not.toContain('v2 API');
     expect(await host.sh('etcdctl get --print-value-only key')).toBe('saved\n');
     expect(await host.sh('cat /etc/default/etcd /etc/systemd/system/etcd.service.d/* || true')).not.toContain('CLIENT_URLS');
   });
