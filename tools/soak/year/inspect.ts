@@ -24,7 +24,13 @@ export function offsiteOf({ bucket, config }: Site): string {
   return join(bucket.directory, store?.prefix ?? '');
 }
 
-export function compareStores(site: Site, expected: readonly TakenBackup[], hourMs: number): Violation[] {
+/** @param tolerated further backups that the directory may still have */
+export function compareStores(
+  site: Site,
+  expected: readonly TakenBackup[],
+  tolerated: readonly TakenBackup[],
+  hourMs: number,
+): Violation[] {
   const { hosts, config, installation } = site;
   const expectedIds = expected.map(({ id }) => id);
   const offsite = listBackupIds(offsiteOf(site));
@@ -37,7 +43,8 @@ export function compareStores(site: Site, expected: readonly TakenBackup[], hour
     // Only the host that ran last has seen all backups.
     const onDisk = listBackupIds(hosts.at(-1)!.disk);
     differences.set('the directory lacks backups', without(expectedIds, onDisk));
-    differences.set('the directory has surplus backups', without(onDisk, expectedIds));
+    const allowedIds = [...expected, ...tolerated].map(({ id }) => id);
+    differences.set('the directory has surplus backups', without(onDisk, allowedIds));
   }
   return [...differences]
     .filter(([, ids]) => ids.length > 0)

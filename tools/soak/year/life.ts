@@ -40,6 +40,7 @@ export class Life {
   readonly #hours: RecordedHour[] = [];
   /** What the stores should hold, oldest first. */
   #expected: TakenBackup[] = [];
+  #expectedBeforeHour: readonly TakenBackup[] = [];
   #hourMs = 0;
 
   constructor(site: Site, monitoring: Monitoring) {
@@ -67,7 +68,7 @@ export class Life {
     for (const { hourMs, events } of calendar) {
       const earlierRequests = requests.length;
       const { signals } = await this.#runHour(hourMs);
-      violations.push(...compareStores(site, this.#expected, hourMs));
+      violations.push(...compareStores(site, this.#expected, this.#keptBeforeCopies(), hourMs));
       violations.push(...surplusCheckViolations(countChecks(site.bucket.directory), hourMs));
       measured.push({ hourMs, keptBackups: this.#expected.length, usage: await measureUsage(site, requests.slice(earlierRequests)) });
       for (const event of events) signals.push(...(await event(site, this.#runner)));
@@ -103,12 +104,23 @@ export class Life {
     this.#hourMs = hourMs;
     jumpTo(hourMs);
     this.#expireBackups();
+    this.#expectedBeforeHour = this.#expected;
     const { signals, scrape } = await this.#runner.runHour(hourMs);
     site.bucket.redateUploads();
     if (site.installation.isMovedOffsite === true) moveOffsite(site);
     const hour = { hourMs, incident, scrape, signals: [...signals, ...notificationsOf(site.webhookCalls.splice(0))] };
     this.#hours.push(hour);
     return hour;
+  }
+
+  /**
+   * A host prunes its directory before it copies the backups that the other hosts have taken in this hour. Without them,
+   * the older backups count as some minutes younger, so one at the limit of `keepWithin` stays until the next run.
+   */
+  #keptBeforeCopies(): TakenBackup[] {
+    const { hosts, config } = this.#site;
+    if (hosts.length === 1) return this.#expected;
+    return keptBy(config.clusters['main']!.retention, [...this.#expectedBeforeHour, ...this.#expected.slice(-1)]);
   }
 
   #expireBackups(): void {
