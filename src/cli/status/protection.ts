@@ -73,12 +73,14 @@ export function protectionText(
     foreign,
     firstSinceMs,
     isLimited = false,
+    view,
   }: {
     readonly maxAgeMs: number;
     readonly nowMs: number;
     readonly foreign: string | undefined;
     readonly firstSinceMs: number | undefined;
     readonly isLimited?: boolean;
+    readonly view?: ClusterView | undefined;
   },
 ): Text {
   const { latest, proved, drills, disagreement, since, backups, partial, suspect } = protection;
@@ -100,7 +102,7 @@ export function protectionText(
             disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
             foreign === undefined && !isLimited ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
           ],
-    labelled('note', catalogNotes(catalog)),
+    labelled('note', catalogNotes(catalog, view && hex(view.clusterId))),
   ];
 }
 

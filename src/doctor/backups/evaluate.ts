@@ -2,7 +2,7 @@
 import { MAX_UNPROVED_MS } from '../../backup/inventory/limits.ts';
 import { count, plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { command as shellCommand } from '../../util/quote.ts';
+import { command as shellCommand, optionalFlag } from '../../util/quote.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
 import { evaluateDrills } from './drills.ts';
@@ -66,6 +66,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       remedy: `${mismatch.remedy}.`,
       emptied: mismatch.emptied,
       ...(mismatch.kind === 'clone' && { isFinal: true }),
+      ...(mismatch.kind === 'restored' && firstBackupAdvice(facts)),
     });
   else if (unaccepted !== undefined)
     findings.push({
@@ -81,6 +82,11 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       ...(mismatch?.kind === 'emptied' ? { remedy: `${mismatch.remedy}.`, emptied: mismatch.emptied } : FOREIGN_REMEDY),
     });
   return [...findings, ...evaluateProof(facts, nowMs), ...evaluateSignatures(inventory), ...evaluateAttempts(facts)];
+}
+
+function firstBackupAdvice({ cluster }: BackupFacts): Partial<Finding> {
+  const backup = shellCommand('etcd-warden', 'backup', ...optionalFlag('--cluster', cluster));
+  return { isFinal: true, steps: [{ title: 'back up the restored cluster', commands: [backup], answer: '"complete"' }] };
 }
 
 function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['disagreement']>): Finding {
@@ -237,5 +243,5 @@ export function evaluateAttempts({
 }
 
 function command(name: string, id: string, { cluster }: BackupFacts): string {
-  return shellCommand('etcd-warden', name, id, ...(cluster === undefined ? [] : ['--cluster', cluster]));
+  return shellCommand('etcd-warden', name, id, ...optionalFlag('--cluster', cluster));
 }

@@ -103,6 +103,30 @@ test.each([
   },
 );
 
+test('after our own restore, the advice is a backup, and no second restore', async () => {
+  const { etcd, store, offline } = await startOn('empty');
+  await etcd.stop();
+  const dataDir = join(temporaryDirectory('restored'), 'data');
+  const member = ['--member', 'default', '--initial-cluster', 'default=http://localhost:2380'];
+  expect(await offline('restore', good, '--data-dir', dataDir, ...member)).toMatchObject({ code: 0 });
+  const restored = await startPlainEtcd('3.6', dataDir);
+  onTestFinished(() => restored.stop());
+  const warden = (command: string) => runInProcess([command, '--from', store, '--endpoints', restored.endpoint]);
+
+  const status = await warden('status');
+  for (const { stdout } of [status, await warden('doctor')]) expect(stdout).not.toMatch(/IS GONE|go back|recover |accept-cluster/);
+  expect(await runPrinted('backup', status.stdout.split('what to do next')[1]!)).toMatchObject({ code: 0 });
+  expect((await offline('get', 'latest', 'k1')).stdout).toContain('v1');
+  expect((await warden('status')).stdout).not.toContain('what to do next');
+});
+
+test('a restore that no endpoint serves does not end the advice to go back', async () => {
+  const { warden, offline } = await startOn('empty');
+  const member = ['--member', 'spare', '--initial-cluster', 'spare=http://127.0.0.9:2380'];
+  expect(await offline('restore', good, '--data-dir', join(temporaryDirectory('spare'), 'data'), ...member)).toMatchObject({ code: 0 });
+  expect((await warden('status')).stdout).toContain(`go back to backup ${good}`);
+});
+
 test('after a second empty start, the refusal leads with the way back', async () => {
   const { warden } = await startOn('new');
   expect(await warden('accept-cluster')).toMatchObject({
