@@ -36,7 +36,7 @@ export const BACKUP_COLUMNS: readonly Column<BackupRow>[] = [
   { title: 'STATE', value: ({ backup, lacks = [] }) => [stateOf(backup), ...lacks].join(', ') },
   { title: 'STORES', value: storesOf },
   { title: 'VERIFIED', value: ({ backup }) => verifiedOf(backup) },
-  { title: 'RETENTION', spare: 3, value: 'retention' },
+  { title: 'RETENTION', spare: 3, hasCommands: true, value: 'retention' },
   { title: 'LABEL', wrap: true, spare: 2, value: ({ backup }) => labelOf(backup) },
 ];
 

@@ -1,7 +1,7 @@
 /** Human-readable tables. Scripts use `--json`. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { Output } from './terminal.ts';
-import { printable, type Text, widthOf, wrap } from './text.ts';
+import { type Edit, printable, type Text, widthOf, wrap } from './text.ts';
 
 /** An unknown value is `undefined` or `null`, and shown as a dash. */
 type Cell = string | number | bigint | undefined | null;
@@ -14,6 +14,8 @@ export interface Column<Row> {
   readonly type?: 'number' | 'bytes' | 'duration';
   /** Wraps long text onto the next line. Only the last column may wrap. */
   readonly wrap?: boolean;
+  /** The cells are our own sentences, whose suggested commands get the flags of this run. */
+  readonly hasCommands?: boolean;
   /** If the table is too wide, the column with the highest number is dropped first. Columns without a number always stay. */
   readonly spare?: number;
   /** The minimum width. A streamed table needs it to keep the columns of its batches aligned. */
@@ -32,7 +34,29 @@ const MIN_WRAP_WIDTH = 24;
 
 /** A table prints nothing without rows. */
 export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): Text {
-  return rows.length === 0 ? undefined : (width) => renderTable(columns, rows, width);
+  return rows.length === 0
+    ? undefined
+    : (width, edit) =>
+        renderTable(
+          columns.map((column) => withEditedCommands(column, edit)),
+          rows,
+          width,
+        );
+}
+
+function withEditedCommands<Row>(column: Column<Row>, edit: Edit): Column<Row> {
+  if (column.hasCommands !== true) return column;
+  return {
+    ...column,
+    value(row) {
+      const cell = cellOf(column, row);
+      return typeof cell === 'string' ? edit(cell) : cell;
+    },
+  };
+}
+
+function cellOf<Row>({ value }: Column<Row>, row: Row): Cell {
+  return typeof value === 'function' ? value(row) : (row[value] as Cell);
 }
 
 /**
@@ -62,8 +86,8 @@ export function renderTable<Row>(
 
 /** Returns an empty list for a column without any value. */
 function renderColumn<Row>(column: Column<Row>, rows: readonly Row[]): Rendered[] {
-  const { title, value, type, width } = column;
-  const values = rows.map((row) => (typeof value === 'function' ? value(row) : (row[value] as Cell)));
+  const { title, type, width } = column;
+  const values = rows.map((row) => cellOf(column, row));
   if (width === undefined && values.every((one) => (one ?? '') === '')) return [];
   const cells = values.map((one) => cellText(column, one));
   return [{ ...column, right: type !== undefined, cells, width: Math.max(width ?? 0, widthOf(title), ...cells.map(widthOf)) }];

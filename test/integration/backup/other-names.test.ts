@@ -151,6 +151,18 @@ test('a backup that starts the name default beside another warns once, and prune
   expect((await warden('prune', '--json')).json()).not.toHaveProperty('notes');
 });
 
+test.each(['list', 'prune --dry-run'])('the copy that the table of `%s` names works as typed', async (line) => {
+  const { path, warden, backUp } = newHost({ disk: 'a' });
+  const [older] = [await backUp(), await backUp()];
+  const config = JSON.parse(readFileSync(path('config.yaml'), 'utf8'));
+  config.stores.far = { type: 'local', path: path('far'), retention: { keepLast: 5 } };
+  mkdirSync(path('far'));
+  writeFileSync(path('config.yaml'), JSON.stringify(config));
+  const copy = /`etcd-warden (copy [^`]+)`/.exec((await warden(...line.split(' '))).stdout)![1]!;
+  expect(await runInProcess(copy.split(' '))).toMatchObject({ code: 0 });
+  expect(existsSync(path('far/main', `${older}.db.zst`))).toBe(true);
+});
+
 test('prune notes the segments of a change log that is turned off, and keeps them', async () => {
   const { path, configure, warden, backUp } = newHost({ disk: 'a' });
   await backUp();

@@ -71,7 +71,7 @@ const COLUMNS: readonly Column<PruneLine>[] = [
   { title: 'STORE', value: 'store' },
   { title: 'ID', value: 'id' },
   { title: 'VERDICT', value: 'outcome' },
-  { title: 'REASON', wrap: true, value: ({ reasons, detail }) => [...reasons, detail].filter(Boolean).join('; ') },
+  { title: 'REASON', wrap: true, hasCommands: true, value: ({ reasons, detail }) => [...reasons, detail].filter(Boolean).join('; ') },
 ];
 
 export function pruneText({ cluster, lines, skipped, remarks, dryRun, changes = [], rules = [] }: PruneResult): Text {
