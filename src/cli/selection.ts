@@ -132,7 +132,9 @@ export async function withCopyStores(
 /** A suggested command inherits `--to`. Without `--from`, it then reads only the destination, and not these stores. */
 export function storesHiddenByTo(loaded: LoadedConfig): readonly string[] {
   const { from, to } = loaded.selected;
-  return to.length > 0 && from.length === 0 ? configuredStores(loaded) : [];
+  const isOnlyDestinationRead = to.length > 0 && from.length === 0;
+  // Without a file, the names of stores are our own invention, and no flag accepts them.
+  return isOnlyDestinationRead && loaded.config.file !== undefined ? configuredStores(loaded) : [];
 }
 
 /**

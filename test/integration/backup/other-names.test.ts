@@ -95,13 +95,16 @@ test('copy repairs a store from an intact mirror to which its failure was synced
   expect((await warden('verify', id)).code).toBe(0);
 });
 
-test.each(['--config', '--from --to', '--config --to'])(
+test.each(['--config', '--from --to', '--config --to', '--to=mirror --to'])(
   'copy --missing %s names what it skips for a synced failure, and its advice works',
   async (flags) => {
     const { path, configure, id } = await newHostWithSyncedFailure();
     configure({ disk: 'a', mirror: 'mirror' });
     const values: Record<string, string> = { '--config': 'config.yaml', '--from': 'mirror', '--to': 'third' };
-    const where = flags.split(' ').flatMap((flag) => [flag, path(values[flag]!)]);
+    const where = flags.split(' ').flatMap((word) => {
+      const [flag = '', value = values[flag]!] = word.split('=');
+      return [flag, path(value)];
+    });
     const skipped = await runInProcess(['copy', '--missing', ...where]);
     expect(skipped).toMatchObject({ code: 0, stdout: 'nothing was copied' });
     const advice = /was not copied.*`etcd-warden (verify [^`]+)`/.exec(skipped.stderr)![1]!;
