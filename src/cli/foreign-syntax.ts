@@ -161,8 +161,7 @@ export function adviceForExtraArgument(commandName: string, args: readonly strin
   if (commandName === 'restore') return 'name the new data directory with --data-dir, and the store with --from';
   if (commandName === 'compact') return 'use --keep with the number of revisions to keep';
   if (commandName === 'copy') return 'name the stores with --from and --to';
-  if (['list', 'prune'].includes(commandName))
-    return `name the store with --from: \`${command('etcd-warden', commandName, '--from', store)}\``;
+  if (['list', 'prune'].includes(commandName)) return isPlainPath ? `use ${command('--from', store)}` : 'name the store with --from';
   if (!isPlainPath) return undefined;
   if (/\.ya?ml$/.test(extra)) return `use ${command('--config', extra)}`;
   if (['init', 'run'].includes(commandName)) return `use ${command('--to', store)}`;
