@@ -1,6 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { completeCommand } from '../doctor/advice/commands.ts';
 import { configFlagsOf, takesEndpointsWithFile } from '../doctor/rolling/config-flags.ts';
+import { listCommandOf } from '../doctor/rolling/store-flags.ts';
+import type { StoreConfig } from '../config/types.ts';
+import { command } from '../util/quote.ts';
 import { flagsOf, withFlags, type CurrentCommand } from './suggested-commands.ts';
 import { COMMANDS } from './commands.ts';
 
@@ -38,6 +41,20 @@ test.each([
 ])('a suggested command inherits object store flags only for the stores that it uses: %s', (line, inherited) => {
   const options = { to: ['s3://bucket/etcd', 'gs://bucket/etcd'], s3Region: 'eu-1', gsRetries: '2' };
   expect(completeCommand(`etcd-warden ${line}`, flagsOf({ ...FILELESS, options }))).toBe(`etcd-warden ${line} ${inherited}`.trim());
+});
+
+test.each(['/a --to x', "/it's --config x", '/a live '])('a quoted key such as %j is no flag of a suggested command', (key) => {
+  const line = command('etcd-warden', 'get', '2026', key);
+  const options = { from: ['s3://bucket/etcd'], s3Region: 'eu-1', endpoints: ['etcd:2379'] };
+  expect(completeCommand(line, flagsOf({ ...FILELESS, options }))).toBe(`${line} --from s3://bucket/etcd --s3-region eu-1`);
+});
+
+test('the command that lists another cluster keeps the credential flags of a run without a file', () => {
+  const config = { file: undefined, stores: { s3: { type: 's3', name: 's3', bucket: 'bucket', prefix: 'etcd' } as StoreConfig } };
+  const options = { from: ['s3://bucket/etcd'], cluster: 'other', s3AccessKeyIdFile: '/keys/id', s3SecretAccessKeyFile: '/keys/secret' };
+  expect(withFlags(listCommandOf(config, 's3', 'main'), flagsOf({ ...FILELESS, options }))).toContain(
+    'list --from s3://bucket/etcd --cluster main --s3-access-key-id-file /keys/id --s3-secret-access-key-file /keys/secret',
+  );
 });
 
 test('a suggested recovery keeps the StatefulSet and the base image', () => {

@@ -21,6 +21,9 @@ const NO_STORE = /\s--(?:cluster-only|log)\b/;
 const ALSO_ETCD = /\s(?:--put|--put-prefix|--cluster-id|--voters|live)(?=\s|$)/;
 /** An acceptance with a reason is for the cluster at the current endpoints. A plain one often means another. */
 const ACCEPTS_THIS_CLUSTER = /^etcd-warden accept-cluster\b.*\s--reason\s/;
+/** A quoted part of an argument, such as a key. It may look like a flag. */
+const QUOTED = /\\.|'[^']*'/g;
+const WORD = new RegExp(`(?:${QUOTED.source}|\\S)+`, 'g');
 /** Flag aliases, mapped to one canonical name. */
 const FLAG_ALIASES: Readonly<Record<string, string>> = { '--to': '--from' };
 
@@ -37,14 +40,15 @@ export function withStoreDirection(commandName: string, flags: readonly string[]
 /** Appends the missing flags to an `etcd-warden COMMAND ...` line. Other lines are returned unchanged. */
 export function completeCommand(line: string, flagsFor: FlagsFor): string {
   const commandName = /^etcd-warden ([a-z][a-z-]*)/.exec(line)?.[1];
-  if (commandName === undefined || SELF_CONTAINED.test(line)) return line;
-  const written = line.match(/(?<=\s)--[a-z0-9-]+/g) ?? [];
+  const unquoted = line.replaceAll(QUOTED, '_');
+  if (commandName === undefined || SELF_CONTAINED.test(unquoted)) return line;
+  const written = unquoted.match(/(?<=\s)--[a-z0-9-]+/g) ?? [];
   const present = new Set(written.map((flag) => FLAG_ALIASES[flag] ?? flag));
-  const alsoConnects = ALSO_ETCD.test(line) || ACCEPTS_THIS_CLUSTER.test(line);
+  const alsoConnects = ALSO_ETCD.test(unquoted) || ACCEPTS_THIS_CLUSTER.test(unquoted);
   const unusedTypes = unusedStoreTypesOf(line);
   const isRefused = (flag: string): boolean => unusedTypes.some((type) => flag.startsWith(`--${type}-`));
   let isMissing = true;
-  const missing = flagsFor(NO_STORE.test(line) ? 'member' : alsoConnects ? 'status' : commandName, written).filter((arg) => {
+  const missing = flagsFor(NO_STORE.test(unquoted) ? 'member' : alsoConnects ? 'status' : commandName, written).filter((arg) => {
     // A value follows its flag.
     if (arg.startsWith('--')) isMissing = !present.has(FLAG_ALIASES[arg] ?? arg) && !isRefused(arg);
     return isMissing;
@@ -54,7 +58,9 @@ export function completeCommand(line: string, flagsFor: FlagsFor): string {
 
 /** A line that names its own stores inherits no others, and a command refuses `--s3-region` without an S3 address. */
 function unusedStoreTypesOf(line: string): readonly string[] {
-  const addresses = line.match(/(?<=\s--(?:from|to) '?)[^\s']+/g) ?? [];
+  const words = line.match(WORD) ?? [];
+  const values = words.filter((_, index) => ['--from', '--to'].includes(words[index - 1] ?? ''));
+  const addresses = values.map((value) => value.replaceAll("'", ''));
   const kinds = new Set<string>(addresses.map((address) => parseStoreAddress(address, '/').kind));
   if (kinds.size === 0) return [];
   return OBJECT_STORE_TYPES.filter((type) => !kinds.has(type));

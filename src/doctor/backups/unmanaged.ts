@@ -80,7 +80,7 @@ function otherNameText(store: Store, name: string, backups: NamedBackups, config
     `store ${store.name} has ${count(backups.count, 'backup')} under the cluster name ${name}, the newest from ${dayOf(Date.parse(time))} with the same cluster ID ${clusterId}.`,
     'Unrelated etcds can have the same ID. This configuration neither prunes nor copies these backups.',
     `To keep them, do nothing. If no cluster needs them, delete ${store.location}/${clusterPrefix(name)} manually.`,
-    `To see them, run: ${listCommandOf(config.stores[store.name]!, name)}`,
+    `To see them, run: ${listCommandOf(config, store.name, name)}`,
   ].join(' ');
 }
 

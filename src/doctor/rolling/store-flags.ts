@@ -2,7 +2,7 @@
 import { flagName } from '../../config/options/option.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import { storeAddressOf } from '../../config/store-locations.ts';
-import type { StoreConfig } from '../../config/types.ts';
+import type { Config, StoreConfig } from '../../config/types.ts';
 import { command } from '../../util/quote.ts';
 
 /**
@@ -19,9 +19,11 @@ export function storeFlags(stores: readonly StoreConfig[]): string[] {
   return [...stores.flatMap((store) => ['--to', storeAddressOf(store)]), ...[...kinds.values()].flatMap(settingsOf)];
 }
 
-/** Print it without backticks, which would add `--config`: a file refuses the names of other clusters. */
-export function listCommandOf(store: StoreConfig, cluster: string): string {
-  return command('etcd-warden', 'list', '--from', storeAddressOf(store), ...settingsOf(store), '--cluster', cluster);
+/** In backticks, a command inherits the flags of this run, such as credentials. It must not inherit a file, which refuses other clusters. */
+export function listCommandOf({ file, stores }: Pick<Config, 'file' | 'stores'>, storeName: string, cluster: string): string {
+  const store = stores[storeName]!;
+  const line = command('etcd-warden', 'list', '--from', storeAddressOf(store), ...settingsOf(store), '--cluster', cluster);
+  return file === undefined ? `\`${line}\`` : line;
 }
 
 function settingsOf(store: StoreConfig): string[] {

@@ -29,7 +29,7 @@ export async function describeMissingBackups(cluster: string, stores: readonly S
     other === undefined
       ? []
       : [
-          `hint: there are backups of ${clusters.join(', ')}. If it is the same cluster, give it this name in the configuration. To see them, run: ${listCommandOf(config.stores[listed[0]!.name]!, other)}`,
+          `hint: there are backups of ${clusters.join(', ')}. If it is the same cluster, give it this name in the configuration. To see them, run: ${listCommandOf(config, listed[0]!.name, other)}`,
         ];
   return [`no backups of ${clusterText(cluster)} in ${locations.join(', ')}`, ...hints];
 }
