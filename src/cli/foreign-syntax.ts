@@ -153,7 +153,6 @@ export function adviceForExtraArgument(commandName: string, args: readonly strin
   const extra = args.at(-1) ?? '';
   // A URL may contain a password or a signature.
   const isPlainPath = extra.includes('/') && !/[?@=]/.test(extra);
-  const store = isPlainPath ? extra : 'STORE';
   const isEndpoint = /:\d+\/?$/.test(extra);
   if (isEndpoint) return 'name the members with --endpoints';
   if (commandName === 'backup')
@@ -161,15 +160,14 @@ export function adviceForExtraArgument(commandName: string, args: readonly strin
   if (commandName === 'restore') return 'name the new data directory with --data-dir, and the store with --from';
   if (commandName === 'compact') return 'use --keep with the number of revisions to keep';
   if (commandName === 'copy') return 'name the stores with --from and --to';
-  if (['list', 'prune'].includes(commandName)) return isPlainPath ? `use ${command('--from', store)}` : 'name the store with --from';
-  if (!isPlainPath) return undefined;
+  if (!isPlainPath) return ['list', 'prune'].includes(commandName) ? 'name the store with --from' : undefined;
   if (/\.ya?ml$/.test(extra)) return `use ${command('--config', extra)}`;
-  if (['init', 'run'].includes(commandName)) return `use ${command('--to', store)}`;
-  return READ_STORES.includes(commandName) ? `use ${command('--from', store)}` : undefined;
+  if (['init', 'run'].includes(commandName)) return `use ${command('--to', extra)}`;
+  return READ_STORES.includes(commandName) ? `use ${command('--from', extra)}` : undefined;
 }
 
 /** These commands take no key, so a further path is probably their store. */
-const READ_STORES = 'status doctor show verify drill hold release delete sign recover'.split(' ');
+const READ_STORES = 'list prune status doctor show verify drill hold release delete sign recover'.split(' ');
 
 /** The unknown command may follow flags and their values. */
 export function adviceForCommand(args: readonly string[]): string | undefined {

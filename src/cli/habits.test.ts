@@ -11,6 +11,7 @@ test.each([
   ['list --endpoint-url http://s3', '--s3-endpoint'],
   ['list /srv/backups', 'use --from /srv/backups'],
   ['list s3://bucket/etcd --s3-endpoint http://s3', 'use --from s3://bucket/etcd'],
+  ['list /etc/warden.yaml', 'use --config /etc/warden.yaml'],
   ['prune backups --dry-run', 'name the store with --from'],
   ['backup snapshot.db', 'etcd-warden backup --to DIRECTORY'],
   ['restore latest --from /srv/backups --to /srv/data', '--data-dir'],
