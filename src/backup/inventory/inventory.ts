@@ -248,7 +248,7 @@ export function inventoryOf(
     ...(window === undefined ? {} : { window: windowJson(window) }),
     ...(unsigned.length === 0 ? {} : { unsigned }),
     ...historyOf(catalog, generation?.id),
-    mismatch: generation && mismatchOf(catalog, generation, clusterId),
+    mismatch: generation && mismatchOf(catalog, generation),
     unaccepted:
       generation === undefined || isAccepted(generation) ? undefined : { lineage: generation.id, clusterId: generation.clusterId },
   };

@@ -3,7 +3,6 @@ import { newestAcceptedBackup } from '../eligible.ts';
 import { capitalize } from '../../util/capitalize.ts';
 import { command } from '../../util/quote.ts';
 import type { Backup, Catalog } from '../types.ts';
-import { pendingAnnouncementOf, isRestore } from './announcements.ts';
 import { type EmptiedCluster, howToResolveEmptied } from './emptied-advice.ts';
 import { type DataLoss, dataLossOf, describeDataLoss, emptiedClusterOf, isEmptyAfterData } from './emptied.ts';
 import { describeHosts, hostTextOf } from './hosts.ts';
@@ -49,11 +48,8 @@ export function howToRuleOutCopy(backup: Backup | undefined, clusterId: string):
   return `make sure that backup ${backup.id}, which ${hostTextOf(backup)} took, is not from a copy of this cluster: \`${diff}\``;
 }
 
-/**
- * @param generation that of the running cluster
- * @param clusterId undefined if the running cluster was not probed
- */
-export function mismatchOf(catalog: Catalog, generation: Generation, clusterId?: string): Mismatch | undefined {
+/** @param generation that of the running cluster */
+export function mismatchOf(catalog: Catalog, generation: Generation): Mismatch | undefined {
   if (generation.state === 'clone') {
     const { message, remedy } = describeClone(catalog, generation);
     return { kind: 'clone', message, remedy: `To back up both, ${remedy} \`etcd-warden accept-cluster\`` };
@@ -61,7 +57,7 @@ export function mismatchOf(catalog: Catalog, generation: Generation, clusterId?:
 
   const newest = catalog.backups.findLast((backup) => backup.generationId === generation.id);
   const loss = dataLossOf(catalog, newest);
-  if (loss !== undefined) return mismatchAfterLoss(catalog, loss, clusterId);
+  if (loss !== undefined) return emptiedMismatchOf(loss);
   if (generation.state !== 'unaccepted') return undefined;
 
   const accepted = backupToGoBackTo(catalog);
@@ -73,24 +69,6 @@ export function mismatchOf(catalog: Catalog, generation: Generation, clusterId?:
     message: 'the endpoints belong to a different cluster than the earlier backups, or its history was rolled back',
     remedy: `${first}${wayBack}Give a copy of the cluster a name of its own, with --cluster. If the change is intended, run \`etcd-warden accept-cluster\``,
   };
-}
-
-/** @param clusterId undefined if the running cluster was not probed */
-export function mismatchAfterLoss(catalog: Catalog, loss: DataLoss, clusterId: string | undefined): Mismatch {
-  const isOtherCluster = clusterId !== undefined && clusterId !== loss.emptied.manifest.clusterId;
-  if (!isOtherCluster || !hasJustBeenRestored(catalog, clusterId)) return emptiedMismatchOf(loss);
-  return {
-    kind: 'restored',
-    message: `the cluster has no backup since its restore, and the newest backup, ${loss.emptied.id}, was taken while its data was missing`,
-    remedy: `Run \`${command('etcd-warden', 'backup', '--cluster', loss.cluster)}\``,
-  };
-}
-
-/** Only `restore` and `recover` leave such a record. An operator's acceptance does not show that the data is back. */
-function hasJustBeenRestored(catalog: Catalog, clusterId: string): boolean {
-  const announcement = pendingAnnouncementOf(catalog, clusterId);
-  if (announcement === undefined) return false;
-  return announcement.kind === 'succession' ? announcement.record.successor === clusterId : isRestore(announcement);
 }
 
 export function emptiedMismatchOf(loss: DataLoss): Mismatch {

@@ -2,7 +2,7 @@
 import type { Generation } from '../../catalog/generations/types.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
-import { mismatchAfterLoss } from '../../catalog/generations/mismatch.ts';
+import { emptiedMismatchOf, type Mismatch } from '../../catalog/generations/mismatch.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import { describeDataLoss, newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
@@ -198,9 +198,9 @@ function supersededNotes(backups: readonly Backup[]): string[] {
 
 /**
  * Lists problems in the catalog that the operator should know about.
- * @param runningClusterId undefined if the running cluster was not probed
+ * @param running the mismatch of the running cluster, if that was probed
  */
-export function catalogNotes(catalog: Catalog, runningClusterId?: string): string[] {
+export function catalogNotes(catalog: Catalog, running?: Mismatch): string[] {
   const { cluster, backups, generations, discontinuities, anomalies, unreachable } = catalog;
   const acceptCommand = command('etcd-warden', 'accept-cluster', '--cluster', cluster);
   const loss = newestDataLossOf(catalog);
@@ -220,7 +220,8 @@ export function catalogNotes(catalog: Catalog, runningClusterId?: string): strin
         if (state !== 'unaccepted') return [];
         const note = `generation ${index + 1} (${generationId}, cluster ${clusterId}, since ${firstId}) is not accepted, so no older backup is removed`;
         if (loss?.emptied.generationId !== generationId) return `${note}${accept}`;
-        return `${note}; ${describeDataLoss(loss)}. ${mismatchAfterLoss(catalog, loss, runningClusterId).remedy}`;
+        const { remedy } = running?.kind === 'restored' ? running : emptiedMismatchOf(loss);
+        return `${note}; ${describeDataLoss(loss)}. ${remedy}`;
       }),
     ...generations
       .filter(isClone)

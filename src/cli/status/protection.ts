@@ -1,6 +1,7 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
 import { backupsFor, newestFor } from '../../catalog/choice/selectors.ts';
 import { absenceText } from '../../catalog/find.ts';
+import type { Mismatch } from '../../catalog/generations/mismatch.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { memberText } from '../../util/names.ts';
@@ -73,14 +74,14 @@ export function protectionText(
     foreign,
     firstSinceMs,
     isLimited = false,
-    view,
+    mismatch,
   }: {
     readonly maxAgeMs: number;
     readonly nowMs: number;
     readonly foreign: string | undefined;
     readonly firstSinceMs: number | undefined;
     readonly isLimited?: boolean;
-    readonly view?: ClusterView | undefined;
+    readonly mismatch?: Mismatch | undefined;
   },
 ): Text {
   const { latest, proved, drills, disagreement, since, backups, partial, suspect } = protection;
@@ -102,7 +103,7 @@ export function protectionText(
             disagreement && colored('red', `MEMBERS HAVE DIFFERENT DATA: ${disagreement.reason}`),
             foreign === undefined && !isLimited ? colored('green', `protected ${total}`, 'protected') : `backups ${total}`,
           ],
-    labelled('note', catalogNotes(catalog, view && hex(view.clusterId))),
+    labelled('note', catalogNotes(catalog, mismatch)),
   ];
 }
 

@@ -114,9 +114,9 @@ function backupsText(stores: ListedStores, report: StatusReport): Text {
   const { assessment, nowMs } = report;
   const { maxAgeMs, foreign } = facts;
   const isLimited = !assessment.isProtected || hasCaveat(assessment);
-  const view = viewOf(report);
+  const mismatch = facts.inventory?.mismatch;
   return [
-    protectionText(protectionOf(catalog, view), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, isLimited, view }),
+    protectionText(protectionOf(catalog, viewOf(report)), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, isLimited, mismatch }),
     assessment.findings.filter(({ code }) => DETAILED_CODES.has(code)).map(alarmLine),
     labelled('note', [...notes, ...standbyNotes(stores)]),
     labelled('warning', measurementsOf(hidden)),

@@ -5,6 +5,7 @@ import type { Listing } from '../../backup/inventory/losses.ts';
 import { type ReviewedListing, reviewListing } from '../../backup/inventory/take-inventory.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
+import { restoredMismatchOf } from '../../catalog/generations/restored.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { describeHolder, type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
@@ -38,12 +39,14 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
   const isOnlyCluster = file !== undefined && Object.keys(clusters).length === 1;
   // Without a configuration file, no daemon follows the default schedule.
   const areDrillsScheduled = file !== undefined && cluster.drill.schedule.cron !== undefined;
+  const observed = view && observedClusterOf(view);
+  const mismatch = (observed && restoredMismatchOf(catalog, observed)) ?? inventory.mismatch;
   const facts: HostBackupFacts = {
-    ...listedFactsOf(inventory),
+    ...listedFactsOf({ ...inventory, mismatch }),
     cluster: isOnlyCluster ? undefined : catalog.cluster,
     takenBy: backupTakerOf(work?.elected),
     disagreement: unrepaired(inventory.proof.disagreement, view),
-    foreign: view && foreignHistoryReason(catalog, observedClusterOf(view), probedAtMs),
+    foreign: observed && foreignHistoryReason(catalog, observed, probedAtMs),
     changesKeepMs: cluster.changes.keepMs,
     drills: { enabled: areDrillsScheduled, maxAgeMs: cluster.drill.maxAgeMs, stores: inventory.drills },
   };

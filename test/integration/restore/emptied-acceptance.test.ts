@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 /** etcd has started empty, and was backed up. Every etcd here has the same cluster ID. */
-import { cpSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
@@ -103,21 +103,37 @@ test.each([
   },
 );
 
-test('after our own restore, the advice is a backup, and no second restore', async () => {
+/** Replaces the empty etcd with a restore, which has another cluster ID. */
+async function startOwnRestoreOf(id: string, { isDiskLost = false } = {}) {
   const { etcd, store, offline } = await startOn('empty');
   await etcd.stop();
   const dataDir = join(temporaryDirectory('restored'), 'data');
   const member = ['--member', 'default', '--initial-cluster', 'default=http://localhost:2380'];
-  expect(await offline('restore', good, '--data-dir', dataDir, ...member)).toMatchObject({ code: 0 });
-  const restored = await startPlainEtcd('3.6', dataDir);
+  const { stdout } = await offline('restore', id, '--data-dir', dataDir, ...member);
+  const token = /--initial-cluster-token=\S+/.exec(stdout)![0];
+  if (isDiskLost) rmSync(dataDir, { recursive: true });
+  const restored = await startPlainEtcd('3.6', dataDir, [token]);
   onTestFinished(() => restored.stop());
-  const warden = (command: string) => runInProcess([command, '--from', store, '--endpoints', restored.endpoint]);
+  return { offline, warden: (command: string) => runInProcess([command, '--from', store, '--endpoints', restored.endpoint]) };
+}
 
+test('after our own restore, the advice is a backup, and no second restore', async () => {
+  const { warden, offline } = await startOwnRestoreOf(good);
   const status = await warden('status');
   for (const { stdout } of [status, await warden('doctor')]) expect(stdout).not.toMatch(/IS GONE|go back|recover |accept-cluster/);
   expect(await runPrinted('backup', status.stdout.split('what to do next')[1]!)).toMatchObject({ code: 0 });
   expect((await offline('get', 'latest', 'k1')).stdout).toContain('v1');
   expect((await warden('status')).stdout).not.toContain('what to do next');
+});
+
+test('after a restore of the emptied backup, the advice still leads to the good one', async () => {
+  const { warden } = await startOwnRestoreOf(emptied);
+  expect((await warden('status')).stdout).toContain(`go back to backup ${good}`);
+});
+
+test('a restored member that starts empty with the token of its restore does not count as restored', async () => {
+  const { warden } = await startOwnRestoreOf(good, { isDiskLost: true });
+  expect((await warden('status')).stdout).toContain(`go back to backup ${good}`);
 });
 
 test('a restore that no endpoint serves does not end the advice to go back', async () => {

@@ -14,7 +14,7 @@ export interface PlainEtcd {
 }
 
 /** @param dataDir created if it does not exist */
-export async function startPlainEtcd(minor: EtcdMinor, dataDir: string): Promise<PlainEtcd> {
+export async function startPlainEtcd(minor: EtcdMinor, dataDir: string, flags: readonly string[] = []): Promise<PlainEtcd> {
   const [client, peer] = await freePorts(2);
   const endpoint = `http://127.0.0.1:${client}`;
   const running: Running = startProcess(program('etcd', minor), [
@@ -22,6 +22,7 @@ export async function startPlainEtcd(minor: EtcdMinor, dataDir: string): Promise
     `--listen-client-urls=${endpoint}`,
     `--advertise-client-urls=${endpoint}`,
     `--listen-peer-urls=http://127.0.0.1:${peer}`,
+    ...flags,
   ]);
   const env = { PATH: process.env['PATH'], ETCDCTL_API: '3' };
   const etcdctl = (...args: readonly string[]): Promise<string> =>
