@@ -34,14 +34,11 @@ const MIN_WRAP_WIDTH = 24;
 
 /** A table prints nothing without rows. */
 export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): Text {
-  return rows.length === 0
-    ? undefined
-    : (width, edit) =>
-        renderTable(
-          columns.map((column) => withEditedCommands(column, edit)),
-          rows,
-          width,
-        );
+  if (rows.length === 0) return undefined;
+  return (width, edit) => {
+    const edited = columns.map((column) => withEditedCommands(column, edit));
+    return renderTable(edited, rows, width);
+  };
 }
 
 function withEditedCommands<Row>(column: Column<Row>, edit: Edit): Column<Row> {
