@@ -34,11 +34,7 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
   async function findAndConfirm(): Promise<string | undefined> {
     const resolved = await resolveNow();
     await confirm(resolved);
-    if (resolved === undefined && seen) {
-      throw new WardenError('store-unavailable', `${path} was removed while it was in use`, {
-        hint: 'restore the directory, or mount its disk',
-      });
-    }
+    if (resolved === undefined && seen) throw removedError(path);
     seen ||= resolved !== undefined;
     return resolved;
   }
@@ -48,7 +44,8 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
     forReading: async () => (seen ? await resolveNow() : undefined) ?? forListing(),
     forWriting: singleFlight(async () => {
       const resolved = await forListing();
-      await makeDirectory(join(resolved ?? path, TEMPORARY_DIRECTORY));
+      if (resolved === undefined) await makeDirectories(join(path, TEMPORARY_DIRECTORY));
+      else await makeTemporaryDirectory(resolved, path);
       seen = true;
       if (resolved === undefined) onCreated();
       const root = resolved ?? (await resolveRoot(path)) ?? path;
@@ -57,6 +54,12 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
       return root;
     }),
   };
+}
+
+function removedError(path: string): WardenError {
+  return new WardenError('store-unavailable', `${path} was removed while it was in use`, {
+    hint: 'restore the directory, or mount its disk',
+  });
 }
 
 /** Concurrent calls share one result. If the disk hangs, each separate call would occupy one of Node's four pool threads. */
@@ -99,6 +102,26 @@ function refuseSystem(path: string, resolved: string): void {
   throw refused(`${path}${resolvesTo} is a system directory`, 'choose another directory, for example /var/backups/etcd');
 }
 
+/** The root may have disappeared since its check. A new one would take the place of its disk. */
+async function makeTemporaryDirectory(root: string, path: string): Promise<void> {
+  try {
+    await makeDirectory(join(root, TEMPORARY_DIRECTORY));
+  } catch (error) {
+    throw isErrno(error, 'ENOENT') ? removedError(path) : error;
+  }
+}
+
+/** Also creates the missing ancestors. */
+async function makeDirectories(directory: string): Promise<void> {
+  try {
+    await makeDirectory(directory);
+  } catch (error) {
+    if (!isErrno(error, 'ENOENT')) throw error;
+    await makeDirectories(dirname(directory));
+    await makeDirectories(directory);
+  }
+}
+
 /** New directories belong to the owner of their parent, even when root manually takes the first backup for a service. */
 async function makeDirectory(directory: string): Promise<void> {
   try {
@@ -106,9 +129,7 @@ async function makeDirectory(directory: string): Promise<void> {
     await copyOwner(dirname(directory), directory);
   } catch (error) {
     if (isErrno(error, 'EEXIST')) return refuseLink(directory);
-    if (!isErrno(error, 'ENOENT')) throw error;
-    await makeDirectory(dirname(directory));
-    return makeDirectory(directory);
+    throw error;
   }
 }
 

@@ -1,0 +1,17 @@
+import { existsSync, mkdirSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { startRoot } from './root.ts';
+
+test('a directory that disappears between its check and a write is not created again', async () => {
+  const parent = temporaryDirectory('root');
+  onTestFinished(() => removeDirectory(parent));
+  const path = join(parent, 'store');
+  mkdirSync(path);
+  const confirmAndMoveAway = () => rename(path, join(parent, 'away'));
+  const root = startRoot(path, confirmAndMoveAway, vi.fn<() => void>());
+  await expect(root.forWriting()).rejects.toMatchObject({ code: 'store-unavailable' });
+  expect(existsSync(path)).toBe(false);
+});
