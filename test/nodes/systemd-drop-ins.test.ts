@@ -16,6 +16,7 @@ const DATA = '/var/lib/etcd/default';
 const BREAK_DISK = `systemctl stop etcd; mv ${DATA}/member ${DATA}/kept; ln -s member ${DATA}/member`;
 const REPAIR_DISK = `rm ${DATA}/member; mv ${DATA}/kept ${DATA}/member; systemctl start etcd`;
 const DAEMON = '/proc/$(systemctl show --value -p MainPID etcd-warden)';
+const SEEN_BY_DAEMON = `${DAEMON}/root`;
 const SEES_DISK = `grep -q 'member/snap /run/etcd-warden-disk-1' ${DAEMON}/mountinfo`;
 const START = 'systemctl daemon-reload; systemctl start etcd-warden';
 
@@ -83,7 +84,7 @@ test('a host of 1.6.0 keeps working, and the fixes that doctor prints remove its
   expect([ofInit, ofDoctor].join()).not.toContain('secret');
 
   for (const topic of ['226/NAMESPACE', 'read all of /home/ops', 'proxy http://127.0.0.1:7890']) await follow(host, ofDoctor, topic);
-  expect(await host.sh(`${SEES_DISK}; ls -A ${DAEMON}/root/home/ops`)).toBe('a\nbackups\nc\npki\n');
+  expect(await host.sh(`${SEES_DISK}; ls -A ${SEEN_BY_DAEMON}/home/ops`)).toBe('a\nbackups\nc\npki\n');
   expect(await host.sh(`cat ${DAEMON}/environ`)).not.toContain('proxy');
   expect(await readWarnings(host, 'doctor')).toEqual([]);
   expect((await readWarnings(host, init)).join()).not.toMatch(/proxy|read all of|inside etcd-warden/);

@@ -86,12 +86,13 @@ test('init gives the service no file that a process names, unless it is an encry
 
 test('the daemon stores the current host files wherever they lie, and reports one that it cannot follow', async () => {
   const host = await addHost('files');
+  const rootHome = await host.sh('printf %s ~root');
   const followed = ['/home/ops/pki/b', '/var/tmp/pki/c', '/opt/closed/d', '/home/ops/v1/e'];
-  const alone = ['/root/a', '/root/.ssh/config', '/tmp/f'];
-  const others = ['/home/ops/moved', '/home/other/private', '/root/.ssh/key'];
+  const alone = [`${rootHome}/a`, `${rootHome}/.ssh/config`, '/tmp/f'];
+  const others = ['/home/ops/moved', '/home/other/private', `${rootHome}/.ssh/key`];
   for (const path of [...followed, ...alone, ...others]) await host.write(path, 'old', '600');
-  await host.sh('chmod 700 /opt/closed /home/ops; mkdir /root/links; ln -s /home/ops/v1/e /root/links/e');
-  const configured = [...followed.with(3, '/root/links/e'), ...alone, '/home/ops/moved'].join(',');
+  await host.sh(`chmod 700 /opt/closed /home/ops; mkdir ${rootHome}/links; ln -s /home/ops/v1/e ${rootHome}/links/e`);
+  const configured = [...followed.with(3, `${rootHome}/links/e`), ...alone, '/home/ops/moved'].join(',');
   const schedule = ['--schedule=*/10 * * * * *', '--max-age=1h'];
   await initAndStart(host, ['--encrypt', '--to=/opt/closed/backups', `--backup-files=${configured}`, ...schedule]);
   await host.sh('systemctl start etcd-warden-backup');
@@ -103,8 +104,9 @@ test('the daemon stores the current host files wherever they lie, and reports on
     await untilSucceeds(host, `grep -q '${path} may be .* has replaced it' /opt/closed/backups/main/*.json`);
   await host.sh('etcd-warden export latest --files /srv/files');
   for (const path of followed) expect(await host.read(`/srv/files${path}`), path).toBe('new');
-  expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/root/.ssh`)).toBe('config\n');
-  expect(await host.sh(`ls /proc/${await host.property('etcd-warden', 'MainPID')}/root/home`)).toBe('ops\n');
+  const seenByDaemon = `/proc/${await host.property('etcd-warden', 'MainPID')}/root`;
+  expect(await host.sh(`ls ${seenByDaemon}${rootHome}/.ssh`)).toBe('config\n');
+  expect(await host.sh(`ls ${seenByDaemon}/home`)).toBe('ops\n');
 
   const status = await host.sh('etcd-warden status || true');
   expect(status).toMatch(/new content of .*\/home\/ops\/moved/s);
@@ -116,8 +118,9 @@ test('the daemon stores the current host files wherever they lie, and reports on
 
 test('a symbolic link directly in a home directory is stored with the content of its target, and named as possibly stale', async () => {
   const host = await addHost('link');
+  const rootHome = await host.sh('printf %s ~root');
   await host.write('/home/ops/v1/a', 'content', '600');
-  await host.sh('ln -s /home/ops/v1/a /root/link; etcd-warden init --yes --encrypt --backup-files /root/link');
+  await host.sh(`ln -s /home/ops/v1/a ${rootHome}/link; etcd-warden init --yes --encrypt --backup-files ${rootHome}/link`);
   expect(await runUnit(host)).toMatch(/\/root\/link .* may be stale/);
   expect(await host.sh('etcd-warden show latest --json')).not.toContain('files-stale');
   expect(await host.sh('etcd-warden export latest --files - | tar -xO root/link')).toBe('content');
