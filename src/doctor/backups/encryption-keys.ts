@@ -1,7 +1,7 @@
 /** Evaluates whether a restored API server could decrypt the newest backup. The keys were tested when the backup was taken. */
 import type { InventoryBackup } from '../../backup/inventory/inventory.ts';
 import { describeFaults } from '../../kubernetes/encryption/needed-keys.ts';
-import { command } from '../../util/quote.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';
 
@@ -18,7 +18,7 @@ export function evaluateEncryptionKeys(
 ): Finding[] {
   if (kubernetes === undefined) return [];
   const { configuration, untried, files = [] } = kubernetes;
-  const clusterFlags = cluster === undefined ? [] : ['--cluster', cluster];
+  const clusterFlags = optionalFlag('--cluster', cluster);
   const [first, ...others] = describeFaults(kubernetes);
   const retest: Step = { title: 'test the encryption keys again', commands: [command('etcd-warden', 'backup', ...clusterFlags)] };
   const older: Step[] =
