@@ -14,16 +14,23 @@ export interface CliResult {
   json<T = Record<string, unknown>>(): T;
 }
 
+interface RunOptions {
+  readonly env?: Readonly<Record<string, string>>;
+  readonly ask?: (question: string) => Promise<boolean>;
+  readonly errTerminal?: boolean;
+}
+
 /**
  * Runs a command line in this process, which saves a second of startup on a busy host. Tests of signal handling need a
  * separate process.
  */
-export async function runInProcess(
-  args: readonly string[],
-  { env = {}, ask }: { readonly env?: Readonly<Record<string, string>>; readonly ask?: (question: string) => Promise<boolean> } = {},
-): Promise<CliResult> {
+export async function runInProcess(args: readonly string[], { env = {}, ask, errTerminal = false }: RunOptions = {}): Promise<CliResult> {
   const output = recordedOutput();
-  const code = await runCli(args, { env: withOwnState(env), output, ...(ask === undefined ? {} : { prompt: ask }) });
+  const code = await runCli(args, {
+    env: withOwnState(env),
+    output: { ...output, errTerminal },
+    ...(ask === undefined ? {} : { prompt: ask }),
+  });
   const [stdout, stderr] = [output.printed.join('\n'), output.errLines.join('\n')];
   return {
     code,

@@ -1,8 +1,8 @@
-/** Says when the requested data was deleted, and which command reads its last state. It affects only standard error. */
+/** Says when the requested data was deleted, and which command reads its last state. It affects only notes and errors. */
 import { WardenError } from '../../errors.ts';
 import { findKeyFate, type KeyFate } from '../../inspect/before-deletion/key-search.ts';
 import { Past, type ReadablePoint } from '../../inspect/before-deletion/past.ts';
-import { findRangeDeletion } from '../../inspect/before-deletion/range-search.ts';
+import { findChangedKeys, findRangeDeletion } from '../../inspect/before-deletion/range-search.ts';
 import { type Deletion, isExact } from '../../inspect/before-deletion/timeline.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import type { Keyring } from '../../inspect/encryption/keyring.ts';
@@ -13,7 +13,7 @@ import { count, plural } from '../../util/plural.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
 import type { GetInvocation } from './flags.ts';
-import { applyCommand, getCommand, type GetVariant, targetArgs } from './get-command.ts';
+import { applyCommand, getCommand, type GetVariant, overwriteText, targetArgs } from './get-command.ts';
 import { type InspectedSnapshot, isPut, type Sources } from './shared.ts';
 
 export interface Lead {
@@ -49,7 +49,7 @@ export class DeletionHints {
 
   /** @param key one that the opened data lacks */
   async findKey(key: Buffer): Promise<Lead | undefined> {
-    const { deletion, present } = await this.#findFate(key, false);
+    const { deletion, present } = await this.#findFate(key, { isNamespace: false, isExport: false });
     const commandAt = (point: ReadablePoint): string => getCommand(this.#invocation, { source: this.#sourceOf(point) });
     if (present !== undefined)
       return {
@@ -68,9 +68,13 @@ export class DeletionHints {
     };
   }
 
-  /** Returns what there is to say about the last deletion of a namespace, and about its present state. */
-  async findNamespace({ registry, name }: NamespaceName): Promise<Lead[]> {
-    const { opened, newest, deletion, present } = await this.#findFate(Buffer.from(`${registry}/namespaces/${name}`), true);
+  /**
+   * Returns what there is to say about the last deletion of a namespace, and about its present state.
+   * @param isExport the command has found its objects, and passes them on instead of showing the plain view
+   */
+  async findNamespace({ registry, name }: NamespaceName, { isExport = false } = {}): Promise<Lead[]> {
+    const key = Buffer.from(`${registry}/namespaces/${name}`);
+    const { opened, newest, deletion, present } = await this.#findFate(key, { isNamespace: true, isExport });
     const prefixFlag = optionalFlag('--etcd-prefix', this.#invocation.options.etcdPrefix);
     const pipeAt = (point: ReadablePoint): string =>
       applyCommand(this.#invocation, { source: this.#sourceOf(point), target: ['-n', name, ...prefixFlag] });
@@ -102,7 +106,8 @@ export class DeletionHints {
 
   findPrefix(prefix: Buffer): Promise<Lead | undefined> {
     const action = this.#invocation.options.putPrefix === true ? {} : { action: ['--put-prefix'] };
-    return this.#findRanges([prefixRange(prefix)], (keys) => `${count(keys, 'key')} with this prefix`, action);
+    const subjectOf = (keys: number): string => `${count(keys, 'key')} with this prefix`;
+    return this.#findRanges([prefixRange(prefix)], subjectOf, action, prefix);
   }
 
   findObjects(ranges: readonly KeyRange[]): Promise<Lead | undefined> {
@@ -113,15 +118,22 @@ export class DeletionHints {
     printNote(this.#invocation.output, `${fact}; ${advice}`, kind === 'deleted' ? 'warning' : 'note');
   }
 
-  /** Returns the error with the lead as its hint. With --json, an error is standard output, so it stays as it is. */
+  /** Returns the error with the lead as its hint. With --json, the message stays, so that it does not depend on the search. */
   explain(error: WardenError, lead: Lead | undefined): WardenError {
     if (lead === undefined) return error;
-    if (lead.kind !== 'unfinished' && !this.#invocation.json) return new WardenError(error.code, lead.fact, { hint: lead.advice });
+    const isFound = lead.kind !== 'unfinished';
+    if (isFound && !this.#invocation.json) return new WardenError(error.code, lead.fact, { hint: lead.advice });
     this.print(lead);
-    return error;
+    return isFound ? new WardenError(error.code, error.message, { hint: `${lead.fact}; ${lead.advice}` }) : error;
   }
 
-  async #findRanges(ranges: readonly KeyRange[], subjectOf: (keys: number) => string, variant: GetVariant): Promise<Lead | undefined> {
+  /** @param putPrefix the prefix that the suggested command writes, if it does */
+  async #findRanges(
+    ranges: readonly KeyRange[],
+    subjectOf: (keys: number) => string,
+    variant: GetVariant,
+    putPrefix?: Buffer,
+  ): Promise<Lead | undefined> {
     const { signal, progress } = this.#invocation.context;
     progress(SEARCHING);
     const deletion = await findRangeDeletion(this.#past, ranges, signal);
@@ -129,18 +141,31 @@ export class DeletionHints {
     const history = `with one of the lost keys as KEY, ${this.#historyAdvice(['KEY'])}`;
     if (deletion === undefined || point === undefined) return this.#unfinished(history);
     const line = getCommand(this.#invocation, { ...variant, source: this.#sourceOf(point) });
+    const caveat = this.#caveat(deletion, point, history);
+    const overwrites = putPrefix === undefined ? '' : `. ${await this.#findOverwrites(putPrefix, point, signal)}`;
     return {
       kind: 'deleted',
       fact: `${subjectOf(deletion.keys)} ${plural(deletion.keys, 'was', 'were')} deleted after revision ${deletion.intact.last}${this.#timeText(deletion)}`,
-      advice: `to get the data from before the deletion: \`${line}\`${this.#caveat(deletion, point, history)}`,
+      advice: `to get the data from before the deletion: \`${line}\`${overwrites}${caveat}`,
     };
   }
 
-  #findFate(key: Buffer, isNamespace: boolean): Promise<KeyFate> {
-    const { arguments: args, options, context } = this.#invocation;
+  async #findOverwrites(prefix: Buffer, { revision }: ReadablePoint, signal: AbortSignal): Promise<string> {
+    let examples: readonly Buffer[] = [];
+    await this.#past.attempt(async (limited) => {
+      examples = await findChangedKeys(this.#past.opened, prefixRange(prefix), revision, limited);
+    }, signal);
+    return overwriteText(revision, examples);
+  }
+
+  #findFate(key: Buffer, { isNamespace, isExport }: { readonly isNamespace: boolean; readonly isExport: boolean }): Promise<KeyFate> {
+    const { arguments: args, options, context, output } = this.#invocation;
     context.progress(SEARCHING);
-    const includesLater = args[0] === 'latest' && options.at === undefined && options.revision === undefined;
-    return findKeyFate(this.#past, { key, isNamespace, includesLater, keyring: this.#keyring }, context.signal);
+    const isLatest = args[0] === 'latest' && options.at === undefined && options.revision === undefined;
+    // The later changes cost a request for each segment, and a script has nobody who reads the result.
+    const isScript = isExport && output.errTerminal !== true;
+    const query = { key, isNamespace, includesIntact: isLatest, includesLater: isLatest && !isScript, keyring: this.#keyring };
+    return findKeyFate(this.#past, query, context.signal);
   }
 
   #sourceOf({ backup, revision, isUnambiguous }: ReadablePoint): string[] {

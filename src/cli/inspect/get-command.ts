@@ -1,6 +1,11 @@
-/** Builds the complete `get` commands that hints suggest, as variants of the current one. */
+/**
+ * Builds the complete `get` commands that hints suggest, as variants of the current one. None inherits --yes, which
+ * confirms only what the typed command writes.
+ */
 import { resolve } from 'node:path';
 import { completeCommand } from '../../doctor/advice/commands.ts';
+import { displayKey } from '../../inspect/display/text.ts';
+import { listText } from '../../util/plural.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import { flagOf } from '../options.ts';
 import type { GetInvocation } from './flags.ts';
@@ -44,13 +49,19 @@ export function applyCommand(invocation: GetInvocation, variant: GetVariant, enc
 /** Returns the command that writes the stored bytes of Kubernetes objects. */
 export function putCommand(invocation: GetInvocation, target: readonly string[], flag: '--put' | '--put-prefix'): string {
   const accepted = givenSwitches(invocation, ['acceptCluster', 'acceptUnsigned']);
-  return getCommand(invocation, { target, action: [flag, '--kubernetes', ...accepted, ...confirmationArgs(invocation)] });
+  return getCommand(invocation, { target, action: [flag, '--kubernetes', ...accepted] });
 }
 
 /** Returns the current command, with the flags that decrypt. */
 export function decryptCommand(invocation: GetInvocation, encryptionConfig = givenKeysOf(invocation)): string {
   const format = givenSwitches(invocation, ['yaml', 'asStored']);
   return getCommand(invocation, { action: [...format, '--show-secrets', ...optionalFlag('--encryption-config', encryptionConfig)] });
+}
+
+/** Says what a suggested --put-prefix writes besides the deleted keys. */
+export function overwriteText(revision: bigint, examples: readonly Buffer[] = []): string {
+  const names = examples.length === 0 ? '' : `, such as ${listText(examples.map((key) => displayKey(key)))}`;
+  return `That also overwrites the keys with this prefix that have changed since revision ${revision}${names}`;
 }
 
 export function targetArgs(invocation: GetInvocation): string[] {
@@ -67,12 +78,7 @@ function sourceArgs({ arguments: [reference = ''], options }: GetInvocation): st
 
 function actionArgs(invocation: GetInvocation): string[] {
   const switches = givenSwitches(invocation, [...SHOW_FLAGS, ...PUT_FLAGS]);
-  return [...switches, ...optionalFlag('--encryption-config', givenKeysOf(invocation)), ...confirmationArgs(invocation)];
-}
-
-/** The suggested command writes other data than the user has confirmed, so it prompts again if there is a terminal. */
-function confirmationArgs({ options, prompt }: GetInvocation): string[] {
-  return options.yes === true && options.dryRun !== true && prompt === undefined ? ['--yes'] : [];
+  return [...switches, ...optionalFlag('--encryption-config', givenKeysOf(invocation))];
 }
 
 function givenSwitches({ options }: GetInvocation, names: readonly (keyof GetInvocation['options'])[]): string[] {

@@ -131,7 +131,8 @@ async function noteNamespace(invocation: GetInvocation, located: LocatedKey, dat
   if (namespace === undefined) return;
   const isPlainView = !invocation.json && firstGiven(invocation.options, ['raw', 'yaml', 'asStored', 'put']) === undefined;
   const hints = await loadHints(invocation, data);
-  for (const lead of await hints.findNamespace(namespace)) if (lead.kind === 'deleted' || isPlainView) hints.print(lead);
+  const leads = await hints.findNamespace(namespace, { isExport: !isPlainView });
+  for (const lead of leads) if (lead.kind === 'deleted' || isPlainView) hints.print(lead);
 }
 
 function isNamespace({ object }: LocatedKey): boolean {

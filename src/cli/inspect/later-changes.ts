@@ -11,7 +11,7 @@ import { requestedTimeMs } from '../../restore/choose-backup.ts';
 import { count, plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
-import { getCommand } from './get-command.ts';
+import { getCommand, overwriteText } from './get-command.ts';
 import type { GetInvocation } from './flags.ts';
 import type { InspectedSnapshot, Sources } from './shared.ts';
 
@@ -62,7 +62,7 @@ export function deletionHint(key: Buffer): string {
 }
 
 function undoText({ revision, deletions }: RevisionBeforeDeletions, line: string): string {
-  return `${count(deletions, 'key')} with this prefix ${plural(deletions, 'was', 'were')} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\``;
+  return `${count(deletions, 'key')} with this prefix ${plural(deletions, 'was', 'were')} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\`. ${overwriteText(revision)}`;
 }
 
 interface LastValueQuery {

@@ -62,7 +62,7 @@ export async function printObjects(
   printInstructions(output, instructions);
   await printUnreadable(invocation, unreadable, data);
   if (printed === 0) throw await emptyListError(invocation, list, data, hints);
-  await printNamespaceDeletion(list, hints);
+  await printNamespaceDeletion(list, hints, { isExport: true });
   const hasUnfitKeys =
     options.encryptionConfig !== undefined && unreadable.groups.some(({ fault }) => fault === 'wrong' || fault === 'missing');
   return { exitCode: hasUnfitKeys ? 3 : 0 };
@@ -105,14 +105,18 @@ async function printUnreadable(invocation: GetInvocation, { groups, ungrouped }:
     );
 }
 
-async function findNamespaceLeads({ registry, namespace }: ObjectList, hints: DeletionHints | undefined): Promise<Lead[]> {
+async function findNamespaceLeads(
+  { registry, namespace }: ObjectList,
+  hints: DeletionHints | undefined,
+  { isExport = false } = {},
+): Promise<Lead[]> {
   // Kubernetes refuses to delete the default namespace.
   if (hints === undefined || namespace === undefined || namespace === DEFAULT_NAMESPACE) return [];
-  return hints.findNamespace({ registry, name: namespace });
+  return hints.findNamespace({ registry, name: namespace }, { isExport });
 }
 
-async function printNamespaceDeletion(list: ObjectList, hints: DeletionHints | undefined): Promise<void> {
-  const [lead] = await findNamespaceLeads(list, hints);
+async function printNamespaceDeletion(list: ObjectList, hints: DeletionHints | undefined, { isExport = false } = {}): Promise<void> {
+  const [lead] = await findNamespaceLeads(list, hints, { isExport });
   const isWholeNamespace = list.kinds.length === 0;
   if (lead?.kind === 'deleted' || (lead?.kind === 'recreated' && isWholeNamespace)) hints?.print(lead);
 }

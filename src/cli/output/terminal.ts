@@ -19,6 +19,8 @@ export interface Output {
   rewrite(text: string): void;
   /** True if standard output is a terminal, which must not receive binary data. */
   readonly terminal: boolean;
+  /** True if standard error is a terminal, so that an operator reads the notes. */
+  readonly errTerminal?: boolean;
   /** Whether standard output is /dev/null. */
   readonly isDiscarded?: () => boolean;
   /** The width of standard output in columns, or Infinity if it is not a terminal. */
@@ -58,6 +60,7 @@ export function terminalOutput(
     err: (text) => void stderr.write(`${text}\n`),
     rewrite: (text) => void stderr.write(`\r\u001b[K${text}`),
     terminal: stdout.isTTY,
+    errTerminal: stderr.isTTY,
     isDiscarded: () => isNullDevice(stdout),
     width: widthOf(stdout),
     errWidth: widthOf(stderr),

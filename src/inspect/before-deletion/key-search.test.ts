@@ -6,7 +6,7 @@ import { findKeyFate } from './key-search.ts';
 import { Past } from './past.ts';
 
 const { signal } = new AbortController();
-const QUERY = { key: Buffer.from('k'), keyring: new Keyring(), isNamespace: true, includesLater: false };
+const QUERY = { key: Buffer.from('k'), keyring: new Keyring(), isNamespace: true, includesIntact: false, includesLater: false };
 const INTACT = '{"apiVersion":"v1","kind":"Namespace"}';
 const TERMINATING = '{"apiVersion":"v1","kind":"Namespace","metadata":{"deletionTimestamp":"TIME"}}';
 

@@ -12,6 +12,8 @@ export interface KeyQuery {
   readonly keyring: Keyring;
   /** The key of a namespace is deleted after its objects, so its tombstone does not say when the deletion began. */
   readonly isNamespace: boolean;
+  /** Whether the search goes on if the key is intact in the opened data. */
+  readonly includesIntact: boolean;
   /** Whether changes after the opened data count too. */
   readonly includesLater: boolean;
 }
@@ -34,7 +36,7 @@ export async function findKeyFate(past: Past, query: KeyQuery, signal: AbortSign
   const { timeline } = search;
   await past.attempt((limited) => search.readBackup(past.opened, limited), signal);
   const opened = timeline.newest();
-  const isWanted = opened !== undefined && (opened.kind !== 'intact' || query.includesLater);
+  const isWanted = opened !== undefined && (opened.kind !== 'intact' || query.includesIntact);
   if (isWanted) {
     await search.readOlderBackups(opened, signal);
     await past.attempt((limited) => search.readChangeLog(opened, limited), signal);

@@ -2,6 +2,7 @@
 import { type CountedChange, DeletionSearch } from '../deletions.ts';
 import { differences, noDifferences, snapshotSide } from '../diff.ts';
 import { isInRange } from '../range.ts';
+import { liveAt } from '../revisions.ts';
 import type { KeyRange } from '../types.ts';
 import type { Keep, KeysWithHistory, Past } from './past.ts';
 import { type Deletion, isExact } from './timeline.ts';
@@ -9,6 +10,8 @@ import { type Deletion, isExact } from './timeline.ts';
 export interface RangeDeletion extends Deletion {
   readonly keys: number;
 }
+
+const MAX_EXAMPLES = 3;
 
 export async function findRangeDeletion(past: Past, ranges: readonly KeyRange[], signal: AbortSignal): Promise<RangeDeletion | undefined> {
   const { opened } = past;
@@ -68,6 +71,23 @@ export async function collectDeletions(
       if (search.isUnclear) return search;
     }
   return search;
+}
+
+/** Returns the first few keys that existed at an earlier revision, and were written again since. */
+export async function findChangedKeys(
+  { directory, held }: KeysWithHistory,
+  range: KeyRange,
+  since: bigint,
+  signal: AbortSignal,
+): Promise<Buffer[]> {
+  const keys: Buffer[] = [];
+  for await (const entry of directory.entries(range, signal)) {
+    const newest = liveAt(entry, held.last);
+    const hasChanged = newest !== undefined && newest.createRevision <= since && since < newest.main;
+    if (hasChanged) keys.push(Buffer.from(entry.key));
+    if (keys.length === MAX_EXAMPLES) break;
+  }
+  return keys;
 }
 
 function deletionOf(search: DeletionSearch): RangeDeletion | undefined {

@@ -65,10 +65,10 @@ function call(line: string, ...more: string[]): Promise<CliResult> {
 }
 
 /** Runs the last suggested `get`, up to its pipe. */
-function follow({ stderr }: CliResult): Promise<CliResult> {
+function follow({ stderr }: CliResult, ...more: string[]): Promise<CliResult> {
   const line = [...stderr.matchAll(/`etcd-warden (get [^`|]+)/g)].at(-1)?.[1];
   expect(line, stderr).toBeDefined();
-  return runInProcess(line!.trim().split(' '));
+  return runInProcess([...line!.trim().split(' '), ...more]);
 }
 
 describe('a deleted namespace', () => {
@@ -131,18 +131,32 @@ describe('a deleted namespace', () => {
     expect((await call('get latest configmaps -n shop --yaml')).stderr).not.toContain('deletion');
   });
 
-  test('gets the history command, with the same output and exit code, if older data has no index or is damaged', async () => {
+  test('gets the history command, with the same error and exit code, if older data has no index or is damaged', async () => {
     const before = await beginDeletion();
     await cluster.etcdctl(['del', NAMESPACE]);
     const segment = await storeChangesSince(before, cluster, warden);
     await compact();
     await warden.backup();
-    const { code, stdout } = await call('get latest ns/shop --json');
+    const found = await call('get latest ns/shop --json');
+    const { hint, ...error } = found.json<{ error: { hint: string } }>().error;
+    expect((await follow({ ...found, stderr: hint })).stdout).toContain('url: last');
     writeFileSync(segment.path, 'damaged');
     rmSync(join(warden.disk, indexKey('main', before.id, 'none')));
     const stderr = expect.stringMatching(/`etcd-warden history \S+ namespace\/shop --all/);
-    expect(await call('get latest ns/shop --json')).toMatchObject({ code, stdout, stderr });
+    const unfinished = await call('get latest ns/shop --json');
+    expect(unfinished).toMatchObject({ code: found.code, stderr });
+    expect(unfinished.json()).toMatchObject({ error });
   });
+
+  test.each(['-n shop --yaml', 'configmaps -n shop --as-stored', 'ns/shop --yaml', 'ns/shop --json', 'ns/shop --raw'])(
+    'is searched in the changes after the backup only at a terminal, if the backup has the objects: %s',
+    async (target) => {
+      await storeChangesSince(await beginDeletion(), cluster, warden);
+      const args = [...`get latest ${target} --config`.split(' '), warden.configPath];
+      expect(await runInProcess(args)).toMatchObject({ code: 0, stderr: expect.not.stringContaining('namespace shop') });
+      expect((await runInProcess(args, { errTerminal: true })).stderr).toContain('the deletion of namespace shop began');
+    },
+  );
 });
 
 test('plain keys that were deleted before the newest backup are put back by the printed commands', async () => {
@@ -151,12 +165,30 @@ test('plain keys that were deleted before the newest backup are put back by the 
   await cluster.etcdctl(['del', '--prefix', '/routes/1']);
   await compact();
   await warden.backup();
-  expect((await follow(await call('get latest /routes/12 --put --yes'))).stdout).toContain('1 of 1 restored');
+  expect((await follow(await call('get latest /routes/12 --put --yes'), '--yes')).stdout).toContain('1 of 1 restored');
   const asked = await call('get latest /routes/ --put-prefix --yes');
   expect(asked).toMatchObject({ code: 0, stdout: expect.stringContaining('nothing to put') });
-  await follow(asked);
+  await follow(asked, '--yes');
   expect(await cluster.etcdctl(['get', '--prefix', '/routes/', '--print-value-only'])).toBe('11\n12\n21\n');
 });
+
+test.each(['the history of the backup', 'an older backup'])(
+  'a put from %s is suggested without --yes, and with its side effect',
+  async (place) => {
+    const prefix = `/${place.length}/`;
+    for (const key of ['price', 'retired']) await put(prefix + key, 'old');
+    await warden.backup();
+    await cluster.etcdctl(['del', `${prefix}retired`]);
+    await put(`${prefix}price`, 'new');
+    if (place === 'an older backup') await compact();
+    await warden.backup();
+    const asked = await call(`get latest ${prefix} --put-prefix --yes`);
+    expect(asked.stderr).toContain('also overwrites the keys with this prefix that have changed since revision');
+    if (place === 'an older backup') expect(asked.stderr).toContain(`such as ${prefix}price`);
+    for (const each of [asked, await call(`get latest ${prefix}retired --put --yes`)])
+      expect((await follow(each)).stderr).toContain('confirmation required');
+  },
+);
 
 test('a put that undoes an overwrite does not warn of an old deletion', async () => {
   for (const key of ['kept', 'obsolete']) await put(`/limits/${key}`, 'good');
