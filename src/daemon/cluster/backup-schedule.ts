@@ -90,6 +90,8 @@ export class BackupSchedule {
   #lastError: JobFailure | undefined;
   /** Since when the backup that failed last has been wanted: the first attempt of its slot, or else its failure. */
   #wantedSinceMs: number | undefined;
+  /** When a job last crashed or stalled. It may have recorded its slot and filled a store before that. */
+  #crashedMs = -Infinity;
 
   constructor(config: ClusterConfig, context: ScheduleContext) {
     this.#context = context;
@@ -332,21 +334,22 @@ export class BackupSchedule {
 
   #isServedByAnyDaemonSince(sinceMs: number): boolean {
     const servedMs = this.#context.lastServedMs();
-    return servedMs !== undefined && servedMs > sinceMs;
+    return servedMs !== undefined && servedMs > Math.max(sinceMs, this.#crashedMs);
   }
 
   /** Whether another daemon has taken the backup that failed here. */
   #isFailureSuperseded(nowMs: number): boolean {
     const { leadership, postBackupTasks } = this.#context;
     const sinceMs = this.#wantedSinceMs;
-    if (sinceMs === undefined) return false;
+    // A running job records its slot before it ends, and may still fail.
+    if (sinceMs === undefined || this.#active !== undefined) return false;
     if (this.#isServedByAnyDaemonSince(sinceMs)) return true;
     // An operator may have taken a backup in the stores, which says nothing about the active daemon.
     if (isActive(leadership())) return false;
     const { inventory, newestComplete } = postBackupTasks.stored;
     // One copy is enough, because the active daemon cannot fill a directory on this host.
     const newestMs = (inventory?.newestVerified ?? newestComplete)?.timeMs;
-    return newestMs !== undefined && newestMs > sinceMs && newestMs <= nowMs;
+    return newestMs !== undefined && newestMs > Math.max(sinceMs, this.#crashedMs) && newestMs <= nowMs;
   }
 
   #forgetFailure(): void {
@@ -372,7 +375,10 @@ export class BackupSchedule {
       return;
     }
     this.#saveAttempt(error);
-    if (error.code === 'job-crashed' || error.code === 'job-stalled') postBackupTasks.requireSweep();
+    if (error.code === 'job-crashed' || error.code === 'job-stalled') {
+      this.#crashedMs = clock.now();
+      postBackupTasks.requireSweep();
+    }
     // Maintenance may hold the lock for minutes, which should not raise an alert. If the lock is never released, the
     // backup age raises one.
     const isPostponed = error.code === 'locked';

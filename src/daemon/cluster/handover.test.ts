@@ -177,6 +177,20 @@ describe('after a handover', { timeout: 60_000 }, () => {
     await clock.advance(3 * MINUTE);
     expect(events).toContain('resolved backup-failed');
   });
+
+  test.each(['job-crashed', 'job-stalled'] as const)("the successor's own slot record does not end its alert: %s", async (code) => {
+    const schedule = { ...HOURLY, cron: '*/5 * * * *' };
+    const withoutRetries = clusterConfig({ backup: { ...BACKUP, schedule, retries: 0 } });
+    const { answers, clock, elect, etcd, events } = await start({ role: STANDBY, cluster: withoutRetries });
+    answers.backup = async (nowMs) => {
+      etcd.lastServedMs = nowMs + 1;
+      await clock.sleep(MINUTE, new AbortController().signal);
+      failing(code)();
+    };
+    elect();
+    await clock.advance(14 * MINUTE);
+    expect(events.filter((event) => event.includes('backup-failed'))).toEqual(['backup-failed']);
+  });
 });
 
 describe('a standby that finds no leader', { timeout: 60_000 }, () => {
