@@ -1,5 +1,7 @@
 /** The format in which daemons and single runs record the problems that they have notified. */
 import { hostname } from 'node:os';
+import { shortDigestOf } from '../config/store-locations.ts';
+import type { Receiver } from '../config/types.ts';
 import { integer, list, oneOf, optional, record, text } from '../format/json-readers.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { UNREACHED_TEXT } from '../telemetry/findings/members.ts';
@@ -22,6 +24,8 @@ export interface SentNotice {
   readonly untilMs?: number | undefined;
   /** The IDs of the stores of the single run that last found the problem. */
   readonly storeIds?: readonly string[] | undefined;
+  /** The ID of the receiver that a single run has notified. */
+  readonly receiverId?: string | undefined;
 }
 
 const MAX_NOTICES = 1_000;
@@ -37,6 +41,7 @@ export const readNotices = list(
     host: optional(text),
     untilMs: optional(integer),
     storeIds: optional(list(text, MAX_STORES)),
+    receiverId: optional(text),
   }),
   MAX_NOTICES,
 );
@@ -44,6 +49,16 @@ export const readNotices = list(
 /** An unreadable record counts as empty. */
 export function decodeNotices(value: Buffer): readonly SentNotice[] {
   return orUndefined(() => readNotices(JSON.parse(value.toString()), '')) ?? [];
+}
+
+/**
+ * Identifies a receiver by a digest, because its URL may contain a key. A password is left out, so that nobody can test
+ * guesses against the digest.
+ * @returns undefined if the URL cannot be read
+ */
+export function readReceiverId({ kind, url }: Receiver): string | undefined {
+  const address = orUndefined(() => new URL(url.read()));
+  return address && shortDigestOf([kind, address.origin, address.pathname, address.search]);
 }
 
 /** Each pod of a CronJob or a Deployment has a different host name. */

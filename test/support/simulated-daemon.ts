@@ -37,6 +37,10 @@ export function fakeRecords() {
   return etcd;
 }
 
+export function fakeReceiver(kind: Receiver['kind'], url = 'http://127.0.0.1:1'): Receiver {
+  return { kind, url: { origin: 'test', read: () => url }, secret: undefined };
+}
+
 export async function simulateDaemon({
   clock,
   cluster,
@@ -48,7 +52,7 @@ export async function simulateDaemon({
 }: Simulation) {
   const directory = mkdtempSync(join(tmpdir(), 'daemon-'));
   const notify = {
-    receivers: receivers.map((kind) => ({ kind, url: { origin: 'test', read: () => 'http://127.0.0.1:1' }, secret: undefined })),
+    receivers: receivers.map((kind) => fakeReceiver(kind)),
     afterMs,
     repeatMs: 24 * 3_600_000,
   };

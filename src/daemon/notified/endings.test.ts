@@ -1,9 +1,9 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { clusterConfig, fakeClock, inventoryResult, NEVER } from '../../../test/support/daemon-fakes.ts';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
-import { fakeRecords, type Simulation, simulateDaemon } from '../../../test/support/simulated-daemon.ts';
+import { fakeReceiver, fakeRecords, type Simulation, simulateDaemon } from '../../../test/support/simulated-daemon.ts';
 import { WardenError } from '../../errors.ts';
-import { senderOf } from '../../notify/sent-notice.ts';
+import { readReceiverId, senderOf } from '../../notify/sent-notice.ts';
 import type { Notice } from '../../notify/types.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import type { JobKind } from '../jobs/registry.ts';
@@ -46,9 +46,10 @@ function createSite() {
       });
       return daemon;
     },
-    record(record: string, code: string): void {
+    record(record: string, code: string, url?: string): void {
+      const receiverId = readReceiverId(fakeReceiver('webhook', url));
       const sentMs = START - MINUTE;
-      etcd.entries.push({ record, notice: { receiver: 'webhook', code, severity: 'warning', sinceMs: sentMs, sentMs } });
+      etcd.entries.push({ record, notice: { receiver: 'webhook', code, severity: 'warning', sinceMs: sentMs, sentMs, receiverId } });
     },
     async hear(): Promise<string[]> {
       const before = notices.length;
@@ -88,6 +89,18 @@ describe('a notified problem', { timeout: 60_000 }, () => {
     await restart();
     expect(await hear()).toEqual([`resolved ${code}`]);
     expect(etcd.entries).toEqual([]);
+  });
+
+  test('of a timer with another webhook stays open, also when the daemon ends the same problem of its own', async () => {
+    const { etcd, hear, jobs, record, restart } = createSite();
+    record(`${SENDER}/backup`, 'backup-failed', 'http://127.0.0.1:1/timer');
+    await restart();
+    expect(await hear()).toEqual(['backup-failed']);
+    delete jobs.backup;
+    expect(await hear()).toEqual(['resolved backup-failed']);
+    await restart();
+    expect(await hear()).toEqual([]);
+    expect(etcd.entries).toMatchObject([{ record: `${SENDER}/backup` }]);
   });
 
   test.each([false, true])('of a removed cluster ends as no longer watched (etcd is down: %s)', async (isDown) => {

@@ -4,7 +4,7 @@
  */
 import type { Config } from '../../config/types.ts';
 import type { Host } from '../../notify/host.ts';
-import { titleOf } from '../../notify/sent-notice.ts';
+import { readReceiverId, titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice, NoticeRecord } from '../../notify/types.ts';
 import { codesWhere } from '../../telemetry/findings/findings.ts';
 import { abortAfter } from '../../util/timeouts.ts';
@@ -168,9 +168,12 @@ export class Endings implements NoticeRecord {
     for (const entry of ended) keeper.change({ ...entry, action: 'close' });
   }
 
-  #factsOf({ keeper: { cluster, ownRecord }, leadership }: TrackedCluster): DaemonFacts {
+  #factsOf({ keeper: { cluster, ownRecord, entries }, leadership }: TrackedCluster): DaemonFacts {
     const { host, inPod, sender } = this.#context;
-    return { config: this.#config, cluster, leadership, host, inPod, sender, ownRecord };
+    // The URLs are in files, which an ordinary check need not read.
+    const hasTimerEntries = entries.some(({ notice }) => notice.receiverId !== undefined);
+    const receiverIds = hasTimerEntries ? this.#config.notify.receivers.flatMap((each) => readReceiverId(each) ?? []) : [];
+    return { config: this.#config, cluster, leadership, host, inPod, sender, ownRecord, receiverIds };
   }
 }
 

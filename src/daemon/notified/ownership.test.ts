@@ -12,6 +12,7 @@ const ACTIVE: DaemonFacts = {
   inPod: false,
   sender: 'a',
   ownRecord: 'a/daemon',
+  receiverIds: ['own'],
 };
 const POD = { ...ACTIVE, host: { label: 'node a', isStable: true }, inPod: true, sender: 'job', ownRecord: 'job/daemon' };
 const leadership = { role: 'standby', leader: 'b' } as const;
@@ -41,8 +42,19 @@ test.each([
   ['a standby pod', 'leaves', 'store-unreachable', 'job/daemon', undefined],
   ['a standby pod', 'ends', 'member-disk-low', 'job/daemon', 'node a'],
 ] as const)('%s %s %s in the record %s, found on %s', (daemon, verdict, code, record, host) => {
-  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, host } as const;
+  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, host, receiverId: 'own' } as const;
   expect(mayEnd({ record, notice }, DAEMONS[daemon])).toBe(verdict === 'ends');
+});
+
+test.each([
+  ['ends', 'a', 'own'],
+  ['leaves', 'a', 'other'],
+  ['leaves', 'a/backup', 'other'],
+  ['leaves', 'a', undefined],
+  ['ends', 'a/daemon', undefined],
+] as const)('a daemon %s a problem in the record %s that was sent to the receiver %s', (verdict, record, receiverId) => {
+  const notice = { receiver: 'webhook', code: 'no-quorum', severity: 'warning', sinceMs: 0, sentMs: 0, receiverId } as const;
+  expect(mayEnd({ record, notice }, ACTIVE)).toBe(verdict === 'ends');
 });
 
 const STORES = { disk: { type: 'local', path: '/disk' }, nas: { type: 'local', path: '/nas' } } as unknown as Config['stores'];
@@ -57,7 +69,7 @@ test.each([
   ['ends', 'no-quorum', ['nas'], ['disk']],
 ] as const)('a daemon %s %s of a timer with the stores %j, if it has %j', (verdict, code, ofTimer, ofDaemon) => {
   const storeIds = storeIdsOf(ofTimer, STORES);
-  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, storeIds } as const;
+  const notice = { receiver: 'webhook', code, severity: 'warning', sinceMs: 0, sentMs: 0, storeIds, receiverId: 'own' } as const;
   const daemon = { ...ACTIVE, config: { clusters: {}, stores: STORES }, cluster: clusterConfig({ backup: { stores: ofDaemon } }) };
   expect(mayEnd({ record: 'a', notice }, daemon)).toBe(verdict === 'ends');
 });

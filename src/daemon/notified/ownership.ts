@@ -17,6 +17,7 @@ export interface DaemonFacts {
   readonly inPod: boolean;
   readonly sender: string;
   readonly ownRecord: string;
+  readonly receiverIds: readonly string[];
 }
 
 export function mayEnd(entry: Entry, daemon: DaemonFacts): boolean {
@@ -26,7 +27,7 @@ export function mayEnd(entry: Entry, daemon: DaemonFacts): boolean {
   const isOwnRecord = record === daemon.ownRecord;
   // The active daemon also ends its own problems with work that was turned off since.
   if (!isWorkEnabled(code, cluster) && !(isOwnRecord && isActive(leadership))) return false;
-  if (mayBeOfOtherStore(entry, daemon)) return false;
+  if (mayBeOfOtherStore(entry, daemon) || mayBeForOtherReceiver(entry, daemon)) return false;
 
   const isLocal = isLocalProblem({ cluster: cluster.name, code }, daemon.config);
   const isElected = leadership?.role === 'leader';
@@ -60,6 +61,12 @@ function mayBeOfOtherPod({ notice }: Entry, { inPod, host }: DaemonFacts): boole
 function mayBeOfOtherStore({ notice: { code, storeIds = [] } }: Entry, { cluster, config }: DaemonFacts): boolean {
   const ownIds = storeIdsOf(cluster.backup.stores, config.stores);
   return isAboutBackups(code) && storeIds.some((id) => !ownIds.includes(id));
+}
+
+/** A timer may notify a receiver that this daemon does not have. Only the timer's next run can tell it of the end. */
+function mayBeForOtherReceiver({ record, notice: { receiverId } }: Entry, { receiverIds }: DaemonFacts): boolean {
+  if (record.endsWith(DAEMON_SUFFIX)) return false;
+  return receiverId === undefined || !receiverIds.includes(receiverId);
 }
 
 /** A timer may still take the backups beside a daemon that only maintains, or the other way round. */

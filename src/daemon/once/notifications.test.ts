@@ -19,6 +19,7 @@ const facts = {
   isUnchecked: () => false,
   host: { label: 'node n1', isStable: true },
   storeIds: ['4f0c2a9be1d7'],
+  receiverId: '9d3e51c07a2b',
 } as const;
 const { after: before } = planNotices(facts);
 

@@ -9,7 +9,7 @@ import type { Host } from '../../notify/host.ts';
 import { byKey } from '../../notify/notifier.ts';
 import { TransientFailure, withRetries } from '../../notify/retry.ts';
 import { send } from '../../notify/send.ts';
-import type { SentNotice } from '../../notify/sent-notice.ts';
+import { readReceiverId, type SentNotice } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { JobResults } from './job-results.ts';
@@ -106,7 +106,7 @@ export async function notify(problems: Problems, context: JobContext): Promise<E
   const notifyReceiver = async (receiver: Receiver, record: readonly SentNotice[]): Promise<readonly SentNotice[]> => {
     const before = record.filter((notice) => notice.receiver === receiver.kind);
     const firing = await readFiring(receiver, retryUntilMs, context);
-    const { due, after } = planNotices({ ...facts, receiver: receiver.kind, before, firing });
+    const { due, after } = planNotices({ ...facts, receiver: receiver.kind, receiverId: readReceiverId(receiver), before, firing });
     if (due.length === 0) return after;
     try {
       const notices = due.map((notice) => ({ ...notice, ttlMs }));

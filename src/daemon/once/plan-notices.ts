@@ -8,6 +8,7 @@ import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
 interface NoticeFacts {
   readonly cluster: string;
   readonly receiver: Receiver['kind'];
+  readonly receiverId: string | undefined;
   readonly conditions: readonly Condition[];
   readonly isUnchecked: IsUnchecked;
   readonly host: Host;
@@ -44,13 +45,13 @@ export function planNotices(facts: NoticeFacts): { readonly due: Notice[]; reado
 }
 
 function decidePresent(condition: Condition, facts: NoticeFacts): Decision {
-  const { receiver, before, nowMs, storeIds } = facts;
+  const { receiver, before, nowMs, storeIds, receiverId } = facts;
   const { code, severity, host } = condition;
   const earlier = before.find((entry) => entry.code === code);
   const untilMs = receiver === 'alertmanager' || host !== undefined ? expiryOf(facts) : undefined;
-  if (earlier?.severity === severity && !isRepeatDue(earlier, facts)) return { entry: { ...earlier, host, untilMs, storeIds } };
+  if (earlier?.severity === severity && !isRepeatDue(earlier, facts)) return { entry: { ...earlier, host, untilMs, storeIds, receiverId } };
   const sinceMs = Math.min(earlier?.sinceMs ?? nowMs, nowMs);
-  const entry = { receiver, code, severity, sinceMs, sentMs: nowMs, host, untilMs, storeIds };
+  const entry = { receiver, code, severity, sinceMs, sentMs: nowMs, host, untilMs, storeIds, receiverId };
   return { notice: { ...condition, sinceMs, resolved: false }, entry };
 }
 

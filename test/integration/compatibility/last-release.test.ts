@@ -233,8 +233,10 @@ test.concurrent("the last release leaves a daemon's record of notifications alon
   await host.attempt('last', 'run', '--once');
   context.expect(await countRecords()).toBe(2);
   rmSync(host.store);
-  await runDaemonUntil(0);
+  // The timer's record does not identify its receiver, so only the timer ends that problem.
+  await runDaemonUntil(1);
   await host.run('last', 'run', '--once');
+  context.expect(await countRecords()).toBe(0);
 });
 
 const CHANGES_OF_RELEASE = variants<{ name: string; before: Release; after: Release }>(
