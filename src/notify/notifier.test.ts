@@ -240,3 +240,59 @@ describe('the notifier', () => {
     expect(await pass(HOUR, [failed()])).toEqual(['webhook: prod backup-failed']);
   });
 });
+
+describe('a problem that gets worse', () => {
+  const full = failed({ code: 'full-of-data', transient: true });
+  const near = failed({ code: 'quota-near', severity: 'critical', transient: true });
+
+  test('is sent at once, and no form of it ends before the last one', async () => {
+    const { pass } = notifier();
+    expect(await pass(2 * HOUR, [full])).toEqual(['webhook: prod full-of-data']);
+    expect(await pass(MINUTE / 2, [near])).toEqual(['webhook: prod quota-near']);
+    expect(await pass(3 * HOUR, [near])).toEqual([]);
+    expect(await pass(2 * MINUTE, [])).toEqual(['webhook: resolved prod quota-near, resolved prod full-of-data']);
+  });
+
+  test('stays open in its milder form when it gets better again', async () => {
+    const { pass } = notifier();
+    await pass(2 * HOUR, [full]);
+    await pass(HOUR, [near]);
+    expect(await pass(2 * HOUR, [full])).toEqual(['webhook: resolved prod quota-near']);
+  });
+
+  test('waits only for the rest of its first delay, however often it changes its form', async () => {
+    const { pass } = notifier();
+    for (const form of [full, near, full]) expect(await pass(19 * MINUTE, [form])).toEqual([]);
+    expect(await pass(4 * MINUTE, [near])).toEqual(['webhook: prod quota-near']);
+    expect(await pass(HOUR, [])).toEqual(['webhook: resolved prod quota-near']);
+  });
+
+  test('says nothing about another cluster', async () => {
+    const { pass } = notifier();
+    await pass(2 * HOUR, [full]);
+    expect(await pass(10 * MINUTE, [{ ...near, cluster: 'test' }])).toEqual(['webhook: resolved prod full-of-data']);
+  });
+
+  test('leaves Alertmanager only after the worse form has arrived', async () => {
+    const { pass, broken } = notifier(config('alertmanager'));
+    await pass(2 * HOUR, [full]);
+    broken.add('alertmanager');
+    await pass(5 * MINUTE, [near]);
+    broken.clear();
+    const [first, second] = await pass(2 * MINUTE, [near]);
+    expect([first, second]).toEqual(['alertmanager: prod quota-near', 'alertmanager: resolved prod full-of-data']);
+  });
+
+  test('is taken over from Alertmanager in its worse form after a restart', async () => {
+    const { pass, firing } = notifier(config('alertmanager'));
+    firing.push({ ...full, sinceMs: 0, resolved: false });
+    expect(await pass(MINUTE, [near])).toEqual(['alertmanager: prod quota-near']);
+  });
+
+  test('is sent by a standby that has sent the milder form about its own host', async () => {
+    const { pass } = notifier();
+    await pass(2 * MINUTE, [failed({ code: 'member-disk-filling', isLocal: true })]);
+    const low = failed({ code: 'member-disk-low', isLocal: true });
+    expect(await pass(HOUR, [low], { role: 'standby' })).toEqual(['webhook: prod member-disk-low']);
+  });
+});

@@ -4,9 +4,11 @@
  * therefore gets one notification at a time, a slow receiver does not delay the others, and memory stays bounded.
  *
  * A problem that cannot be checked is not resolved. Alertmanager resolves what is not resent, so it keeps getting those.
+ * Nor is a problem resolved when a worse form takes its place.
  */
 import type { Config, Receiver } from '../config/types.ts';
 import { asError } from '../errors.ts';
+import { isWorseForm } from '../telemetry/findings/worse-forms.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import { backoffMs } from '../util/backoff.ts';
@@ -59,9 +61,12 @@ const MAX_AWAITED_FAILURES = 3;
 interface Problem {
   condition: Condition;
   readonly sinceMs: number;
+  /** When the problem or a milder form of it began. */
   readonly beganMs: number;
   endedMs: number | undefined;
   isUnchecked: boolean;
+  /** The problem is absent, but a worse form of it is present. */
+  isReplaced: boolean;
   /** A receiver has got the problem, so it waits for no delay again. */
   isAnnounced: boolean;
 }
@@ -129,8 +134,8 @@ export class Notifier {
 
     const current = byKey(situation.conditions.filter((condition) => this.#isOurs(condition)));
     for (const [key, condition] of current) {
-      const known = this.#problems.get(key) ?? { sinceMs: clock.now(), beganMs: atMs, isAnnounced: false };
-      this.#problems.set(key, { ...known, condition, endedMs: undefined, isUnchecked: false });
+      const known = this.#problems.get(key) ?? { sinceMs: clock.now(), beganMs: this.#beginningOf(condition, atMs), isAnnounced: false };
+      this.#problems.set(key, { ...known, condition, endedMs: undefined, isUnchecked: false, isReplaced: false });
     }
     for (const [key, problem] of this.#problems) if (!current.has(key)) this.#noteAbsence(key, problem, atMs);
     // The conditions list causes before their symptoms, and a notification keeps that order.
@@ -156,7 +161,30 @@ export class Notifier {
     if (this.#isActiveFor(condition.cluster)) return true;
     const isStandby = this.#situation.roles.has(condition.cluster ?? '');
     const canCheck = condition.isLocal === true || this.#situation.isCheckedByStandby(condition.code);
-    return isStandby && canCheck && this.#problems.get(keyOf(condition))?.isAnnounced === true;
+    const isAnnounced = this.#problems.get(keyOf(condition))?.isAnnounced === true;
+    return isStandby && canCheck && (isAnnounced || this.#isMilderFormAnnounced(condition));
+  }
+
+  #milderFormsOf(condition: Condition): Problem[] {
+    return [...this.#problems.values()].filter((problem) => worsens(condition, problem.condition));
+  }
+
+  #beginningOf(condition: Condition, atMs: number): number {
+    return Math.min(atMs, ...this.#milderFormsOf(condition).map(({ beganMs }) => beganMs));
+  }
+
+  #isMilderFormAnnounced(condition: Condition): boolean {
+    return this.#milderFormsOf(condition).some(({ isAnnounced }) => isAnnounced);
+  }
+
+  /** Whether a receiver knows a milder form of the problem, from this process or an earlier one. */
+  #isEscalation(condition: Condition): boolean {
+    const recorded = this.#ports.record?.openCodesOf(condition.cluster) ?? [];
+    return this.#isMilderFormAnnounced(condition) || recorded.some((milder) => isWorseForm(condition.code, milder));
+  }
+
+  #worseFormsOf(condition: Condition): Condition[] {
+    return this.#situation.conditions.filter((other) => worsens(other, condition));
   }
 
   #noteAbsence(key: string, problem: Problem, atMs: number): void {
@@ -165,32 +193,40 @@ export class Notifier {
     // A problem that was checked and found gone stays gone.
     problem.isUnchecked =
       isOurs && problem.endedMs === undefined && this.#situation.isUnchecked({ ...problem.condition, sinceMs: problem.sinceMs });
-    if (!problem.isUnchecked) problem.endedMs ??= atMs;
+    problem.isReplaced = isOurs && !problem.isUnchecked && this.#worseFormsOf(problem.condition).length > 0;
+    const mayLast = problem.isUnchecked || problem.isReplaced;
+    problem.endedMs = mayLast ? undefined : (problem.endedMs ?? atMs);
     if (!isOurs) for (const { sent } of receivers) sent.delete(key);
     const isOpen = problem.isUnchecked ? problem.isAnnounced : receivers.some(({ sent }) => sent.has(key));
-    if (!isOpen) this.#problems.delete(key);
+    if (!isOpen && !problem.isReplaced) this.#problems.delete(key);
   }
 
-  #isDue({ condition, beganMs, endedMs, isUnchecked, isAnnounced }: Problem, { receiver, sent }: ReceiverState, atMs: number): boolean {
+  #isDue(problem: Problem, { receiver, sent }: ReceiverState, atMs: number): boolean {
+    const { condition, beganMs, endedMs, isUnchecked, isReplaced, isAnnounced } = problem;
     const { afterMs, repeatMs } = this.#config;
     const isAlertmanager = receiver.kind === 'alertmanager';
     const sentMs = sent.get(keyOf(condition));
     if (endedMs !== undefined) return sentMs !== undefined && atMs - endedMs >= afterMs;
+    if (isReplaced) {
+      // Alertmanager would page for both forms. Other receivers get the ending with that of the worse form.
+      const hasWorseForm = this.#worseFormsOf(condition).some((worse) => sent.has(keyOf(worse)));
+      return isAlertmanager && sentMs !== undefined && hasWorseForm;
+    }
     const isLeftToActiveDaemon = !this.#isActiveFor(condition.cluster) && condition.isLocal !== true;
     if (isLeftToActiveDaemon) return false;
     if (isUnchecked && !isAlertmanager) return false;
     if (sentMs !== undefined) return atMs - sentMs >= (isAlertmanager ? ALERT_INTERVAL_MS : repeatMs);
-    if (isAnnounced || condition.urgent === true) return true;
+    if (isAnnounced || condition.urgent === true || this.#isEscalation(condition)) return true;
     return atMs - beganMs >= (condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs);
   }
 
   #dueNotices(state: ReceiverState, atMs: number): Notice[] {
     const due = [...this.#problems.values()].filter((problem) => this.#isDue(problem, state, atMs));
-    return due.map(({ condition, sinceMs, endedMs, isUnchecked }) => ({
+    return due.map(({ condition, sinceMs, endedMs, isUnchecked, isReplaced }) => ({
       ...condition,
       sinceMs,
       isUnchecked,
-      resolved: endedMs !== undefined,
+      resolved: endedMs !== undefined || isReplaced,
     }));
   }
 
@@ -203,7 +239,7 @@ export class Notifier {
   #repeatedResolutions({ resolutions }: ReceiverState, atMs: number): Notice[] {
     for (const [key, { firstMs }] of resolutions) {
       const problem = this.#problems.get(key);
-      const hasReturned = problem !== undefined && problem.endedMs === undefined;
+      const hasReturned = problem !== undefined && problem.endedMs === undefined && !problem.isReplaced;
       if (hasReturned || atMs - firstMs > RESOLUTION_REPEAT_MS) resolutions.delete(key);
     }
     return [...resolutions.values()].filter(({ lastMs }) => atMs - lastMs >= RESOLUTION_INTERVAL_MS).map(({ notice }) => notice);
@@ -211,13 +247,15 @@ export class Notifier {
 
   /**
    * Returns the alerts of an earlier process or another daemon that must keep firing: those that this daemon cannot
-   * check yet, and those that it has found too, but would delay. All others expire.
+   * check yet, and those that it has found too, or in a worse form, but would delay. All others expire.
    */
   #takenOver(firing: readonly Notice[]): Notice[] {
     return firing.flatMap((alert): Notice[] => {
       const own = this.#problems.get(keyOf(alert));
       if (!this.#isActiveFor(alert.cluster) || own?.isAnnounced === true) return [];
-      if (own !== undefined) return [{ ...own.condition, sinceMs: alert.sinceMs, resolved: false }];
+      if (own?.isReplaced === false) return [{ ...own.condition, sinceMs: alert.sinceMs, resolved: false }];
+      const worse = this.#worseFormsOf(alert);
+      if (worse.length > 0) return worse.map((condition) => ({ ...condition, sinceMs: alert.sinceMs, resolved: false }));
       return this.#situation.isUnchecked(alert) ? [{ ...alert, isUnchecked: true }] : [];
     });
   }
@@ -303,6 +341,10 @@ export class Notifier {
     const outlook = error instanceof TransientFailure ? 'the daemon will retry' : 'check the receiver with `etcd-warden notify test`';
     logger[isLogged ? 'warn' : 'debug']({ receiver: kind, error, inMs }, `cannot send a notification; ${outlook}`);
   }
+}
+
+function worsens(condition: Condition, milder: Condition): boolean {
+  return condition.cluster === milder.cluster && isWorseForm(condition.code, milder.code);
 }
 
 function keyOf({ cluster = '', code }: Condition): string {

@@ -48,6 +48,8 @@ export interface Notice extends Condition {
 export interface NoticeRecord {
   /** Returns the resolutions that are due for recorded problems. */
   endingsFor(receiver: string): Notice[];
+  /** Returns the codes of the recorded problems. */
+  openCodesOf(cluster: string | undefined): string[];
   noteDelivery(receiver: string, notice: Notice): void;
 }
 

@@ -6,6 +6,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';
+import { isWorseForm } from '../../telemetry/findings/worse-forms.ts';
 import { awaitsAcceptance, type StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
@@ -143,7 +144,8 @@ export class DoctorSchedule {
       const { verdict, title } = findingTextOf(finding);
       logger[verdict === 'bad' ? 'error' : 'warn']({ code, subject, measured }, `doctor: ${title}`);
     }
-    for (const finding of before.filter((each) => !isIn(now, each)))
+    const hasWorsened = (milder: Finding): boolean => now.some(({ code }) => isWorseForm(code, milder.code));
+    for (const finding of before.filter((each) => !isIn(now, each) && !hasWorsened(each)))
       logger.info({ code: finding.code, subject: finding.subject }, `doctor: resolved: ${findingTextOf(finding).title}`);
   }
 }

@@ -123,6 +123,16 @@ describe('a notified problem', { timeout: 60_000 }, () => {
     expect(notices.filter(({ resolved }) => resolved)).toMatchObject([{ code: 'store-hangs', cluster: undefined }]);
   });
 
+  test('does not end if it has got worse during a restart, and its worse form waits for no delay', async () => {
+    const { hear, jobs, record, restart } = createSite();
+    const checks = [{ check: 'quota', findings: [{ code: 'quota-near', measured: 'm1 uses 96% of its quota' }] }];
+    jobs.doctor = () => ({ cluster: 'prod', atMs: START, checks, memory: { learned: {} } });
+    delete jobs.backup;
+    record(`${SENDER}/daemon`, 'full-of-data');
+    await restart({ cluster: { ...CLUSTER, doctor: { schedule } } });
+    expect(await hear()).toEqual(['quota-near']);
+  });
+
   test('is not recorded without coordination', async () => {
     const { etcd, hear, restart } = createSite();
     await restart({ cluster: { ...CLUSTER, coordinate: false } });

@@ -7,6 +7,7 @@ import type { Host } from '../../notify/host.ts';
 import { readReceiverId, titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice, NoticeRecord } from '../../notify/types.ts';
 import { codesWhere } from '../../telemetry/findings/findings.ts';
+import { isWorseForm } from '../../telemetry/findings/worse-forms.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { orAbort } from '../../util/waiting.ts';
@@ -85,6 +86,13 @@ export class Endings implements NoticeRecord {
       // A timer and a daemon may have sent the same problem.
       return [...new Map(endings.map((ending) => [ending.code, ending])).values()];
     });
+  }
+
+  openCodesOf(cluster: string | undefined): string[] {
+    const tracked = this.#clusters.get(cluster ?? '');
+    if (tracked === undefined) return [];
+    const daemon = this.#factsOf(tracked);
+    return tracked.keeper.entries.filter((entry) => mayEnd(entry, daemon)).map(({ notice }) => notice.code);
   }
 
   noteDelivery(receiver: string, notice: Notice): void {
@@ -178,7 +186,8 @@ export class Endings implements NoticeRecord {
 }
 
 function isGone({ notice }: Entry, status: ClusterStatus, { conditions, isUnchecked }: Checks): boolean {
-  const isPresent = conditions.some(({ cluster = status.cluster, code }) => cluster === status.cluster && code === notice.code);
+  const ofCluster = conditions.filter(({ cluster = status.cluster }) => cluster === status.cluster);
+  const isPresent = ofCluster.some(({ code }) => code === notice.code || isWorseForm(code, notice.code));
   return !isPresent && !isUnchecked({ ...notice, cluster: status.cluster }) && !awaitsRecheck(notice, status);
 }
 

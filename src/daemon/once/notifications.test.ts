@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { messageFor } from '../../notify/payloads.ts';
+import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { Condition } from '../../notify/types.ts';
 import { JobResults } from './job-results.ts';
 import { uncheckedByBackup, uncheckedByParts, withFailedParts } from './notifications.ts';
@@ -36,6 +37,20 @@ describe('a problem that an earlier run has sent', () => {
 
   test('is resolved once', () => {
     expect(planNotices({ ...facts, before, conditions: [] })).toMatchObject({ due: [{ code: problem.code, resolved: true }], after: [] });
+  });
+
+  test('does not end while a worse form lasts, except in Alertmanager, which gets that form first', () => {
+    const [soon, full] = [{ ...problem, code: 'quota-soon' }, { ...problem, code: 'no-space' }];
+    const heard = (receiver: 'slack' | 'alertmanager'): string[][] => {
+      let record: readonly SentNotice[] = [];
+      return [[soon], [full], []].map((conditions) => {
+        const { due, after } = planNotices({ ...facts, receiver, conditions, before: record });
+        record = after;
+        return due.map(({ code, resolved }) => (resolved ? `resolved ${code}` : code));
+      });
+    };
+    expect(heard('slack')).toEqual([['quota-soon'], ['no-space'], ['resolved no-space', 'resolved quota-soon']]);
+    expect(heard('alertmanager')).toEqual([['quota-soon'], ['no-space', 'resolved quota-soon'], ['resolved no-space']]);
   });
 
   test('is not resolved by a run that could not check it', () => {

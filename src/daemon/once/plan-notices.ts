@@ -4,6 +4,7 @@ import { isSameAlert, resolvesOtherHost } from '../../notify/firing-alerts.ts';
 import type { Host } from '../../notify/host.ts';
 import { type SentNotice, titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
+import { isWorseForm } from '../../telemetry/findings/worse-forms.ts';
 
 interface NoticeFacts {
   readonly cluster: string;
@@ -66,6 +67,13 @@ function decideAbsent(entry: SentNotice, facts: NoticeFacts): Decision {
     const recalled = { ...problem, text: `${where}${titleOf(entry)}`, resolved: false };
     const alert = firing.find((each) => isSameAlert(each, recalled)) ?? recalled;
     return { notice: { ...alert, isUnchecked: true }, entry: { ...entry, untilMs: expiryOf(facts) } };
+  }
+
+  const worse = facts.conditions.find((condition) => isWorseForm(condition.code, code));
+  if (worse !== undefined) {
+    // Alertmanager would page for both forms. Other receivers get the ending with that of the worse form.
+    if (receiver !== 'alertmanager') return { entry };
+    return { notice: { ...problem, text: `${where}this problem has become ${worse.code}`, resolved: true } };
   }
 
   // The Jobs of a CronJob share one record. The other node may never get a Job again, so its problem does not last for ever.
