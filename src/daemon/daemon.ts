@@ -269,7 +269,12 @@ class Daemon {
   }
 
   #uncheckedIn(statuses: readonly ClusterStatus[]): ReturnType<typeof uncheckedIn> {
-    return uncheckedIn(statuses, { clusters: this.#config.clusters, isFirstScanPending: this.#discovery.isFirstScanPending });
+    const { isFirstScanPending } = this.#discovery;
+    return uncheckedIn(statuses, {
+      clusters: this.#config.clusters,
+      isFirstScanPending,
+      isDiskProbePending: this.#disks.isFirstProbePending,
+    });
   }
 
   /** A bug in the evaluation must not stop the backups. */

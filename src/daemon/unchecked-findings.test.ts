@@ -55,7 +55,8 @@ const HIDDEN_WITHOUT_VOTER = except(ABOUT_ETCD, {
     'removed-member',
     ...topics('After a recovery'),
   ],
-  'the members that run decide whether etcd accepts writes': topics('Size and quota'),
+  'the members that run decide whether etcd accepts writes': except(topics('Size and quota'), {
+ 'it is about the disk of one member': ['defrag-lacks-space', 'defrag-paused'] }),
   'the settings of a stopped member are read too': ['force-new-cluster-set'],
   'only a manual `doctor --upgrade` reports it': [
     'member-returns',
@@ -125,6 +126,7 @@ interface World {
   readonly failedSteps?: readonly AdvisoryStep[];
   readonly hasNoDoctorRun?: true;
   readonly isFirstScanPending?: true;
+  readonly isDiskProbePending?: true;
 }
 
 interface Obstacle {
@@ -163,6 +165,7 @@ const GROUPS: readonly (readonly Obstacle[])[] = [
   ],
   [{ name: 'no doctor run has finished', world: { hasNoDoctorRun: true }, hides: HIDDEN_WITHOUT_DOCTOR }],
   [{ name: 'the stores were not scanned for clusters yet', world: { isFirstScanPending: true }, hides: ['watch-incomplete'] }],
+  [{ name: 'the disks of the stores were not probed yet', world: { isDiskProbePending: true }, hides: ['store-hangs'] }],
 ];
 
 function statusOf({ downVoters = 0, unlisted = [], failedSteps = [], hasNoDoctorRun }: World): ClusterStatus {
@@ -221,7 +224,7 @@ function startReporting() {
       const world: World = Object.assign({}, ...obstacles.map((obstacle) => obstacle.world));
       const found = problems.filter((code) => !obstacles.some(({ hides }) => hides.includes(code)));
       const conditions = found.map((code): Condition => ({ cluster: 'prod', code, severity: 'warning', text: code }));
-      const isUnchecked = uncheckedIn([statusOf(world)], { clusters, isFirstScanPending: world.isFirstScanPending ?? false });
+      const isUnchecked = uncheckedIn([statusOf(world)], { clusters, ...world });
       for (let minute = 0; minute < 3; minute += 1) {
         nowMs += MINUTE;
         notifier.update({ conditions, isUnchecked, isCheckedByStandby: () => false, roles: new Map([['prod', 'active']]) });

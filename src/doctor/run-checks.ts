@@ -59,8 +59,10 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
   const access = accessOf(cluster);
   const checks = ALL_CHECKS.filter(({ name }) => options.checks.includes(name));
   const stored = storedSource(cluster, context);
-  const state: DoctorState = { learned: { ...previousState?.learned }, compared: previousState?.compared };
-  const shared = { cluster, access, by, upgradeTo, newestBackup, stored, state, context, probedAtMs: context.now().getTime() };
+  const probedAtMs = context.now().getTime();
+  const firstRunMs = Math.min(previousState?.firstRunMs ?? probedAtMs, probedAtMs);
+  const state: DoctorState = { learned: { ...previousState?.learned }, compared: previousState?.compared, firstRunMs };
+  const shared = { cluster, access, by, upgradeTo, newestBackup, stored, state, context, probedAtMs };
   const examine = async (view: ClusterView | undefined): Promise<HostReport> =>
     options.checks.includes('host')
       ? examineHost(cluster, view, async () => (await stored.read())?.catalog, signal)

@@ -95,6 +95,8 @@ export interface DoctorRun {
 export interface DoctorState {
   /** The last metrics samples. */
   figures?: SamplesByMember;
+  /** When the first of these runs started, in ms since the Unix epoch. */
+  readonly firstRunMs?: number;
   /** Set while the cluster is known to continue its backups. `epoch` changes with each backup and each election. */
   compared?: { readonly epoch: string; readonly raftIndex: string } | undefined;
   /** What a check learned from a backup, with the ID of that backup. Each check reads only its own entry, and validates its shape. */

@@ -160,12 +160,25 @@ export interface RoundSummary extends Pick<RoundResult, 'outcome' | 'actions' | 
   /** Whether the NOSPACE alarm was still active at the end of the round. */
   readonly noSpace: boolean;
   readonly againMs: number | undefined;
+  /** A voter did not respond, so the refusals say nothing about that member. */
+  readonly hasMissedVoter?: true;
 }
 
 /** The daemon keeps only a summary until the next round, because plans are large. */
 export function summaryOf({ outcome, actions, failure, last = {}, plan }: RoundResult): RoundSummary {
-  const { refusals, steps, noSpace, againMs } = plan;
-  return { outcome, actions, failure, last, refusals, next: steps[0]?.action.kind, noSpace, againMs };
+  const { refusals, steps, noSpace, againMs, gates } = plan;
+  const hasMissedVoter = gates.some(({ rule, verdict }) => rule === 'member-down' && verdict !== 'passed');
+  return {
+    outcome,
+    actions,
+    failure,
+    last,
+    refusals,
+    next: steps[0]?.action.kind,
+    noSpace,
+    againMs,
+    ...(hasMissedVoter && { hasMissedVoter }),
+  };
 }
 
 /** @param before the refusals of the previous round, whose series are removed */

@@ -97,6 +97,16 @@ describe('the disks of local stores', () => {
     expect(logged('responding again')).toBe(true);
   });
 
+  test('are unchecked after a start, until each has responded or is found hung', async () => {
+    const { disks, clock, freeze } = monitor('a', 'b');
+    freeze('b');
+    disks.tick();
+    await clock.advance(10_000);
+    expect(disks.isFirstProbePending).toBe(true);
+    await clock.advance(MINUTE);
+    expect(disks.isFirstProbePending).toBe(false);
+  });
+
   test('a slow disk does not count as hung', async () => {
     const { disks, clock, events, freeze, resume } = monitor('a');
     freeze('a');

@@ -49,6 +49,7 @@ interface MonitoredDisk {
   startedMs: number;
   running: AbortController | undefined;
   hung: HungDisk | undefined;
+  hasResponded: boolean;
 }
 
 export class DiskMonitor {
@@ -71,7 +72,7 @@ export class DiskMonitor {
     }
     for (const config of Object.values(stores)) {
       if (config.type !== 'local' || this.#monitored.has(config.name)) continue;
-      this.#monitored.set(config.name, { config, startedMs: -Infinity, running: undefined, hung: undefined });
+      this.#monitored.set(config.name, { config, startedMs: -Infinity, running: undefined, hung: undefined, hasResponded: false });
       this.#ports.metrics.set('etcd_warden_store_hangs', { store: config.name }, 0);
     }
   }
@@ -105,6 +106,11 @@ export class DiskMonitor {
 
   get hung(): readonly HungDisk[] {
     return [...this.#monitored.values()].flatMap(({ hung }) => hung ?? []);
+  }
+
+  /** Whether a disk may hang although none is known to, as just after a start. */
+  get isFirstProbePending(): boolean {
+    return [...this.#monitored.values()].some(({ hasResponded, hung }) => !hasResponded && hung === undefined);
   }
 
   /** Stops the probes, without waiting for those that cannot be killed. */
@@ -154,6 +160,7 @@ export class DiskMonitor {
 
   #handleResponse(monitored: MonitoredDisk): void {
     const { clock, logger, metrics, onRecovered } = this.#ports;
+    monitored.hasResponded = true;
     if (monitored.hung === undefined) return;
     const disk = monitored.hung;
     const { store, sinceMs } = disk;

@@ -85,6 +85,23 @@ test.each(['member-disk-low', 'member-disk-filling', 'data-dir-changes', 'shared
   },
 );
 
+test.each(['defrag-lacks-space', 'defrag-paused'])('after its member has returned, %s waits for the next maintenance round', (code) => {
+  const round = {
+    outcome: 'refused',
+    actions: [],
+    failure: undefined,
+    refusals: [],
+    last: {},
+    next: undefined,
+    noSpace: false,
+    againMs: undefined,
+  } as const;
+  const last = { ...round, atMs: NOW, cause: 'schedule' };
+  const maintenance = { ...clusterStatus(NOW).maintenance, enabled: true, last };
+  expect(isUnchecked(code, { maintenance: { ...maintenance, last: { ...last, hasMissedVoter: true } } })).toBe(true);
+  expect(isUnchecked(code, { maintenance })).toBe(false);
+});
+
 test('a cluster that refuses connections is no longer reported as out of reach', () => {
   const failedProbe = { endpoints: [], error: new Error('connection refused') };
   expect(isUnchecked('cluster-unreachable', { observation: undefined, failedProbe })).toBe(false);

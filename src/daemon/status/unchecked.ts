@@ -19,6 +19,7 @@ type Problem = Omit<AbsentProblem, 'severity'>;
 const LISTING_CODES: ReadonlySet<string> = new Set(codesNeeding('any-store', 'its-store', 'newest-backup'));
 const AGE_CODES: ReadonlySet<string> = new Set(codesNeeding('newest-backup'));
 const STORE_CODES: ReadonlySet<string> = new Set(codesNeeding('its-store'));
+const MEMBER_CODES: ReadonlySet<string> = new Set(codesNeeding('every-voter'));
 
 export const MAINTENANCE_CODES: ReadonlySet<string> = new Set(codesWhere(({ foundBy }) => foundBy === 'maintenance'));
 
@@ -26,14 +27,17 @@ interface Schedules {
   /** The configured clusters. A single run has none, because it schedules no doctor run. */
   readonly clusters?: Config['clusters'];
   readonly isFirstScanPending?: boolean;
+  /** The disk of a store has neither responded to its first probe, nor been found hung. */
+  readonly isDiskProbePending?: boolean;
 }
 
 export function uncheckedIn(
   statuses: readonly ClusterStatus[],
-  { clusters = {}, isFirstScanPending = false }: Schedules = {},
+  { clusters = {}, isFirstScanPending = false, isDiskProbePending = false }: Schedules = {},
 ): (problem: Problem) => boolean {
   return (problem) => {
     if (problem.code === 'watch-incomplete') return isFirstScanPending;
+    if (problem.code === 'store-hangs') return isDiskProbePending;
     const status = statuses.find(({ cluster }) => cluster === problem.cluster);
     if (status === undefined) return false;
     const isDoctorScheduled = clusters[status.cluster]?.doctor.schedule.cron !== undefined;
@@ -41,6 +45,7 @@ export function uncheckedIn(
       isMissedByProbe(problem.code, status) ||
       mayBeDeadVoter(problem, status) ||
       (isDoctorScheduled && isMissedByDoctor(problem.code, status)) ||
+      isMissedByRound(problem.code, status) ||
       isInUnlistedStore(problem, status) ||
       isMissedByAdvisoryStep(problem.code, status) ||
       awaitsFirstResult(problem, status)
@@ -100,6 +105,12 @@ function mayBeDeadVoter({ code, subjects = [] }: Problem, status: ClusterStatus)
 function isMissedByDoctor(code: string, { doctorRun }: ClusterStatus): boolean {
   if (!isLeftToDoctor(code)) return false;
   return doctorRun === undefined || doctorRun.unchecked?.includes(code) === true;
+}
+
+/** After a voter has returned, it takes another round to check it. */
+function isMissedByRound(code: string, { maintenance }: ClusterStatus): boolean {
+  const needsEveryVoter = MAINTENANCE_CODES.has(code) && MEMBER_CODES.has(code);
+  return needsEveryVoter && maintenance.enabled && maintenance.last?.hasMissedVoter === true;
 }
 
 function isInUnlistedStore({ code, subjects = [] }: Problem, { backupsOff, inventory, newestComplete }: ClusterStatus): boolean {

@@ -10,7 +10,13 @@ const QUIET: MetricsSample = { atMs: 1_800_000_000_000, startedSeconds: 1_799_90
 /** Only the first member has metrics. */
 function check(view: ClusterView): Promise<CheckReport> {
   const samples: CheckContext['samples'] = new Map([['1', [QUIET, QUIET]]]);
-  return leadership.run({ view, samples, by: 'operator', context: { signal: new AbortController().signal } } as CheckContext);
+  return leadership.run({
+    view,
+    samples,
+    by: 'operator',
+    state: { learned: {} },
+    context: { signal: new AbortController().signal },
+  } as CheckContext);
 }
 
 test('leadership is unknown while a lost quorum leaves no leader', async () => {

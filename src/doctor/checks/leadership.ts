@@ -12,6 +12,7 @@ import { readCurrentTimings } from '../leadership/current-timings.ts';
 import type { ElectionCount } from '../leadership/leader-changes.ts';
 import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/evaluate.ts';
 import { planLeadershipSteps } from '../leadership/steps.ts';
+import { uncheckedByMetrics } from '../leadership/unchecked.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
 
@@ -20,11 +21,12 @@ const NO_LEADER = 'no leader';
 export const leadership: DoctorCheck = {
   name: 'leadership',
   async run(checkContext) {
-    const { view, by, context } = checkContext;
+    const { view, by, context, state, probedAtMs } = checkContext;
     const readings = readingsOf(checkContext);
     const missing = view.members.filter(({ id, started }) => started && !readings.some((one) => one.id === hex(id))).map(labelOf);
     const gaps = gapsOf(view, readings);
-    if (readings.length === 0) return reportOf('leadership', { measured: leaderText(view), findings: [], gaps });
+    const unchecked = uncheckedByMetrics(readings, probedAtMs - (state.firstRunMs ?? probedAtMs));
+    if (readings.length === 0) return { ...reportOf('leadership', { measured: leaderText(view), findings: [], gaps }), unchecked };
     const current = await readCurrentTimings(view, context.signal);
     const evaluation = evaluateLeadership(readings, { by, missing, current });
     const findings = await Promise.all(
@@ -38,7 +40,7 @@ export const leadership: DoctorCheck = {
     const isLeaderless = !view.quorum && view.leader === undefined;
     const wouldBeOk = findings.length === 0 && gaps.length === 0;
     if (isLeaderless && wouldBeOk) return reportOf('leadership', { measured: NO_LEADER, findings, gaps: [NO_LEADER] });
-    return reportOf('leadership', { measured: measuredOf(view, evaluation), findings, gaps });
+    return { ...reportOf('leadership', { measured: measuredOf(view, evaluation), findings, gaps }), unchecked };
   },
 };
 

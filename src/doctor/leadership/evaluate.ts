@@ -33,7 +33,7 @@ interface Context {
 /** A leader that stops is replaced within two election timeouts, often before it is back. */
 const STARTING_MS = 3_000;
 /** With fewer fsyncs between the two samples, all fsyncs since the member started are used. */
-const MIN_FSYNCS = 50;
+export const MIN_FSYNCS = 50;
 
 export function evaluateLeadership(pairs: readonly SamplePair[], context: Context): LeadershipEvaluation {
   const lately = pairs.map((one) => memberStatsOf(one, spanBetween(one.before, one.after)));

@@ -1,6 +1,6 @@
 import type { FindingRow } from './types.ts';
 
-/** These do not need every voter: the members that run decide whether etcd accepts writes. */
+/** Only those about the disk of a member need every voter: the members that run decide whether etcd accepts writes. */
 export const QUOTA_FINDINGS = {
   'no-space': {
     verdict: 'bad',
@@ -112,7 +112,7 @@ export const QUOTA_FINDINGS = {
     behavior: {
       scope: 'cluster',
       foundBy: 'maintenance',
-      needs: ['quorum', 'database-sizes'],
+      needs: ['every-voter', 'database-sizes'],
       standby: false,
       notify: 'if-lasting',
       alert: 'active-daemon',
@@ -126,7 +126,7 @@ export const QUOTA_FINDINGS = {
     behavior: {
       scope: 'cluster',
       foundBy: 'maintenance',
-      needs: ['quorum', 'database-sizes'],
+      needs: ['every-voter', 'database-sizes'],
       standby: false,
       notify: 'if-lasting',
       alert: 'active-daemon',
