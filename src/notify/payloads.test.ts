@@ -39,6 +39,18 @@ describe('messages', () => {
     });
   });
 
+  test('name all commands or settings of that step, or say where they are', () => {
+    const textWith = (...commands: string[]): string => {
+      const { body } = messageFor('slack', [notice({ steps: [{ title: 'use these settings', commands }] })], to);
+      return (body as { text: string }).text.split('Next: ')[1]!;
+    };
+    expect(textWith('--quota-backend-bytes=8', 'ETCD_QUOTA_BACKEND_BYTES=8')).toBe(
+      'use these settings: `--quota-backend-bytes=8`, `ETCD_QUOTA_BACKEND_BYTES=8`',
+    );
+    for (const command of ['rm -r /a'.repeat(300), 'etcd:\n  quota: 8'])
+      expect(textWith(command)).toBe('use these settings; `etcd-warden doctor --cluster prod` prints this step in full');
+  });
+
   test.each(NOTIFY_KINDS)('%s: names and errors cannot add markup, mentions or lines', (kind) => {
     const text = '<!channel> <at user_id="all">x</at> <@all>\u202E\n=cmd()\u0007 & <b>';
     const sent = JSON.stringify(messageFor(kind, [notice({ text })], to).body);

@@ -1,8 +1,9 @@
 /** Formats notifications for each kind of receiver, and interprets the receiver's response. */
 import { createHmac } from 'node:crypto';
 import type { Receiver } from '../config/types.ts';
-import { stepJson, stepLine } from '../step.ts';
+import { stepJson } from '../step.ts';
 import { tryParseJson } from '../util/fallback.ts';
+import { nextStepText } from './next-step.ts';
 import type { OutgoingRequest } from './post.ts';
 import type { Notice } from './types.ts';
 import { clusterText } from '../util/names.ts';
@@ -105,8 +106,8 @@ function textOf(notices: readonly Notice[], escape: Escape): string {
   return result;
 }
 
-function nextOf({ resolved, steps: [first] = [] }: Notice): string | undefined {
-  return resolved || first === undefined ? undefined : stepLine(first);
+function nextOf({ cluster, resolved, steps = [] }: Notice): string | undefined {
+  return resolved ? undefined : nextStepText(steps, cluster);
 }
 
 function escaped(text: string, escape: Escape): string {
