@@ -36,6 +36,8 @@ const ABOUT_ETCD = [
   'shared-device',
   'writes-left-behind',
   'generation-unaccepted',
+  // The election shows it.
+  'backups-stopped',
 ];
 const HIDDEN_WITHOUT_QUORUM = except(ABOUT_ETCD, { 'the probe itself shows whether etcd can be queried': ['cluster-unreachable'] });
 
@@ -48,6 +50,7 @@ const HIDDEN_WITHOUT_VOTER = except(ABOUT_ETCD, {
     'leader-changed',
     'writes-left-behind',
     'generation-unaccepted',
+    'backups-stopped',
   ],
   'the member list shows it': ['member-unstarted', 'learner-left', 'even-voters'],
   'it is about an etcd outside this cluster, or the records of a recovery': [
@@ -56,7 +59,8 @@ const HIDDEN_WITHOUT_VOTER = except(ABOUT_ETCD, {
     ...topics('After a recovery'),
   ],
   'the members that run decide whether etcd accepts writes': except(topics('Size and quota'), {
- 'it is about the disk of one member': ['defrag-lacks-space', 'defrag-paused'] }),
+    'it is about the disk of one member': ['defrag-lacks-space', 'defrag-paused'],
+  }),
   'the settings of a stopped member are read too': ['force-new-cluster-set'],
   'only a manual `doctor --upgrade` reports it': [
     'member-returns',

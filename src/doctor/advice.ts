@@ -65,6 +65,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
     'store-missing',
     'store-hangs',
     'store-refuses',
+    'backups-stopped',
     'backups-unknown',
     'no-backup',
     'too-old',

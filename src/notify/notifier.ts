@@ -156,10 +156,11 @@ export class Notifier {
     return cluster === undefined || this.#situation.roles.get(cluster) === 'active';
   }
 
-  /** A standby starts no notification, but follows its own until they are resolved, if it can check them. */
+  /** A standby leaves new problems to the active daemon, but follows its own until they are resolved, if it can check them. */
   #isOurs(condition: Condition): boolean {
     if (this.#isActiveFor(condition.cluster)) return true;
     const isStandby = this.#situation.roles.has(condition.cluster ?? '');
+    if (isStandby && condition.isFromStandby === true) return true;
     const canCheck = condition.isLocal === true || this.#situation.isCheckedByStandby(condition.code);
     const isAnnounced = this.#problems.get(keyOf(condition))?.isAnnounced === true;
     return isStandby && canCheck && (isAnnounced || this.#isMilderFormAnnounced(condition));

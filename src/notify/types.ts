@@ -20,6 +20,8 @@ export interface Condition {
   readonly urgent?: true;
   /** A standby still checks the problem, and the active daemon of another host cannot. */
   readonly isLocal?: true;
+  /** Only a standby sees the problem, so it sends the first notification too. */
+  readonly isFromStandby?: true;
 }
 
 /** A problem that was found earlier, and is absent now. */

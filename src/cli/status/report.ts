@@ -36,6 +36,7 @@ export interface StatusReport extends StatusFacts {
 
 /** Neither the findings' headlines nor the lines about the backups show the values of these. */
 const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set([
+  'backups-stopped',
   'changes-broken',
   'verification-failed',
   'newest-suspect',

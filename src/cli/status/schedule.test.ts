@@ -34,6 +34,10 @@ test('no backups are announced while the schedule of the daemon is off', () => {
   expect(view({ cron: undefined, digest: 'old' })).toMatchObject({ runs: undefined, difference: expect.stringContaining('is off, not') });
 });
 
+test.each(['n1', 'n2'])('an active daemon with --no-backups is named as the reason why no backup is scheduled, on %s', (host) => {
+  expect(view({ cron: undefined }, { host }).difference).toContain('the active daemon takes no scheduled backups: it has --no-backups');
+});
+
 test('for a daemon on another host, or with another file, only the schedule is compared', () => {
   expect(view({ digest: 'other' }, { host: 'n2' }).difference).toBeUndefined();
   expect(view({ digest: 'other', file: '/srv/other.yaml' }).difference).toBeUndefined();

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { checkCron, isTimeZone } from '../../config/formats/cron.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig, Schedule } from '../../config/types.ts';
-import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts';
+import { type DaemonSettings, wouldStopBackups } from '../../etcd/coordination/daemon-settings.ts';
 import { type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
 import { readEnabledUnit } from '../../init/installed-service.ts';
 import { type NextRuns, nextRuns, nextRunsText } from '../output/next-runs.ts';
@@ -79,6 +79,8 @@ function differenceOf(
     const detail = schedules === undefined ? '' : `: ${schedules}`;
     return `the daemon has not loaded the changes in ${file}${detail}. ${reload}; if it refuses, its log says why. The checks of this report follow the file`;
   }
+  if (wouldStopBackups(settings, configured))
+    return 'the active daemon takes no scheduled backups: it has --no-backups, or its backup schedule is off. Unless a timer or a CronJob takes them, give it a schedule, or stop it until a standby that has one has taken over';
   if (schedules === undefined) return undefined;
   return `the active daemon has a different configuration than this command: ${schedules}. If you changed its file, reload it`;
 }

@@ -13,7 +13,10 @@ export interface BackupStatus extends BackupFacts {
 }
 
 export function backupFactsOf(status: BackupStatus): HostBackupFacts {
-  return { ...status, takenBy: backupTakerOf(status), changesKeepMs: status.recording?.keepMs };
+  const { leadership, recording } = status;
+  const isKeptFromBackups = leadership?.role === 'standby' && leadership.stopsBackups === true;
+  const idleDaemon = isKeptFromBackups ? { name: leadership.leader, hasStandby: true } : undefined;
+  return { ...status, takenBy: backupTakerOf(status), idleDaemon, changesKeepMs: recording?.keepMs };
 }
 
 function backupTakerOf({ cluster, leadership, isDiscovered, file }: BackupStatus): BackupTaker {

@@ -16,7 +16,7 @@ import { orAbort } from '../../util/waiting.ts';
  */
 export type ElectionState =
   | { readonly role: 'leader' }
-  | { readonly role: 'standby'; readonly leader: string }
+  | Extract<Elected, { readonly role: 'standby' }>
   | { readonly role: 'alone'; readonly reason: string };
 
 /** `watcher`: only the backups of the cluster are known, so there is no election. */
@@ -65,7 +65,7 @@ export const startLeadership: StartLeadership = (cluster, logger, onChange, foll
   function setState(elected: Elected): void {
     const state: ElectionState = elected.role === 'unknown' ? { role: 'alone', reason: elected.reason } : elected;
     // The reason for `alone` may differ from poll to poll. That is not a change.
-    const key = state.role === 'standby' ? `standby ${state.leader}` : state.role;
+    const key = state.role === 'standby' ? JSON.stringify(state) : state.role;
     if (stopped || key === known) return;
     known = key;
     onChange(state);

@@ -124,13 +124,27 @@ describe('a notified problem', { timeout: 60_000 }, () => {
   });
 
   test('does not end if it has got worse during a restart, and its worse form waits for no delay', async () => {
-    const { hear, jobs, record, restart } = createSite();
+    const { hear, jobs, notices, record, restart } = createSite();
     const checks = [{ check: 'quota', findings: [{ code: 'quota-near', measured: 'm1 uses 96% of its quota' }] }];
     jobs.doctor = () => ({ cluster: 'prod', atMs: START, checks, memory: { learned: {} } });
     delete jobs.backup;
     record(`${SENDER}/daemon`, 'full-of-data');
     await restart({ cluster: { ...CLUSTER, doctor: { schedule } } });
-    expect(await hear()).toEqual(['quota-near']);
+    await hear();
+    expect(notices).toMatchObject([{ code: 'quota-near', resolved: false }]);
+  });
+
+  test('of a standby beside an active daemon without backups ends when the standby takes over', async () => {
+    const { hear, jobs, notices, restart } = createSite();
+    delete jobs.backup;
+    const daemon = await restart({ role: { role: 'standby', leader: 'n2 pid 7' } });
+    expect(await hear()).toEqual([]);
+    daemon.setRole({ role: 'standby', leader: 'n2 pid 7', stopsBackups: true });
+    expect(await hear()).toEqual(['backups-stopped']);
+    expect(notices).toMatchObject([{ severity: 'critical', text: expect.stringContaining('n2 pid 7, has --no-backups') }]);
+    expect(JSON.parse(await daemon.get('/readyz'))).toMatchObject({ ready: true });
+    daemon.setRole({ role: 'leader' });
+    expect(await hear()).toEqual(['resolved backups-stopped']);
   });
 
   test('is not recorded without coordination', async () => {

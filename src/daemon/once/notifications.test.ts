@@ -40,7 +40,10 @@ describe('a problem that an earlier run has sent', () => {
   });
 
   test('does not end while a worse form lasts, except in Alertmanager, which gets that form first', () => {
-    const [soon, full] = [{ ...problem, code: 'quota-soon' }, { ...problem, code: 'no-space' }];
+    const [soon, full] = [
+      { ...problem, code: 'quota-soon' },
+      { ...problem, code: 'no-space' },
+    ];
     const heard = (receiver: 'slack' | 'alertmanager'): string[][] => {
       let record: readonly SentNotice[] = [];
       return [[soon], [full], []].map((conditions) => {

@@ -11,6 +11,7 @@ const UNSENDABLE_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) =>
 const IMMEDIATE_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'at-once'));
 const DELAYED_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'if-lasting'));
 const STANDBY_CODES: ReadonlySet<string> = new Set(codesWhere(({ standby }) => standby));
+const STANDBY_ONLY_CODES: ReadonlySet<string> = new Set(codesWhere(({ foundBy }) => foundBy === 'standby'));
 
 export function isCheckedByStandby(code: string): boolean {
   return STANDBY_CODES.has(code);
@@ -52,6 +53,7 @@ export function conditionsOf(
     return [...transient, ...others].map((finding): Condition => {
       const { code, measured, steps } = finding;
       const condition = { cluster, code, severity: severityOf(code), text: measured, steps, subjects: subjectsOf([finding]) };
+      if (STANDBY_ONLY_CODES.has(code)) return { ...condition, isFromStandby: true };
       return lasting.has(code) ? condition : { ...condition, ...delayOf(code) };
     });
   });

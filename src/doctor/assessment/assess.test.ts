@@ -102,3 +102,21 @@ describe.each([
     expect(assess(await listStores({ disk }), STANDBY)).toMatchObject({ ...EXPOSED, texts });
   });
 });
+
+describe('an active daemon without a backup schedule', () => {
+  async function codesWith(backups: number, hasStandby: boolean): Promise<string[]> {
+    const listed = listedFactsOf(await listStores({ bucket: backups }));
+    const drills = { enabled: false, maxAgeMs: Infinity, stores: [] };
+    const facts = { ...listed, drills, takenBy: STANDBY, idleDaemon: { name: 'h1 pid 7', hasStandby } };
+    return assessCluster({ backups: facts }, NOW).findings.map(({ code }) => code);
+  }
+
+  test('is reported by a standby before any backup is missed', async () => {
+    expect(await codesWith(5, true)).toEqual(['backups-stopped']);
+  });
+
+  test('is the cause of old backups for a command, and no problem while a timer takes them', async () => {
+    expect(await codesWith(2, false)).toEqual(['backups-stopped', 'too-old']);
+    expect(await codesWith(5, false)).toEqual([]);
+  });
+});

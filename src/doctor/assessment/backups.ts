@@ -23,11 +23,24 @@ export function assessBackups(facts: HostBackupFacts, nowMs: number): { readonly
   const findings = [...evaluateBackups(counted, nowMs), ...evaluateGaps(facts.inventory?.window, facts.changesKeepMs, nowMs)];
   const { takenBy, serviceFailures = [] } = facts;
   findings.push(...serviceFailures);
+  findings.unshift(...evaluateIdleDaemon(facts, findings));
   if (takenBy.kind === 'watched')
     return { counted, findings: findings.map((each) => forWatchedCluster(each, takenBy.cluster, takenBy.file)) };
   if (takenBy.kind !== 'other-host') return { counted, findings };
   const relevant = findings.filter((finding) => !isAboutIdleDirectory(finding, facts));
   return { counted, findings: relevant.map((finding) => pointingToActiveHost(finding, takenBy.daemon, facts)) };
+}
+
+/** A timer may take the backups beside a daemon that only maintains, so a command waits until they are overdue. */
+function evaluateIdleDaemon({ idleDaemon }: HostBackupFacts, findings: readonly Finding[]): Finding[] {
+  if (idleDaemon === undefined || !(idleDaemon.hasStandby || findings.some(isAboutAge))) return [];
+  const measured = `the active daemon, ${idleDaemon.name}, has --no-backups or no backup schedule, and no standby takes backups while it is active`;
+  const title = 'give the active daemon a backup schedule, or stop it until a standby that has one has taken over';
+  return [{ code: 'backups-stopped', measured, steps: [{ title, commands: [], decision: true }] }];
+}
+
+function isAboutAge({ code }: Finding): boolean {
+  return code === 'no-backup' || code === 'too-old';
 }
 
 /** A backup must be in all its stores, unless this process cannot know what some of them hold. */
@@ -62,10 +75,9 @@ function isAboutIdleDirectory({ code, subject }: Finding, facts: HostBackupFacts
 }
 
 /** Without a shared store, this host cannot confirm the backups, and could not restore after the loss of the other one. */
-function pointingToActiveHost(finding: Finding, daemon: string, { inventory }: BackupFacts): Finding {
+function pointingToActiveHost(finding: Finding, daemon: string, { inventory, idleDaemon }: HostBackupFacts): Finding {
   const hasOnlyDirectories = inventory?.stores.every(({ store }) => inventory.directories?.includes(store)) === true;
-  const isAboutAge = finding.code === 'no-backup' || finding.code === 'too-old';
-  if (!hasOnlyDirectories || !isAboutAge) return finding;
+  if (!hasOnlyDirectories || !isAboutAge(finding) || idleDaemon !== undefined) return finding;
   return {
     ...finding,
     measured: `${finding.measured}; this host sees only its own directories, and the active daemon is ${daemon}`,

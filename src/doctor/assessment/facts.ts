@@ -24,6 +24,8 @@ export interface ClusterFacts {
 /** The backups, as one host finds them. */
 export interface HostBackupFacts extends BackupFacts {
   readonly takenBy: BackupTaker;
+  /** The active daemon, if it has no backup schedule although this process has. Only a standby knows that there is one. */
+  readonly idleDaemon?: { readonly name: string; readonly hasStandby: boolean } | undefined;
   /** What a command finds out about the scheduled backups of this host. A daemon counts its own failures. */
   readonly serviceFailures?: readonly Finding[];
   /** `changes.keep`. Undefined without a change log. */

@@ -8,6 +8,7 @@ import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
 import { restoredMismatchOf } from '../../catalog/generations/restored.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
+import { wouldStopBackups } from '../../etcd/coordination/daemon-settings.ts';
 import { describeHolder, type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -45,6 +46,7 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
     ...listedFactsOf({ ...inventory, mismatch }),
     cluster: isOnlyCluster ? undefined : catalog.cluster,
     takenBy: backupTakerOf(work?.elected),
+    idleDaemon: file === undefined ? undefined : idleDaemonOf(work?.elected, cluster),
     disagreement: unrepaired(inventory.proof.disagreement, view),
     foreign: observed && foreignHistoryReason(catalog, observed, probedAtMs),
     changesKeepMs: cluster.changes.keepMs,
@@ -52,6 +54,11 @@ export async function gatherBackupFacts(sources: BackupSources, context: JobCont
   };
   const serviceFailures = await findServiceFailures(catalog.cluster, { ...facts, lastServedMs: work?.lastServedMs }, context);
   return { facts: { ...facts, serviceFailures }, inventory, notes };
+}
+
+function idleDaemonOf(elected: Holder | undefined, { backup }: ClusterConfig): HostBackupFacts['idleDaemon'] {
+  if (elected === undefined || !wouldStopBackups(elected.settings, backup.schedule)) return undefined;
+  return { name: describeHolder(elected), hasStandby: false };
 }
 
 function backupTakerOf(elected: Holder | undefined): BackupTaker {

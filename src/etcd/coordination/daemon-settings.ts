@@ -17,8 +17,10 @@ export function parseDaemonSettings(value: unknown): DaemonSettings | undefined 
   return { cron: textOf(cron), timeZone, file: textOf(file), digest: textOf(digest) };
 }
 
+type Scheduled = Pick<DaemonSettings, 'cron'>;
+
 /** Whether scheduled backups stop if `candidate` is active instead of `other`. Unknown settings decide nothing. */
-export function wouldStopBackups(candidate: DaemonSettings | undefined, other: DaemonSettings | undefined): boolean {
+export function wouldStopBackups(candidate: Scheduled | undefined, other: Scheduled | undefined): boolean {
   if (candidate === undefined || other === undefined) return false;
   return candidate.cron === undefined && other.cron !== undefined;
 }

@@ -11,13 +11,13 @@ import { describeHolder, type Holder, isClusterMismatch, type LeasedKey } from '
 
 /**
  * - `leader`: this daemon is active, and its lease is valid.
- * - `standby`: another daemon was active at the last poll.
+ * - `standby`: another daemon was active at the last poll. `stopsBackups`: only this one has a backup schedule.
  * - `unknown`: etcd is unavailable or grants no lease, or this daemon has just yielded. Backups continue, because
  *   duplicates are better than none.
  */
 export type Leadership =
   | { readonly role: 'leader' }
-  | { readonly role: 'standby'; readonly leader: string }
+  | { readonly role: 'standby'; readonly leader: string; readonly stopsBackups?: true }
   | { readonly role: 'unknown'; readonly reason: string };
 
 export interface Campaign {
@@ -43,6 +43,11 @@ const VACANCY_POLL_INTERVAL_MS = 500;
 /** Short, so that a hanging write does not delay the next renewal. */
 const PUBLISH_TIMEOUT_MS = 2_000;
 
+/** The reason for `unknown` may differ from poll to poll. That is not a change. */
+function identityOf(leadership: Leadership): string {
+  return leadership.role === 'standby' ? JSON.stringify(leadership) : leadership.role;
+}
+
 export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, beforeTakeover?: BeforeTakeover): Campaign {
   const periodMs = (ttlSeconds * 1000) / 3;
   const vacancyMs = ttlSeconds * 1000 * VACANCY_TTLS;
@@ -59,10 +64,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
   let wake = new AbortController();
 
   function transitionTo(next: Leadership): void {
-    const changed =
-      !announced ||
-      next.role !== leadership.role ||
-      (next.role === 'standby' && leadership.role === 'standby' && next.leader !== leadership.leader);
+    const changed = !announced || identityOf(next) !== identityOf(leadership);
     leadership = next;
     announced = true;
     settled.resolve();
@@ -90,11 +92,12 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
 
   function standBy(holder: Holder): void {
     const leader = describeHolder(holder);
+    const stopsBackups = wouldStopBackups(holder.settings, ownSettings);
     const isKnown = holder.holder === lastLeader?.holder && wouldStopBackups(lastLeader.settings, ownSettings);
-    if (wouldStopBackups(holder.settings, ownSettings) && !isKnown)
-      logger.warn({ leader }, 'the active daemon takes no scheduled backups; restart that daemon, so that this one takes over');
+    if (stopsBackups && !isKnown)
+      logger.warn({ leader }, 'the active daemon takes no scheduled backups; stop that daemon until this one has taken over');
     lastLeader = holder;
-    transitionTo({ role: 'standby', leader });
+    transitionTo({ role: 'standby', leader, ...(stopsBackups && { stopsBackups }) });
   }
 
   async function delayStandby(): Promise<void> {

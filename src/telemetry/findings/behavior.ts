@@ -35,6 +35,8 @@ type Finder =
   | 'doctor'
   /** The daemon evaluates it from its own listings, jobs and signals, and ignores the result of an older doctor run. */
   | 'daemon'
+  /** Like `daemon`, but only a standby sees it, and so sends the notification. */
+  | 'standby'
   /** Like `daemon`, from the last maintenance round. */
   | 'maintenance'
   /** A doctor run finds it, until maintenance has measured the growth of the database. */

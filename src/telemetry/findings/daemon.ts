@@ -13,6 +13,14 @@ export const DAEMON_FINDINGS = {
     ),
     behavior: { scope: 'daemon-host', foundBy: 'daemon', needs: [], standby: false, notify: 'soon', alert: 'any-daemon' },
   },
+  'backups-stopped': {
+    verdict: 'bad',
+    title: 'the active daemon takes no scheduled backups',
+    why: 'It has `--no-backups`, or its backup schedule is off. A standby neither takes backups nor displaces the active daemon.',
+    act: 'Give the active daemon a backup schedule, or stop it until a standby that has one has taken over.',
+    // The standby stays ready, or a rollout that turns backups on would never replace the active daemon.
+    behavior: { scope: 'host', foundBy: 'standby', needs: ['quorum'], standby: true, notify: 'soon', alert: 'any-daemon' },
+  },
   'watch-incomplete': {
     verdict: 'warn',
     unready: true,

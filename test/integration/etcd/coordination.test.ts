@@ -223,6 +223,22 @@ describe.concurrent('across lease renewals', () => {
     await expectTakeoverOnlyAfterResignation(first, second);
   });
 
+  test('a standby with a backup schedule learns whether the active daemon has one, and does not displace it', async (context) => {
+    const [a, b] = pair(context, '/idle-leader');
+    const settings = { timeZone: 'UTC', file: undefined, digest: undefined };
+    const first = a.campaign('daemon');
+    first.publish({ ...settings, cron: undefined });
+    await first.settled;
+    const second = b.campaign('daemon');
+    second.publish({ ...settings, cron: '0 * * * *' });
+    const changes: boolean[] = [];
+    second.onChange((state) => changes.push('stopsBackups' in state));
+    await until(() => changes.at(-1) === true, 'the standby did not see that backups have stopped');
+    first.publish({ ...settings, cron: '0 2 * * *' });
+    await until(() => changes.at(-1) === false, 'the standby did not see the new schedule');
+    expect([first.leadership.role, second.leadership.role]).toEqual(['leader', 'standby']);
+  });
+
   test('a standby without a backup schedule waits anew if a restarted daemon yields', async (context) => {
     const [a, b] = pair(context, '/restarted');
     const campaign = async (coordination: Coordination, cron: string | undefined): Promise<Campaign> => {

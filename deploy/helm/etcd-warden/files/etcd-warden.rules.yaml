@@ -469,6 +469,15 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: a member's disk is filling up"
           description: A member's disk is filling up. etcd exits when its disk is full. It keeps all WAL files since its last raft snapshot, whatever the size of the database.
           runbook: docs/findings.md#member-disk-filling
+      - alert: EtcdDoctorBackupsStopped
+        expr: max by (cluster) (etcd_warden_finding{code="backups-stopped"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the active daemon takes no scheduled backups'
+          description: The active daemon takes no scheduled backups. It has `--no-backups`, or its backup schedule is off. A standby neither takes backups nor displaces the active daemon.
+          runbook: docs/findings.md#backups-stopped
       - alert: EtcdDoctorEndpointSilent
         expr: max by (cluster) (etcd_warden_finding{code="endpoint-silent"}) == 1
         for: 5m
