@@ -20,6 +20,7 @@ export function listPromises(read: (path: string) => string): string[] {
       ...metrics(read('docs/metrics.md')),
       ...alerts(read('deploy/prometheus/etcd-warden.rules.yaml')),
       ...alerts(read(`${chart}/templates/_rules.tpl`)),
+      ...reservedAlertsIn(read('docs/compatibility.md')).map((name) => `alert ${name}`),
       ...json(read('docs/json.md')),
       ...api(read('docs/api.md')),
       ...pathsOf(parse(read(`${chart}/values.yaml`)), '').map((path) => `chart value ${path}`),
@@ -95,6 +96,12 @@ function metrics(page: string): string[] {
 
 function alerts(rules: string): string[] {
   return Array.from(rules.matchAll(/- alert: (\w+)/g), ([, name]) => `alert ${name}`);
+}
+
+/** Returns the names of the removed alerts, which no other rule may take. */
+export function reservedAlertsIn(page: string): string[] {
+  const [, section = ''] = sectionsOf(page).find(([title]) => title === 'Reserved alert names') ?? [];
+  return rowsOf(section).flatMap(([name]) => codeIn(name));
 }
 
 /** A field that was always present must not become optional either. */

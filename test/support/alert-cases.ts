@@ -1,6 +1,5 @@
 import { ALERT_GROUPS } from '../../tools/monitoring/alerts.ts';
 import { isEveryVariantTested } from '../../tools/programs.ts';
-import { DAEMON_FINDINGS } from '../../src/telemetry/findings/daemon.ts';
 import { FINDINGS } from '../../src/telemetry/findings/findings.ts';
 
 /** Prometheus evaluates rules every minute by default. A longer interval is faster, but misses a short gap that would reset `for`. */
@@ -74,7 +73,7 @@ const FINDING_CASES = Object.fromEntries(
                 at: FINDINGS[alert.finding].urgent === true ? '0m' : '2h',
                 ...gauge(
                   'etcd_warden_finding',
-                  `${alert.finding in DAEMON_FINDINGS ? PROCESS : C},code="${alert.finding}",verdict="warn"`,
+                  `${FINDINGS[alert.finding].behavior.scope.startsWith('daemon') ? PROCESS : C},code="${alert.finding}",verdict="warn"`,
                   1,
                   0,
                 ),
@@ -104,7 +103,19 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     },
     quiet: { [`etcd_warden_changes_lag_seconds{${C}}`]: `20${LONG}` },
   },
-  EtcdWardenGone: { fires: { 'up{job="etcd-warden"}': `0${LONG}` }, quiet: { 'etcd_warden_build_info{version="1"}': `1${LONG}` } },
+  EtcdWardenGone: {
+    at: '15m',
+    fires: { 'up{job="etcd-warden"}': `0${LONG}` },
+    quiet: { 'etcd_warden_build_info{version="1"}': `1${LONG}` },
+  },
+  EtcdWardenTargetDown: {
+    at: '15m',
+    fires: { 'up{job="etcd-warden"}': '0x20' },
+    quiet: { 'up{job="etcd-warden"}': '1x20', 'up{job="vaultwarden"}': '0x20' },
+  },
+  EtcdWardenMemberDown: gauge('etcd_warden_finding', `${C},code="member-down",verdict="warn"`, 1, 0),
+  EtcdWardenBadRelease: gauge('etcd_warden_finding', `${C},code="release-loses-data",verdict="warn"`, 1, 0),
+  EtcdWardenQuotaNear: gauge('etcd_warden_etcd_quota_share', C, 0.96, 0.94),
   EtcdWardenBackupTooOld: { fires: { [AGE]: `7200${LONG}`, [LAST]: `0${LONG}` }, quiet: { [AGE]: `7200${LONG}`, [LAST]: '0+60x4500' } },
   EtcdWardenNoBackup: { fires: { [AGE]: `7200${LONG}` }, quiet: { [AGE]: `7200${LONG}`, [LAST]: '0+60x4500' } },
   EtcdWardenBackupsLost: { at: '0m', ...gauge('etcd_warden_finding', `${C},code="backups-lost",verdict="warn"`, 1, 0) },

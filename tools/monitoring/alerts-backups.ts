@@ -1,5 +1,6 @@
 /** Defines the backup alerts. */
 import type { FindingCode } from '../../src/telemetry/findings/findings.ts';
+import { SCRAPING_ALERTS } from './alerts-scraping.ts';
 import type { AlertGroup } from './types.ts';
 
 /** Several daemons may export metrics for the same cluster. This takes the maximum over the daemons that are currently active for it. */
@@ -28,17 +29,7 @@ export const BACKUP_ALERTS: AlertGroup = {
   name: 'etcd-warden-backups',
   title: 'Backups',
   alerts: [
-    {
-      name: 'EtcdWardenGone',
-      expr: 'absent(etcd_warden_build_info)',
-      after: '10m',
-      severity: 'critical',
-      summary: 'Prometheus receives no metrics from etcd-warden: it may have stopped',
-      means: 'The daemon is down, or Prometheus cannot reach it. No other alert on its backups or maintenance works in the meantime.',
-      check:
-        '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
-      act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',
-    },
+    ...SCRAPING_ALERTS,
     {
       name: 'EtcdWardenBackupTooOld',
       finding: 'too-old',
@@ -201,6 +192,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       means: 'The last backup failed because a disk was full.',
       check: 'The daemon log shows which disk is full.',
       act: 'Free up space, or keep fewer backups: `etcd-warden prune --dry-run` shows which backups the retention rules keep.',
+      ends: "With the daemon's next successful backup; `etcd-warden backup` does not count. To end it before the next scheduled backup, request one from the [API](api.md), or restart the daemon: `systemctl restart etcd-warden`. With a timer, start a run: `systemctl start etcd-warden-once`.",
     },
     {
       name: 'EtcdWardenRetentionFails',

@@ -1,5 +1,5 @@
 /** Defines the alerts on doctor findings. */
-import type { Behavior } from '../../src/telemetry/findings/behavior.ts';
+import { type Behavior, hasAlert } from '../../src/telemetry/findings/behavior.ts';
 import { codesWhere, FINDINGS, type FindingCode } from '../../src/telemetry/findings/findings.ts';
 import { reported } from './alerts-backups.ts';
 import type { Alert, AlertGroup } from './types.ts';
@@ -17,14 +17,17 @@ function expiring(code: FindingCode, days: number, caDays: number): string {
   return `(${series}) and on (cluster) max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`;
 }
 
+const EXPIRED = `min by (cluster, certificate) (${EXPIRES}) <= time()`;
+const EXPIRES_VERY_SOON = expiring('certificate-expires-very-soon', 8, 46);
+
 const DOCTOR_HINT = '`etcd-warden doctor` shows the measurements, and suggests commands for this cluster.';
 
-/** These findings have their own metric, so the alert has a value. */
-const METRIC_ALERTS: readonly Alert[] = [
+/** These alerts have their own metric, or a twin on the metrics of etcd. */
+const EXPLAINED_ALERTS: readonly Alert[] = [
   {
     name: 'EtcdCertificateExpired',
     finding: 'certificate-expired',
-    expr: `min by (cluster, certificate) (${EXPIRES}) <= time()`,
+    expr: EXPIRED,
     severity: 'critical',
     summary: 'A certificate of cluster {{ $labels.cluster }} has expired ({{ $labels.certificate }})',
     check: DOCTOR_HINT,
@@ -32,7 +35,7 @@ const METRIC_ALERTS: readonly Alert[] = [
   {
     name: 'EtcdCertificateExpiresVerySoon',
     finding: 'certificate-expires-very-soon',
-    expr: expiring('certificate-expires-very-soon', 8, 46),
+    expr: `${EXPIRES_VERY_SOON} unless ${EXPIRED}`,
     severity: 'critical',
     summary: 'A certificate of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }} ({{ $labels.certificate }})',
     check: DOCTOR_HINT,
@@ -40,7 +43,7 @@ const METRIC_ALERTS: readonly Alert[] = [
   {
     name: 'EtcdCertificateExpiresSoon',
     finding: 'certificate-expires-soon',
-    expr: expiring('certificate-expires-soon', 31, 181),
+    expr: `${expiring('certificate-expires-soon', 31, 181)} unless (${EXPIRES_VERY_SOON}) unless ${EXPIRED}`,
     after: '1h',
     severity: 'warning',
     summary: 'A certificate of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }} ({{ $labels.certificate }})',
@@ -56,24 +59,34 @@ const METRIC_ALERTS: readonly Alert[] = [
     summary: 'The leader of cluster {{ $labels.cluster }} changed {{ $value | humanize }} times in an hour',
     check: DOCTOR_HINT,
   },
+  {
+    name: 'EtcdWardenBadRelease',
+    finding: 'release-loses-data',
+    expr: reported('release-loses-data'),
+    after: '1h',
+    severity: 'warning',
+    summary: 'Cluster {{ $labels.cluster }} runs an etcd release that may lose data',
+    check: DOCTOR_HINT,
+  },
 ];
 
-/** @param others the alerts that already cover a finding */
+/** @param others the alerts that already cover a finding with the metrics of the daemon */
 export function doctorAlerts(others: readonly Alert[]): AlertGroup {
-  const known = new Set([...others, ...METRIC_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
+  const known = new Set([...others, ...EXPLAINED_ALERTS].flatMap((alert) => ('finding' in alert ? alert.finding : [])));
   const uncovered = (matches: (behavior: Behavior) => boolean): FindingCode[] => codesWhere(matches).filter((code) => !known.has(code));
   const isOfProcess = ({ scope }: Behavior): boolean => scope === 'daemon' || scope === 'daemon-host';
 
   const ofHosts = uncovered(({ alert, scope }) => alert === 'any-daemon' && scope === 'host');
   const seenByAnyHost = uncovered((each) => each.alert === 'any-daemon' && each.scope !== 'host' && !isOfProcess(each));
   const seenByActive = uncovered((each) => each.alert === 'active-daemon' && !isOfProcess(each));
-  const ofProcess = uncovered((each) => each.alert !== 'none' && isOfProcess(each));
+  const ofProcess = uncovered((each) => hasAlert(each) && isOfProcess(each));
   return {
     name: 'etcd-warden-doctor',
     title: 'Doctor findings',
     alerts: [
-      ...METRIC_ALERTS,
-      ...[...ofHosts, ...seenByAnyHost].map(alertOnAnyDaemon),
+      ...EXPLAINED_ALERTS,
+      ...ofHosts.map(alertOnHost),
+      ...seenByAnyHost.map(alertOnAnyDaemon),
       ...seenByActive.map(alertOn),
       ...ofProcess.map(alertOnProcess),
     ],
@@ -94,6 +107,13 @@ function alertOn(code: FindingCode): Alert {
 
 function alertOnAnyDaemon(code: FindingCode): Alert {
   return { ...alertOn(code), expr: `max by (cluster) (etcd_warden_finding{code="${code}"}) == 1`, after: '5m' };
+}
+
+function alertOnHost(code: FindingCode): Alert {
+  const alert = alertOnAnyDaemon(code);
+  const { verdict, behavior } = FINDINGS[code];
+  const canWait = verdict === 'warn' && behavior.notify === 'if-lasting';
+  return canWait ? { ...alert, after: '1h' } : alert;
 }
 
 function alertOnProcess(code: FindingCode): Alert {

@@ -60,7 +60,8 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '10m',
       severity: 'warning',
       summary: '{{ $labels.instance }} of {{ $labels.job }} is down, or cannot be scraped',
-      check: '`etcd-warden member list`: if the member is started, only Prometheus cannot reach it. Otherwise the etcd log on this host.',
+      check:
+        '`etcd-warden member list`: if the member is started, only Prometheus cannot reach it. Otherwise the etcd log on this host. If no other member may fail, the twin is [`EtcdDoctorNoSpareMember`](findings.md#no-spare-member).',
     },
     {
       name: 'EtcdNotScraped',

@@ -1,7 +1,17 @@
 /** Defines the alerts on maintenance and on the state of etcd. */
+import { MAX_KEPT_FILE_SHARE } from '../../src/maintenance/planner/free-pages.ts';
+import { ALMOST_FULL } from '../../src/maintenance/planner/thresholds.ts';
 import { EXPECTED_REFUSALS } from '../../src/telemetry/thresholds.ts';
 import { firingWhile, maxOverActiveDaemons, reported } from './alerts-backups.ts';
 import type { AlertGroup } from './types.ts';
+
+const DAEMON = 'on (cluster, instance)';
+const QUOTA_SHARE = 'etcd_warden_etcd_quota_share';
+const QUOTA = 'etcd_warden_etcd_quota_bytes';
+/** With one or two members, maintenance leaves the free pages of a file to new history. */
+const KEEPS_FREE_PAGES = `${QUOTA_SHARE} < ${MAX_KEPT_FILE_SHARE} and ${DAEMON} etcd_warden_etcd_db_in_use_bytes <= ${DAEMON} group_left () ${ALMOST_FULL} * max by (cluster, instance) (${QUOTA}) and ${DAEMON} sum by (cluster, instance) (etcd_warden_etcd_members) <= 2`;
+/** An assumed quota may be larger in fact, and NOSPACE has its own alert. A doctor run knows better than these guesses. */
+const NOT_NEAR_QUOTA = `(${KEEPS_FREE_PAGES} or ${QUOTA}{source="default"} or etcd_warden_etcd_alarms{alarm="nospace"} > 0) unless ${DAEMON} etcd_warden_finding{code="quota-near"} == 1`;
 
 export const MAINTENANCE_ALERTS: AlertGroup = {
   name: 'etcd-warden-maintenance',
@@ -25,6 +35,26 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       severity: 'critical',
       summary: 'etcd-warden cannot query cluster {{ $labels.cluster }}, so it gets no backups; etcd may be healthy',
       check: "`/readyz`, or `etcd-warden status` on the daemon's host, shows the error.",
+    },
+    {
+      name: 'EtcdWardenMemberDown',
+      finding: 'member-down',
+      // The daemon has already waited for longer than a reboot takes.
+      expr: reported('member-down'),
+      after: '5m',
+      severity: 'warning',
+      summary: 'A member of cluster {{ $labels.cluster }} is down',
+      check: '`etcd-warden status` names the member.',
+    },
+    {
+      name: 'EtcdWardenQuotaNear',
+      finding: 'quota-near',
+      // The share is newer than the finding, which lasts until the next doctor run.
+      expr: `${maxOverActiveDaemons(`(${QUOTA_SHARE} > ${ALMOST_FULL} unless ${DAEMON} (${NOT_NEAR_QUOTA}))`)} or ${reported('quota-near')} unless on (cluster) ${QUOTA_SHARE}`,
+      after: '10m',
+      severity: 'critical',
+      summary: 'Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota',
+      check: '`etcd-warden status` shows the member, the next maintenance step and what it is waiting for.',
     },
     {
       name: 'EtcdNoSpace',
@@ -58,7 +88,8 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       expr: `min by (cluster) (etcd_warden_etcd_quota_reached_timestamp_seconds) - time() < ${3 * 86_400}`,
       after: '1h',
       severity: 'warning',
-      summary: 'Cluster {{ $labels.cluster }} will reach its quota in {{ $value | humanizeDuration }}',
+      summary:
+        'Cluster {{ $labels.cluster }} will reach its quota {{ if gt $value 0.0 }}in {{ $value | humanizeDuration }}{{ else }}at any moment{{ end }}',
       check: '`etcd-warden changes --summary` shows the top writers, and `etcd-warden keys latest --summary` shows the largest prefixes.',
     },
     {

@@ -8,7 +8,7 @@ import { ETCD_ALERTS } from './alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from './alerts-maintenance.ts';
 import type { Alert, AlertGroup } from './types.ts';
 
-const GROUPS: readonly AlertGroup[] = [followingReadiness(BACKUP_ALERTS), followingReadiness(MAINTENANCE_ALERTS), ETCD_ALERTS];
+const DAEMON_GROUPS: readonly AlertGroup[] = [followingReadiness(BACKUP_ALERTS), followingReadiness(MAINTENANCE_ALERTS)];
 
 /**
  * An alert on a gauge has more labels, and also works with `--metrics-file`. If its finding makes the daemon unready,
@@ -23,7 +23,10 @@ function followingReadiness(group: AlertGroup): AlertGroup {
   return { ...group, alerts };
 }
 
-export const ALERT_GROUPS: readonly AlertGroup[] = [...GROUPS, doctorAlerts(GROUPS.flatMap(({ alerts }) => alerts))];
+/** An alert on the metrics of etcd covers no finding of the daemon, because etcd may not be scraped. */
+const DOCTOR_ALERTS = doctorAlerts(DAEMON_GROUPS.flatMap(({ alerts }) => alerts));
+
+export const ALERT_GROUPS: readonly AlertGroup[] = [...DAEMON_GROUPS, ETCD_ALERTS, DOCTOR_ALERTS];
 
 const RULES_HEADER = `# Alerting rules for backups, maintenance and etcd, for Prometheus 2.42 or newer.
 # docs/alerts.md explains each alert. Generated from tools/monitoring.
@@ -55,7 +58,11 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. They work with one daemon or several. There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). The Debian package installs both files under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. They work with one daemon or several, and whether etcd is scraped or not. Nothing links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin*.
+
+**Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](reconfigure.md#rename-a-cluster).
+
+There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). The Debian package installs both files under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 
 Respond to a *critical* alert immediately, and to a *warning* on the same day. To read the daemon log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
 `;
@@ -92,7 +99,8 @@ function otherFindings(alerts: readonly Alert[]): string {
   return [
     '### Other findings\n',
     'These alerts fire while the daemon reports the finding of the same name. Each links to its problem and remedy.\n',
-    '**Run `etcd-warden doctor` to check the settings and the disk of a store.** No daemon reports `old-versions-stay`, `store-ephemeral` or `shared-device`, so their alerts do not fire. A daemon reports `backups-hidden` only for a [watched](watch.md) cluster. For its own cluster, a hidden backup counts as [lost](findings.md#backups-lost).\n',
+    'A finding about a host fires from any daemon. The query `etcd_warden_finding{code="CODE"}` shows which one.\n',
+    '**No alert covers the settings of a bucket, or a store on the disk of etcd:** run `etcd-warden doctor`. A daemon reports `backups-hidden` only for a [watched](watch.md) cluster. For its own cluster, a hidden backup counts as [lost](findings.md#backups-lost).\n',
     'The *critical* alerts:\n',
     list('critical'),
     'The *warning* alerts:\n',
@@ -117,6 +125,22 @@ function runbookEntryOf(alert: Alert): string {
   const { name, after, severity, check = '' } = alert;
   const when = after === undefined ? 'immediately' : `after ${after}`;
   const opening = `### ${name}\n\n*${severity}, ${when}.*`;
-  if ('finding' in alert) return `${opening} **Problem and remedy:** ${findingLink(alert.finding)}.\n\n* **Check:** ${check}\n`;
-  return `${opening} ${withDocLinks(descriptionOf(alert))}\n\n* **Check:** ${check}\n* **Action:** ${withDocLinks(alert.act)}\n`;
+  const problem = 'finding' in alert ? `**Problem and remedy:** ${findingLink(alert.finding)}.` : withDocLinks(descriptionOf(alert));
+  const items = {
+    Check: check,
+    Action: 'act' in alert ? withDocLinks(alert.act) : undefined,
+    Ends: alert.ends,
+    Twin: twinsOf(alert)
+      .map((twin) => `[${twin.name}](#${twin.name.toLowerCase()})`)
+      .join(', '),
+  };
+  const list = Object.entries(items).map(([label, text = '']) => (text === '' ? '' : `* **${label}:** ${text}\n`));
+  return `${opening} ${problem}\n\n${list.join('')}`;
+}
+
+/** Returns the alerts on the same finding that use the other source of metrics. */
+function twinsOf(alert: Alert): Alert[] {
+  if (!('finding' in alert)) return [];
+  const others = ETCD_ALERTS.alerts.includes(alert) ? [...DAEMON_GROUPS, DOCTOR_ALERTS] : [ETCD_ALERTS];
+  return others.flatMap(({ alerts }) => alerts).filter((other) => 'finding' in other && other.finding === alert.finding);
 }

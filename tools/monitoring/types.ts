@@ -14,6 +14,8 @@ interface AlertRule {
   readonly summary: string;
   /** The rule requires etcd to run with `--metrics=extensive`. */
   readonly extensive?: true;
+  /** When the alert ends, if that is not simply with its problem. */
+  readonly ends?: string;
 }
 
 /** The alert represents a finding: its rule uses that finding's text, and its entry links to it. */

@@ -76,10 +76,21 @@ type Delay =
   /** In this state, the daemon cannot send a notification. */
   | 'never';
 
-/** Which daemon's report fires the generated Prometheus alert. A rule in tools/monitoring that names the finding replaces that alert. */
+/**
+ * Which daemon's report fires the generated Prometheus alert, or why there is none. A rule in tools/monitoring that
+ * names the finding replaces the generated one.
+ */
 type AlertSource =
   | 'active-daemon'
   /** A standby may be the only daemon that sees the problem. */
   | 'any-daemon'
-  /** Nothing is generated: the alert on a symptom covers the problem, or only a manual `doctor` finds it. */
-  | 'none';
+  /** It explains a missing member or an outage, which has the alert. */
+  | 'none-symptom-alerts'
+  /** Only a command reports it, such as a manual `doctor`. */
+  | 'none-command-only'
+  /** It lasts only while the daemon exits. */
+  | 'none-too-brief';
+
+export function hasAlert({ alert }: Behavior): boolean {
+  return alert === 'active-daemon' || alert === 'any-daemon';
+}

@@ -52,14 +52,14 @@ export const DAEMON_FINDINGS = {
     title: 'the daemon is shutting down',
     why: 'The daemon waits for running jobs to finish and starts no new jobs.',
     act: 'Wait for the daemon to exit. If it should be running, start it again.',
-    behavior: { scope: 'daemon', foundBy: 'daemon', needs: [], standby: false, notify: 'never', alert: 'any-daemon' },
+    behavior: { scope: 'daemon', foundBy: 'daemon', needs: [], standby: false, notify: 'never', alert: 'none-too-brief' },
   },
   'maintenance-failed': {
     verdict: 'warn',
     title: 'the last maintenance round failed',
     why: 'Without compaction and defragmentation, the database can reach its quota.',
     act: 'Fix the reported cause. The next maintenance round retries.',
-    behavior: { scope: 'cluster', foundBy: 'maintenance', needs: [], standby: false, notify: 'if-lasting', alert: 'none' },
+    behavior: { scope: 'cluster', foundBy: 'maintenance', needs: [], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'maintenance-refused': {
     verdict: 'warn',

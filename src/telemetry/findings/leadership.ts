@@ -13,7 +13,7 @@ export const LEADERSHIP_FINDINGS = {
     title: 'the leader changed frequently',
     why: 'Each leader election blocks all writes for a second or more. The problem may recur.',
     act: 'Run `etcd-warden doctor --log FILE` on the etcd log to see when the elections happened.',
-    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: false, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'slow-disk': {
     verdict: 'warn',

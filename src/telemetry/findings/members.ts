@@ -192,14 +192,14 @@ export const MEMBER_FINDINGS = {
     title: 'a member will start with --force-new-cluster',
     why: 'At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.',
     act: 'Remove the flag, or the variable ETCD_FORCE_NEW_CLUSTER, before etcd restarts.',
-    behavior: { scope: 'host', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
   },
   'data-dir-changes': {
     verdict: 'warn',
     title: 'a member will use a different data directory after a restart',
     why: 'If that directory is empty or old, the member fails to start, or starts without its current data.',
     act: 'Correct the settings, or move the data while etcd is stopped.',
-    behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
   },
   'member-disk-low': {
     verdict: 'warn',

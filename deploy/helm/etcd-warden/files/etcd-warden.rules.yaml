@@ -5,14 +5,23 @@ groups:
   - name: etcd-warden-backups
     rules:
       - alert: EtcdWardenGone
-        expr: absent(etcd_warden_build_info)
+        expr: absent(etcd_warden_build_info) or (group by (cluster, job, namespace) (topk by (cluster, job, namespace) (1, max_over_time((time() * group by (cluster, job, namespace, instance) (etcd_warden_leader))[27h:5m])) >= on (job, namespace, instance) group_left () (max_over_time((time() * group by (job, namespace, instance) (etcd_warden_build_info))[27h:5m]) and on (job, namespace, instance) up == 0 or max_over_time((time() * group by (job, namespace, instance) (etcd_warden_build_info))[27h:5m]) > time() - 86400 > on (job, namespace) group_left () (max by (job, namespace) (min_over_time((time() * group by (cluster, job, namespace) (etcd_warden_leader))[27h:5m])) + 900))) or group by (cluster, job, namespace) (last_over_time(ALERTS{alertname="EtcdWardenGone",alertstate="firing",job!=""}[1h])) and on (job, namespace) up == 0 unless on (cluster, job, namespace) last_over_time(etcd_warden_leader[26h])) and on () (etcd_warden_build_info or count(group by (cluster, job, namespace) (last_over_time(etcd_warden_leader[1d]))) > 1 or group by (cluster, job, namespace) (last_over_time(ALERTS{alertname="EtcdWardenGone",alertstate="firing",job!=""}[1h]))) unless on (cluster, job, namespace) etcd_warden_leader
         for: 10m
         labels:
           severity: critical
         annotations:
-          summary: 'Prometheus receives no metrics from etcd-warden: it may have stopped'
-          description: The daemon is down, or Prometheus cannot reach it. No other alert on its backups or maintenance works in the meantime.
+          summary: 'Prometheus receives no metrics from etcd-warden{{ with $labels.cluster }} for cluster {{ . }} in job {{ $labels.job }}{{ end }}: it may have stopped'
+          description: All daemons of a cluster are down, or Prometheus cannot reach them. No other alert on its backups or maintenance works in the meantime.
           runbook: docs/alerts.md#etcdwardengone
+      - alert: EtcdWardenTargetDown
+        expr: up{job=~"(.*[^a-z]|.*etcd)?warden.*"} == 0 or up == 0 and on (job, namespace, instance) (last_over_time(etcd_warden_scheduler_last_tick_timestamp_seconds[1d]) or group by (job, namespace, instance) (last_over_time(ALERTS{alertname="EtcdWardenTargetDown",alertstate="firing",job!=""}[1h])))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: etcd-warden on {{ $labels.instance }} is down, or cannot be scraped
+          description: If this daemon is not a standby, and shares its cluster name and job with another installation, its cluster gets no backups.
+          runbook: docs/alerts.md#etcdwardentargetdown
       - alert: EtcdWardenBackupTooOld
         expr: time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds) or time() - min by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""} and on (cluster, instance) etcd_warden_finding{code="too-old"} == 1 and on (cluster, instance) etcd_warden_leader == 1)
         for: 5m
@@ -231,6 +240,24 @@ groups:
           summary: etcd-warden cannot query cluster {{ $labels.cluster }}, so it gets no backups; etcd may be healthy
           description: The cluster cannot be queried. Backups and maintenance have stopped. etcd itself may be healthy.
           runbook: docs/alerts.md#etcdwardenclusterunreachable
+      - alert: EtcdWardenMemberDown
+        expr: max by (cluster) (etcd_warden_finding{code="member-down"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A member of cluster {{ $labels.cluster }} is down
+          description: A member is down. The cluster is available, but tolerates fewer failures.
+          runbook: docs/alerts.md#etcdwardenmemberdown
+      - alert: EtcdWardenQuotaNear
+        expr: max by (cluster) ((etcd_warden_etcd_quota_share > 0.95 unless on (cluster, instance) ((etcd_warden_etcd_quota_share < 0.99 and on (cluster, instance) etcd_warden_etcd_db_in_use_bytes <= on (cluster, instance) group_left () 0.95 * max by (cluster, instance) (etcd_warden_etcd_quota_bytes) and on (cluster, instance) sum by (cluster, instance) (etcd_warden_etcd_members) <= 2 or etcd_warden_etcd_quota_bytes{source="default"} or etcd_warden_etcd_alarms{alarm="nospace"} > 0) unless on (cluster, instance) etcd_warden_finding{code="quota-near"} == 1)) and on (cluster, instance) etcd_warden_leader == 1) or max by (cluster) (etcd_warden_finding{code="quota-near"} and on (cluster, instance) etcd_warden_leader == 1) == 1 unless on (cluster) etcd_warden_etcd_quota_share
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota
+          description: A member has almost reached its quota. When the database reaches the quota, etcd rejects writes.
+          runbook: docs/alerts.md#etcdwardenquotanear
       - alert: EtcdNoSpace
         expr: max by (cluster) (etcd_warden_etcd_alarms{alarm="nospace"} and on (cluster, instance) etcd_warden_leader == 1) > 0 or on (cluster) max by (cluster) (etcd_warden_finding{code="no-space"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
@@ -264,7 +291,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Cluster {{ $labels.cluster }} will reach its quota in {{ $value | humanizeDuration }}
+          summary: Cluster {{ $labels.cluster }} will reach its quota {{ if gt $value 0.0 }}in {{ $value | humanizeDuration }}{{ else }}at any moment{{ end }}
           description: A member will reach its quota soon. When the database reaches the quota, etcd rejects writes.
           runbook: docs/alerts.md#etcdquotasoonreached
       - alert: EtcdFullOfLiveData
@@ -425,7 +452,7 @@ groups:
           description: A certificate has expired. Clients or other members reject new connections. Open connections last until the next restart or network error.
           runbook: docs/alerts.md#etcdcertificateexpired
       - alert: EtcdCertificateExpiresVerySoon
-        expr: (min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate!="ca"}) - time() < 691200 or min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate="ca"}) - time() < 3974400) and on (cluster) max by (cluster) (etcd_warden_finding{code="certificate-expires-very-soon"}) == 1
+        expr: (min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate!="ca"}) - time() < 691200 or min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate="ca"}) - time() < 3974400) and on (cluster) max by (cluster) (etcd_warden_finding{code="certificate-expires-very-soon"}) == 1 unless min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds) <= time()
         for: 0m
         labels:
           severity: critical
@@ -434,7 +461,7 @@ groups:
           description: A certificate expires very soon. Once it expires, clients or other members reject new connections.
           runbook: docs/alerts.md#etcdcertificateexpiresverysoon
       - alert: EtcdCertificateExpiresSoon
-        expr: (min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate!="ca"}) - time() < 2678400 or min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate="ca"}) - time() < 15638400) and on (cluster) max by (cluster) (etcd_warden_finding{code="certificate-expires-soon"}) == 1
+        expr: (min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate!="ca"}) - time() < 2678400 or min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate="ca"}) - time() < 15638400) and on (cluster) max by (cluster) (etcd_warden_finding{code="certificate-expires-soon"}) == 1 unless ((min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate!="ca"}) - time() < 691200 or min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds{certificate="ca"}) - time() < 3974400) and on (cluster) max by (cluster) (etcd_warden_finding{code="certificate-expires-very-soon"}) == 1) unless min by (cluster, certificate) (etcd_warden_certificate_expires_timestamp_seconds) <= time()
         for: 1h
         labels:
           severity: warning
@@ -451,6 +478,33 @@ groups:
           summary: The leader of cluster {{ $labels.cluster }} changed {{ $value | humanize }} times in an hour
           description: The leader keeps changing. Each leader election blocks all writes for a second or more, and requests fail.
           runbook: docs/alerts.md#etcdwardenleaderchanges
+      - alert: EtcdWardenBadRelease
+        expr: max by (cluster) (etcd_warden_finding{code="release-loses-data"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.cluster }} runs an etcd release that may lose data
+          description: This etcd release can lose data. After a crash, a member's data can differ from the rest of the cluster without raising an alarm.
+          runbook: docs/alerts.md#etcdwardenbadrelease
+      - alert: EtcdDoctorForceNewClusterSet
+        expr: max by (cluster) (etcd_warden_finding{code="force-new-cluster-set"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: a member will start with --force-new-cluster'
+          description: A member will start with --force-new-cluster. At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.
+          runbook: docs/findings.md#force-new-cluster-set
+      - alert: EtcdDoctorDataDirChanges
+        expr: max by (cluster) (etcd_warden_finding{code="data-dir-changes"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: a member will use a different data directory after a restart'
+          description: A member will use a different data directory after a restart. If that directory is empty or old, the member fails to start, or starts without its current data.
+          runbook: docs/findings.md#data-dir-changes
       - alert: EtcdDoctorMemberDiskLow
         expr: max by (cluster) (etcd_warden_finding{code="member-disk-low"}) == 1
         for: 5m
@@ -469,6 +523,15 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: a member's disk is filling up"
           description: A member's disk is filling up. etcd exits when its disk is full. It keeps all WAL files since its last raft snapshot, whatever the size of the database.
           runbook: docs/findings.md#member-disk-filling
+      - alert: EtcdDoctorRecoveryUnfinished
+        expr: max by (cluster) (etcd_warden_finding{code="recovery-unfinished"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: a recovery on this host is unfinished'
+          description: A recovery on this host is unfinished. Until it ends, `recover` can keep etcd and its clients stopped, or etcd on a private port.
+          runbook: docs/findings.md#recovery-unfinished
       - alert: EtcdDoctorBackupsStopped
         expr: max by (cluster) (etcd_warden_finding{code="backups-stopped"}) == 1
         for: 5m
@@ -487,15 +550,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: a configured endpoint is unreachable'
           description: A configured endpoint is unreachable. No member advertises this address, and all members respond at other addresses. Clients that use it cannot reach etcd, and every probe of the cluster waits for it.
           runbook: docs/findings.md#endpoint-silent
-      - alert: EtcdDoctorLeaderChanged
-        expr: max by (cluster) (etcd_warden_finding{code="leader-changed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: the leader changed frequently'
-          description: The leader changed frequently. Each leader election blocks all writes for a second or more. The problem may recur.
-          runbook: docs/findings.md#leader-changed
       - alert: EtcdDoctorSlowDisk
         expr: max by (cluster) (etcd_warden_finding{code="slow-disk"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -658,24 +712,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: host clocks are out of sync'
           description: Host clocks are out of sync. Certificates and tokens can be rejected as not yet valid or expired, and timestamps in logs and backups are misleading.
           runbook: docs/findings.md#clock-skew
-      - alert: EtcdDoctorForceNewClusterSet
-        expr: max by (cluster) (etcd_warden_finding{code="force-new-cluster-set"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: a member will start with --force-new-cluster'
-          description: A member will start with --force-new-cluster. At every start with this flag, etcd removes all other members from its member list and continues alone. The other members then form a second cluster with different data, or lose their quorum.
-          runbook: docs/findings.md#force-new-cluster-set
-      - alert: EtcdDoctorDataDirChanges
-        expr: max by (cluster) (etcd_warden_finding{code="data-dir-changes"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: a member will use a different data directory after a restart'
-          description: A member will use a different data directory after a restart. If that directory is empty or old, the member fails to start, or starts without its current data.
-          runbook: docs/findings.md#data-dir-changes
       - alert: EtcdDoctorFileLimitNear
         expr: max by (cluster) (etcd_warden_finding{code="file-limit-near"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -982,6 +1018,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: stored certificates or keys belong to a different cluster'
           description: Stored certificates or keys belong to a different cluster. A new control plane built from these files would reject all of the cluster's nodes and tokens.
           runbook: docs/findings.md#files-of-other-cluster
+      - alert: EtcdDoctorWritesLeftBehind
+        expr: max by (cluster) (etcd_warden_finding{code="writes-left-behind"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the stores have writes that the cluster may have lost'
+          description: The stores have writes that the cluster may have lost. The members were rolled back, emptied or restored from older data, and clients work with that state. Unless the cluster was emptied, its next backup becomes `latest`, although an earlier one has those writes.
+          runbook: docs/findings.md#writes-left-behind
       - alert: EtcdDoctorChangesBroken
         expr: max by (cluster) (etcd_warden_finding{code="changes-broken"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 5m
@@ -1009,15 +1054,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: backups were deleted, but the store still keeps them'
           description: Backups were deleted, but the store still keeps them. A deleted or overwritten backup is still locked, or is newer than every visible backup. Retention never does this; ransomware does. The old versions may be the only copies, and a lifecycle rule can expire them.
           runbook: docs/findings.md#backups-hidden
-      - alert: EtcdDoctorOldVersionsStay
-        expr: max by (cluster) (etcd_warden_finding{code="old-versions-stay"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: a bucket keeps deleted backups'
-          description: A bucket keeps deleted backups. The bucket has versioning enabled, but no lifecycle rule that expires noncurrent versions. Deleted backups therefore still incur storage costs.
-          runbook: docs/findings.md#old-versions-stay
       - alert: EtcdDoctorStoreEphemeral
         expr: max by (cluster) (etcd_warden_finding{code="store-ephemeral"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -1027,24 +1063,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: backups are on no volume'
           description: Backups are on no volume. The store is in the container's own file system. Its backups are lost when the container is removed or created again, as in an upgrade.
           runbook: docs/findings.md#store-ephemeral
-      - alert: EtcdDoctorSharedDevice
-        expr: max by (cluster) (etcd_warden_finding{code="shared-device"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: backups are on the same disk as etcd'
-          description: Backups are on the same disk as etcd. Writing a backup delays etcd's WAL writes, which can trigger a leader election. If the disk fails, both the data and these backups are lost.
-          runbook: docs/findings.md#shared-device
-      - alert: EtcdDoctorRecoveryUnfinished
-        expr: max by (cluster) (etcd_warden_finding{code="recovery-unfinished"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: a recovery on this host is unfinished'
-          description: A recovery on this host is unfinished. Until it ends, `recover` can keep etcd and its clients stopped, or etcd on a private port.
-          runbook: docs/findings.md#recovery-unfinished
       - alert: EtcdDoctorStoredMembersDiffer
         expr: max by (cluster) (etcd_warden_finding{code="stored-members-differ"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h
@@ -1054,6 +1072,15 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: an upgrade to etcd 3.6 would change the membership'
           description: An upgrade to etcd 3.6 would change the membership. etcd 3.6 reads the member list from its database, where the list is wrong. The cluster is not affected until that upgrade.
           runbook: docs/findings.md#stored-members-differ
+      - alert: EtcdDoctorMaintenanceFailed
+        expr: max by (cluster) (etcd_warden_finding{code="maintenance-failed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the last maintenance round failed'
+          description: The last maintenance round failed. Without compaction and defragmentation, the database can reach its quota.
+          runbook: docs/findings.md#maintenance-failed
       - alert: EtcdDoctorStoreHangs
         expr: max by (instance) (etcd_warden_finding{code="store-hangs"}) == 1
         for: 5m
@@ -1072,12 +1099,3 @@ groups:
           summary: 'etcd-warden on {{ $labels.instance }}: the system clock is not set'
           description: The system clock is not set. Backup IDs contain a timestamp, so scheduled backups wait until the clock is set.
           runbook: docs/findings.md#clock-not-set
-      - alert: EtcdDoctorStopping
-        expr: max by (instance) (etcd_warden_finding{code="stopping"}) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'etcd-warden on {{ $labels.instance }}: the daemon is shutting down'
-          description: The daemon is shutting down. The daemon waits for running jobs to finish and starts no new jobs.
-          runbook: docs/findings.md#stopping
