@@ -90,6 +90,7 @@ const HIDDEN_WITHOUT_ONE_STORE = except(HIDDEN_WITHOUT_STORES, {
     'encryption-keys-untried',
     'v2-data-not-backed-up',
     'etcd-too-new',
+    'store-ephemeral',
     'files-incomplete',
     'files-stale',
     'control-plane-keys-missing',
@@ -97,7 +98,7 @@ const HIDDEN_WITHOUT_ONE_STORE = except(HIDDEN_WITHOUT_STORES, {
     'members-disagree',
     'generation-unaccepted',
   ],
-  'it does not come from a listing': ['changes-behind', 'shared-device', 'store-ephemeral'],
+  'it does not come from a listing': ['changes-behind', 'shared-device'],
   'only a manual `doctor` reports it': ['store-refuses', 'root-role-missing'],
 });
 
@@ -120,7 +121,6 @@ const HIDDEN_WITHOUT_DOCTOR = [
   'writes-left-behind',
   'backups-hidden',
   'old-versions-stay',
-  'store-ephemeral',
   'shared-device',
 ];
 
@@ -155,7 +155,7 @@ const GROUPS: readonly (readonly Obstacle[])[] = [
   [
     {
       name: 'the advisory steps of a backup fail',
-      world: { failedSteps: ['v2-data', 'host-files', 'encryption-keys', 'space-forecast'] },
+      world: { failedSteps: ['v2-data', 'host-files', 'encryption-keys', 'space-forecast', 'volumes'] },
       hides: [
         'v2-data-not-backed-up',
         'files-incomplete',
@@ -164,6 +164,7 @@ const GROUPS: readonly (readonly Obstacle[])[] = [
         'encryption-key-missing',
         'encryption-key-removed',
         'store-filling',
+        'store-ephemeral',
       ],
     },
   ],

@@ -31,3 +31,8 @@ test('a database that is too large for a proof is reported at once, unless a win
   expect(await limits(large, false)).toEqual([{ code: 'backup-unproved', message: expect.stringContaining('set proof.window') }]);
   expect([await limits(large, true), await limits(large)]).toEqual([[], []]);
 });
+
+test('a store that ends with its container is reported from the warning of the newest backup', async () => {
+  const warnings = [{ code: 'store-ephemeral', message: 'store disk is on no volume' }];
+  expect(await limits({ warnings })).toEqual([{ code: 'store-ephemeral', message: expect.stringContaining('store disk is on no volume') }]);
+});

@@ -17,6 +17,7 @@ export interface BackupLimit {
     | 'encryption-keys-untried'
     | 'backups-dropped'
     | 'store-filling'
+    | 'store-ephemeral'
     | 'backups-hidden'
     | 'lifecycle-conflict'
     | 'retention-failed'
@@ -39,6 +40,8 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
   if (v2 !== undefined) limits.push({ code: 'v2-data-not-backed-up', message: v2.message });
   const filling = fillingWarningsOf(manifest);
   if (filling.length > 0) limits.push({ code: 'store-filling', message: filling.join('; ') });
+  const ephemeral = manifest.warnings.filter(({ code }) => code === 'store-ephemeral').map(({ message }) => message);
+  if (ephemeral.length > 0) limits.push({ code: 'store-ephemeral', message: `${ephemeral.join('; ')} (backup ${id})` });
   const release = newerReleaseWarning(manifest);
   if (release !== undefined) limits.push({ code: 'etcd-too-new', message: release });
   // A recent proof shows that a different host has a window or a higher limit.

@@ -1,7 +1,6 @@
 /** Inspects the stores themselves: what buckets do with deleted backups, and which disk holds each local store. */
 import { findHiddenBackups, type HiddenReport } from '../../catalog/hidden-backups.ts';
-import { storeAddressOf } from '../../config/store-locations.ts';
-import type { ObjectStoreConfig, StoreConfig } from '../../config/types.ts';
+import type { StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withStores } from '../../store/stores.ts';
@@ -16,7 +15,7 @@ export interface StoreSettings {
   readonly gaps: readonly string[];
   /** Optional checks without a result. Unlike gaps, they never change the exit code. */
   readonly notes: readonly string[];
-  /** Facts by store name. Buckets that passed an earlier doctor run are omitted. */
+  /** Facts by store name. */
   readonly buckets: ReadonlyMap<string, BucketFacts>;
 }
 
@@ -25,13 +24,11 @@ export interface StoreSettings {
  * @throws only when the signal aborts
  */
 export async function inspectStoreSettings(
-  checkContext: CheckContext,
+  { cluster, context, view }: CheckContext,
   stores: readonly StoreConfig[],
   storedName: string | undefined,
 ): Promise<StoreSettings> {
-  const { cluster, context, view } = checkContext;
-  const passed = cachedPassedBuckets(checkContext);
-  const toQuery = stores.flatMap((store) => (store.type === 'local' || passed.has(cacheKeyOf(store)) ? [] : [store]));
+  const toQuery = stores.filter((store) => store.type !== 'local');
   const buckets = new Map<string, BucketFacts>();
   const inspected = await Promise.all(
     toQuery.map(async (store) => {
@@ -43,14 +40,10 @@ export async function inspectStoreSettings(
       // The old versions may be the only copies, so there is no advice to expire them.
       const problems =
         hidden.length > 0 ? hidden.map(hiddenBackupsFinding) : store.type === 'azure' ? [] : evaluateVersioning(store, facts!);
-      // Only buckets that pass are cached: an operator who adds the missing rule or permission wants to see the result soon.
-      if (problems.length === 0 && (facts?.gaps.length ?? 0) === 0) passed.add(cacheKeyOf(store));
       return { problems, unchecked: facts?.versions === 'not-kept' ? [] : unchecked };
     }),
   );
   const findings = inspected.flatMap(({ problems }) => problems);
-  if (checkContext.newestBackup !== undefined)
-    checkContext.state.learned.backups = { backup: checkContext.newestBackup, value: [...passed] };
   const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
   findings.push(...(await findSharedDevices(cluster, stores, { endpoints, clusterIds: [hex(view.clusterId)] })));
   findings.push(...(await findEphemeralStores(stores)));
@@ -77,15 +70,4 @@ async function searchStore(name: string, cluster: string | undefined, { config, 
     signal.throwIfAborted();
     return { hidden: [], unchecked: [] };
   });
-}
-
-/** The cache is valid until the next backup, after which the daemon queries each bucket again. */
-function cachedPassedBuckets({ by, state, newestBackup }: CheckContext): Set<string> {
-  const { backup, value } = state.learned.backups ?? {};
-  const isFresh = by === 'schedule' && newestBackup !== undefined && backup === newestBackup && Array.isArray(value);
-  return new Set(isFresh ? value.filter((address): address is string => typeof address === 'string') : []);
-}
-
-function cacheKeyOf(store: ObjectStoreConfig): string {
-  return [store.name, store.endpoint ?? '', storeAddressOf(store)].join(' ');
 }

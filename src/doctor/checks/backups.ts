@@ -1,7 +1,6 @@
 /**
- * Checks the backups and their stores. A manual run lists the stores and tests them with a small object. The daemon
- * always knows the backup age, proofs and drills (daemon/status/cluster-findings.ts), so a scheduled run checks only the rest: bucket
- * settings and disks.
+ * Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The
+ * daemon assesses its backups itself (daemon/status/cluster-findings.ts).
  */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { readLastListing } from '../../backup/inventory/last-listing.ts';
@@ -33,30 +32,20 @@ import { findUnmanagedData } from '../backups/unmanaged.ts';
 export const backups: DoctorCheck = {
   name: 'backups',
   async run(checkContext) {
-    const { cluster, context, by } = checkContext;
+    const { cluster, context } = checkContext;
     const stores = cluster.backup.stores.flatMap((name) => context.config.stores[name] ?? []);
     if (!cluster.backup.enabled) return reportOf('backups', { measured: 'off (backup.enabled is false)', findings: [], gaps: [] });
-    if (stores.length === 0) {
+    const found = await checkContext.stored.read().catch(asError);
+    context.signal.throwIfAborted();
+    if (found === undefined) {
       const gap = 'the backups, because no store was specified; add --from or a configuration file';
       return reportOf('backups', { measured: 'not checked', findings: [], gaps: [gap] });
     }
-    if (by === 'operator') {
-      const found = await checkContext.stored.read().catch(asError);
-      context.signal.throwIfAborted();
-      if (found instanceof Error)
-        return reportOf('backups', {
-          measured: 'unknown',
-          findings: [],
-          gaps: [`the backups, because a store cannot be opened: ${found.message}`],
-        });
-      if (found !== undefined) return checkBackups(checkContext, stores, found);
+    if (found instanceof Error) {
+      const gap = `the backups, because a store cannot be opened: ${found.message}`;
+      return reportOf('backups', { measured: 'unknown', findings: [], gaps: [gap] });
     }
-    const { findings, gaps, notes } = await inspectStoreSettings(checkContext, stores, cluster.name);
-    return reportOf('backups', {
-      measured: [`settings of ${stores.map(({ name }) => name).join(', ')}`, ...notes].join('; '),
-      findings,
-      gaps,
-    });
+    return checkBackups(checkContext, stores, found);
   },
 };
 
@@ -96,6 +85,9 @@ async function checkBackups(
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
   const missingRole = await checkRootRole(checkContext);
   const unmanaged = await findUnmanagedData(stores, catalog, context, view && hex(view.clusterId));
+  // The newest backup warns of the same store, but this host has just checked it.
+  const isEphemeral = ({ code }: Finding): boolean => code === 'store-ephemeral';
+  const assessed = settings.findings.some(isEphemeral) ? assessment.findings.filter((each) => !isEphemeral(each)) : assessment.findings;
   const report = reportOf('backups', {
     measured: [
       ageText(assessment.counted, nowMs),
@@ -105,13 +97,7 @@ async function checkBackups(
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
-    findings: [
-      ...leftBehind,
-      ...missingRole,
-      ...assessment.findings,
-      ...writeTests.flatMap(({ finding }) => finding ?? []),
-      ...settings.findings,
-    ],
+    findings: [...leftBehind, ...missingRole, ...assessed, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
   return { ...report, notes: unmanaged.map(({ message }) => message) };

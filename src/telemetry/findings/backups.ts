@@ -411,7 +411,14 @@ export const BACKUP_FINDINGS = {
     title: 'backups are on no volume',
     why: "The store is in the container's own file system. Its backups are lost when the container is removed or created again, as in an upgrade.",
     act: 'Copy the backups out with `docker cp`. Then mount a volume at the path of the store, or use a bucket: docs/tutorial-compose.md.',
-    behavior: { scope: 'store', foundBy: 'doctor', needs: ['any-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+    behavior: {
+      scope: 'backups',
+      foundBy: 'daemon',
+      needs: ['any-store', 'step:volumes'],
+      standby: false,
+      notify: 'if-lasting',
+      alert: 'active-daemon',
+    },
   },
   'shared-device': {
     verdict: 'warn',

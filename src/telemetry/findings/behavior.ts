@@ -64,7 +64,7 @@ export type Need =
   /** A complete backup that is known, or else a listing of all stores. */
   | 'newest-backup'
   /** The result of that step in backup/advisory.ts. */
-  | `step:${'v2-data' | 'host-files' | 'encryption-keys' | 'kept-keys' | 'space-forecast'}`;
+  | `step:${'v2-data' | 'host-files' | 'encryption-keys' | 'kept-keys' | 'space-forecast' | 'volumes'}`;
 
 /** When the daemon sends the first notification. */
 type Delay =

@@ -3,7 +3,6 @@ import { PutBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { runDoctor } from '../../../src/doctor/run-checks.ts';
-import type { DoctorState, CheckContext } from '../../../src/doctor/types.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { product, type Product } from '../../support/product.ts';
@@ -51,17 +50,11 @@ function storedIn(bucket: (typeof BUCKETS)[number]): Product {
   });
 }
 
-async function runCheck(
-  { config, context }: Product,
-  { by = 'operator', newestBackup, learned = {}, compared }: { by?: CheckContext['by']; newestBackup?: string } & Partial<DoctorState> = {},
-) {
+async function runCheck({ config, context }: Product) {
   const requests = proxy.requests.length;
-  const { checks, memory } = await runDoctor(
-    config.clusters['main']!,
-    { by, checks: ['backups'], memory: { figures: {}, learned, compared }, newestBackup },
-    context(),
-  );
-  return { report: checks[0]!, learned: memory.learned, memory, verbs: proxy.requests.slice(requests).map(({ verb }) => verb) };
+  const memory = { figures: {}, learned: {} };
+  const { checks } = await runDoctor(config.clusters['main']!, { by: 'operator', checks: ['backups'], memory }, context());
+  return { report: checks[0]!, verbs: proxy.requests.slice(requests).map(({ verb }) => verb) };
 }
 
 describe('the doctor and an S3 bucket', () => {
@@ -128,16 +121,6 @@ describe('the doctor and an S3 bucket', () => {
     expect(report.findings.map(({ code }) => code)).toEqual(['no-backup', 'old-versions-stay']);
     expect(report.gaps).toEqual(['whether s3 accepts new backups: the bucket has Object Lock, which could keep a test object for years']);
     expect(verbs).not.toContain('PutObject');
-  });
-
-  test('a scheduled run only reads the bucket settings and lists the store, once per backup', async () => {
-    const requests = ['Other', 'Other', 'List', 'Other', 'List'];
-    const stored = storedIn('plain');
-    const first = await runCheck(stored, { by: 'schedule', newestBackup: 'a' });
-    expect(first.report).toMatchObject({ verdict: 'ok', measured: 'settings of s3' });
-    expect(first.verbs).toEqual(requests);
-    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'a', ...first.memory })).verbs).toEqual([]);
-    expect((await runCheck(stored, { by: 'schedule', newestBackup: 'b', ...first.memory })).verbs).toEqual(requests);
   });
 });
 
