@@ -798,3 +798,25 @@ describe('backup.enabled: false', () => {
     expect(load({ flags: { backups: false } }).config.clusters['default']!.backup.enabled).toBe(false);
   });
 });
+
+describe('a store that is set to null', () => {
+  const fileWith = (store: string, cluster = ''): string =>
+    `clusters: {main: {endpoints: [http://10.0.0.1:2379], ${cluster}}}\nstores:\n  disk: {type: local, path: /srv/backups}\n  retired: ${store}\n`;
+
+  test.each(['null', '~', '', '# type: s3'])('is removed: %j', (store) => {
+    const { config } = loadText(fileWith(store));
+    expect([Object.keys(config.stores), config.clusters['main']!.backup.stores]).toEqual([['disk'], ['disk']]);
+  });
+
+  test('cannot be named by a cluster', () => {
+    expect(problemsOf(fileWith('null', 'backup: {stores: [disk, retired]}'))).toMatchObject([
+      { path: 'clusters.main.backup.stores', expected: 'store names (disk)' },
+    ]);
+  });
+
+  test('does not count as the store that backups need', () => {
+    expect(problemsOf('clusters: {main: {endpoints: [http://10.0.0.1:2379]}}\nstores: {retired: null}')).toMatchObject([
+      { path: 'stores' },
+    ]);
+  });
+});

@@ -124,7 +124,7 @@ class FileReader {
   #readSections(
     node: Node | null,
     origin: Origin,
-    prefix: string,
+    prefix: 'clusters' | 'stores',
     sections: Map<string, FileSection>,
     scopeOf: (map: YAMLMap) => Scope | undefined,
   ): void {
@@ -140,7 +140,11 @@ class FileReader {
         this.#problems.push({ path, origin: location, expected: NAME_EXPECTED });
         continue;
       }
-      const map = this.#asMap(this.#resolveAlias(pair.value as Node | null), path, 'a map of options', location);
+      const section = this.#resolveAlias(pair.value as Node | null);
+      // Helm and other tools that merge files remove a key by setting it to null.
+      const isRemoved = prefix === 'stores' && isEmpty(section);
+      if (isRemoved) continue;
+      const map = this.#asMap(section, path, 'a map of options', location);
       const scope = map === undefined ? undefined : scopeOf(map);
       const given = new Map<string, GivenValue>();
       // An invalid section keeps its name, so that references to it cause no further errors.
@@ -185,9 +189,8 @@ class FileReader {
   /** Accepts an empty value, as in `tls:` with all lines below commented out. */
   #asMap(node: Node | null, path: string, expected: string, origin: Origin): YAMLMap | undefined {
     if (yaml().isMap(node)) return node;
-    const empty = node === null || node === undefined || (yaml().isScalar(node) && node.value === null);
     // The value is not shown, because it may be a secret in the wrong place.
-    if (!empty) this.#problems.push({ path, origin, expected, value: yaml().isSeq(node) ? 'a list' : 'a single value' });
+    if (!isEmpty(node)) this.#problems.push({ path, origin, expected, value: yaml().isSeq(node) ? 'a list' : 'a single value' });
     return undefined;
   }
 
@@ -199,6 +202,10 @@ class FileReader {
     const { line, col } = this.#lines.linePos(offset);
     return { kind: 'file', path: this.#path, line, column: col };
   }
+}
+
+function isEmpty(node: Node | null | undefined): boolean {
+  return node === null || node === undefined || (yaml().isScalar(node) && node.value === null);
 }
 
 /** Keeps numbers as strings: the password `007` must not become `7`. */
