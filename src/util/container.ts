@@ -19,6 +19,11 @@ export function isStandaloneContainer(env: NodeJS.ProcessEnv = process.env): boo
   return isInImage(env) && (env['KUBERNETES_SERVICE_HOST'] ?? '') === '';
 }
 
+/** Whether this is our image in Kubernetes. It has no systemd, and the chart makes its root file system read-only. */
+export function isImageInPod(env: NodeJS.ProcessEnv = process.env): boolean {
+  return isInImage(env) && !isStandaloneContainer(env);
+}
+
 /** Returns the hint for a restore that lacks permissions. Undefined outside a standalone container, and for root. */
 export function rootContainerHint(): string | undefined {
   const uid = process.geteuid?.() ?? 0;
@@ -32,10 +37,25 @@ export function rootContainerHint(): string | undefined {
  * @param mounts replaces the mount table in tests
  */
 export async function isOnNoVolume(directory: string, env = process.env, mounts?: readonly Mount[]): Promise<boolean> {
-  if (!isInImage(env)) return false;
+  return isInImage(env) && isOnMount(directory, (mount) => isEphemeral(mount, env), mounts);
+}
+
+/** Whether the files in a directory disappear with the pod. Its parameters are those of {@link isOnNoVolume}. */
+export async function isOnEmptyDir(directory: string, env = process.env, mounts?: readonly Mount[]): Promise<boolean> {
+  return isImageInPod(env) && isOnMount(directory, isEmptyDir, mounts);
+}
+
+async function isOnMount(directory: string, matches: (mount: Mount | undefined) => boolean, mounts?: readonly Mount[]): Promise<boolean> {
   const table = mounts ?? (await readMounts());
   // A volume may be a hung network share, so it is not touched. Any other path may be a link to a volume.
-  return isEphemeral(mountOf(resolve(directory), table), env) && isEphemeral(mountOf(await resolveExisting(directory), table), env);
+  return matches(mountOf(resolve(directory), table)) && matches(mountOf(await resolveExisting(directory), table));
+}
+
+/** The kubelet binds a directory of its own. With `medium: Memory`, it mounts a tmpfs. */
+function isEmptyDir(mount: Mount | undefined): boolean {
+  if (mount === undefined) return false;
+  const isInMemory = mount.type === 'tmpfs' && mount.source === '/';
+  return isInMemory || mount.source.includes('/volumes/kubernetes.io~empty-dir/');
 }
 
 function isEphemeral(mount: Mount | undefined, env: NodeJS.ProcessEnv): boolean {

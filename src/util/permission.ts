@@ -1,6 +1,6 @@
 /** Tells an operator who forgot sudo from a service that lacks a permission. Only the latter needs other owners or modes. */
 import { isErrno } from './errno.ts';
-import { isStandaloneContainer, ROOTLESS_NOTE } from './container.ts';
+import { isImageInPod, isStandaloneContainer, ROOTLESS_NOTE } from './container.ts';
 import { command } from './quote.ts';
 
 export const SUDO_HINT = 'run the command with sudo';
@@ -32,6 +32,7 @@ export function permissionHintFor(error: unknown): string | undefined {
 
 /** Says how to hide a file from other users. A container that does not own the file would lose its access too. */
 export function howToMakePrivate(path: string, env: NodeJS.ProcessEnv, uid = process.geteuid?.() ?? 0): string {
+  if (isImageInPod(env)) return 'set `defaultMode: 0440` on its volume, if the pod runs as root or has an `fsGroup`';
   if (!isStandaloneContainer(env)) return `run \`${command('chmod', '600', path)}\``;
   // A restore runs as root, but shares its files with the daemon.
   const owner = uid === 0 ? 'DAEMON_UID' : String(uid);

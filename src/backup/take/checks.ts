@@ -106,7 +106,7 @@ async function warnOfSharedDevice({ cluster, view, warnings, context }: Snapshot
 async function warnOfMissingVolumes({ destinations, warn }: SnapshotRun): Promise<void> {
   for (const { name, location } of destinations.ready.filter(({ kind }) => kind === 'local')) {
     const warning = await findNoVolumeWarning(name, location);
-    if (warning !== undefined) warn('store-ephemeral', `${warning}: mount a volume there, or use a bucket`);
+    if (warning !== undefined) warn('store-ephemeral', `${warning}: mount a persistent volume there, or use a bucket`);
   }
 }
 

@@ -408,9 +408,9 @@ export const BACKUP_FINDINGS = {
   },
   'store-ephemeral': {
     verdict: 'warn',
-    title: 'backups are on no volume',
-    why: "The store is in the container's own file system. Its backups are lost when the container is removed or created again, as in an upgrade.",
-    act: 'Copy the backups out with `docker cp`. Then mount a volume at the path of the store, or use a bucket: docs/tutorial-compose.md.',
+    title: 'backups are on no persistent volume',
+    why: "The store is in the container's own file system, or on an emptyDir of its pod. Its backups are lost when the container or the pod is removed or created again, as in an upgrade.",
+    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorial-compose.md.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',

@@ -1060,8 +1060,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Cluster {{ $labels.cluster }}: backups are on no volume'
-          description: Backups are on no volume. The store is in the container's own file system. Its backups are lost when the container is removed or created again, as in an upgrade.
+          summary: 'Cluster {{ $labels.cluster }}: backups are on no persistent volume'
+          description: Backups are on no persistent volume. The store is in the container's own file system, or on an emptyDir of its pod. Its backups are lost when the container or the pod is removed or created again, as in an upgrade.
           runbook: docs/findings.md#store-ephemeral
       - alert: EtcdDoctorStoredMembersDiffer
         expr: max by (cluster) (etcd_warden_finding{code="stored-members-differ"} and on (cluster, instance) etcd_warden_leader == 1) == 1
