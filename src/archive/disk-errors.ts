@@ -3,6 +3,8 @@ import { dirname } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { permissionHintFor } from '../util/permission.ts';
+import { isImageInPod } from '../util/container.ts';
+import { READ_ONLY_POD_HINT } from '../util/pod-hints.ts';
 
 /** EDQUOT: the user's quota is exceeded. EFBIG: the file size limit of the process (ulimit -f) or of the file system is reached. */
 const DISK_FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG']);
@@ -25,7 +27,11 @@ export async function diskError(thrown: unknown, action: string, path: string, n
       cause: error,
     });
   }
-  return new WardenError('disk-failed', `cannot ${action} ${path}: ${reason}`, { hint: permissionHintFor(error) ?? hint, cause: error });
+  const podHint = code === 'EROFS' && isImageInPod() ? READ_ONLY_POD_HINT : undefined;
+  return new WardenError('disk-failed', `cannot ${action} ${path}: ${reason}`, {
+    hint: podHint ?? permissionHintFor(error) ?? hint,
+    cause: error,
+  });
 }
 
 const ACCESS_HINT = 'give the user that runs etcd-warden access to this path and its parent directories';

@@ -5,6 +5,8 @@
  */
 import { hkdfSync, randomBytes } from 'node:crypto';
 import { asError, WardenError } from '../../errors.ts';
+import { isImageInPod } from '../../util/container.ts';
+import { secretKeyHint } from '../../util/pod-hints.ts';
 
 export const AGE_MAGIC = 'age-encryption.org/v1\n';
 
@@ -92,8 +94,11 @@ export async function createHeader(
   return { header, key: deriveKeys(fileKey!, nonce, header.length) };
 }
 
-export const MISSING_IDENTITY_HINT =
-  'add --identity-file with a file that has the AGE-SECRET-KEY-1 line of a recipient, or set encryption.identityFile of the cluster. init keeps its identity in /etc/credstore/etcd-warden.age-identity, which only root can read';
+export function missingIdentityHint(): string {
+  if (isImageInPod())
+    return `${secretKeyHint('age-identity')}, with the AGE-SECRET-KEY-1 line of a recipient. To keep it outside the cluster, pipe that line into \`kubectl exec -i\`, and add --identity-file /dev/stdin`;
+  return 'add --identity-file with a file that has the AGE-SECRET-KEY-1 line of a recipient, or set encryption.identityFile of the cluster. init keeps its identity in /etc/credstore/etcd-warden.age-identity, which only root can read';
+}
 
 /**
  * Decrypts a header with the first matching identity.
@@ -104,7 +109,7 @@ export const MISSING_IDENTITY_HINT =
 export async function openHeader(start: Buffer, identities: readonly string[]): Promise<AgeKey> {
   if (identities.length === 0) {
     throw new WardenError('key-missing', 'the object is encrypted with age, and no identity is configured', {
-      hint: MISSING_IDENTITY_HINT,
+      hint: missingIdentityHint(),
     });
   }
   const end = headerEnd(start);

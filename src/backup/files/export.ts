@@ -1,5 +1,5 @@
 /** Reads the files that were stored with a backup. */
-import { MISSING_IDENTITY_HINT } from '../../archive/age/age.ts';
+import { missingIdentityHint } from '../../archive/age/age.ts';
 import { decodeBytes } from '../../archive/decode.ts';
 import { readTar } from '../../archive/tar.ts';
 import type { Backup } from '../../catalog/types.ts';
@@ -39,7 +39,7 @@ export async function openFiles(
     });
   if (identities === undefined)
     throw new WardenError('key-missing', `the files of ${id} are encrypted, and no identity is configured`, {
-      hint: MISSING_IDENTITY_HINT,
+      hint: missingIdentityHint(),
     });
   let lastError: Error | undefined;
   const readFrom = async (candidates: readonly Store[]): Promise<FilesArchive | undefined> => {

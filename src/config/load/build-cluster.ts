@@ -10,6 +10,8 @@ import type { Section } from './section.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import { ambiguousZone } from '../formats/time-zone.ts';
 import { formatDuration } from '../../util/units.ts';
+import { isImageInPod } from '../../util/container.ts';
+import { secretKeyHint } from '../../util/pod-hints.ts';
 
 /** Allows for the duration of the backup itself. */
 const AGE_MARGIN_MS = 15 * 60_000;
@@ -176,8 +178,9 @@ function checkAuthentication(name: string, section: Section, endpoints: readonly
   }
   // A restore must work without the password, which may be lost with the cluster.
   if (secrets.length === 0 && section.context.check) {
-    const suggestion = `use --password-file on the command line, ETCDCTL_PASSWORD without a configuration file, or the systemd credential ${name}.etcd-password`;
-    section.problem('user', 'passwordFile as well', { suggestion });
+    const onHost = `use --password-file on the command line, ETCDCTL_PASSWORD without a configuration file, or the systemd credential ${name}.etcd-password`;
+    const hasSecret = isImageInPod(section.context.env) && !section.context.fileless;
+    section.problem('user', 'passwordFile as well', { suggestion: hasSecret ? secretKeyHint(`${name}.etcd-password`) : onHost });
   }
   const unencrypted = endpoints.filter((endpoint) => endpoint.startsWith('http:') && !isLoopback(endpoint));
   if (unencrypted.length > 0) section.warn('user', `the password will be sent unencrypted to ${unencrypted.join(', ')}`);

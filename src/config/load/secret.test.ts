@@ -329,3 +329,23 @@ describe('a secret', () => {
     expect(JSON.stringify(config)).not.toContain('hunter2');
   });
 });
+
+describe('in a pod, a missing secret is explained with the key of its Secret', () => {
+  const POD = { ETCD_WARDEN_IN_IMAGE: '1', KUBERNETES_SERVICE_HOST: '10.96.0.1' };
+
+  test('if the pod has no Secret', () => {
+    expect(() => load(['password: credential:pw'], POD)).toThrow(/CREDENTIALS_DIRECTORY is not set; add the key pw .*existingSecret/);
+  });
+
+  test('if the Secret lacks the key, until the kubelet adds it', () => {
+    const env = { ...POD, CREDENTIALS_DIRECTORY: directory };
+    expect(() => load(['password: credential:pw'], env)).toThrow('no such file; add the key pw');
+    const { config } = load(['password: credential:pw'], env, [], { uses: [] });
+    write('pw', 'hunter2');
+    expect(config.clusters['main']!.password!.read()).toBe('hunter2');
+  });
+
+  test('if a user has no password', () => {
+    expect(() => load([], POD)).toThrow('add the key main.etcd-password');
+  });
+});

@@ -14,6 +14,8 @@ import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import type { Secret, SecretSource } from '../values.ts';
 import { howToMakePrivate, isDenied, permissionHintFor } from '../../util/permission.ts';
+import { isImageInPod } from '../../util/container.ts';
+import { secretKeyHint } from '../../util/pod-hints.ts';
 
 export interface SecretContext {
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -241,6 +243,7 @@ function credentialSecret(name: string, context: SecretContext): Secret {
   const origin = `credential ${name}`;
   const directory = env['CREDENTIALS_DIRECTORY'] ?? '';
   const path = credentialFile(name, context) ?? (directory === '' ? undefined : join(directory, name));
+  if (isImageInPod(env)) return podCredentialSecret(name, path, files);
   if (path !== undefined) {
     // The directory of the service is searched first.
     const isUndelivered = directory === '' && dirname(path) !== UNIT_CREDENTIALS && runsWithCredentials(files);
@@ -252,6 +255,16 @@ function credentialSecret(name: string, context: SecretContext): Secret {
   // The error is deferred, because commands that do not use the secret must work outside the service.
   const reason = `CREDENTIALS_DIRECTORY is not set (systemd sets it for the service), and /etc/credstore/etcd-warden.${name} does not exist`;
   return { origin, read: () => fail(origin, reason) };
+}
+
+/** The kubelet updates a mounted Secret, so a missing key can appear later. */
+function podCredentialSecret(name: string, path: string | undefined, files: FileAccess): Secret {
+  const origin = `credential ${name}`;
+  if (path === undefined) return { origin, read: () => fail(origin, `CREDENTIALS_DIRECTORY is not set; ${secretKeyHint(name)}`) };
+  const secret = fileSecret(path, files, origin);
+  const read = (): string =>
+    files.stat(path) === undefined ? fail(origin, `there is no such file; ${secretKeyHint(name)}`) : secret.read();
+  return { ...secret, read };
 }
 
 /** @param text the secret, if it is only part of the environment variable (`ETCDCTL_USER=root:secret`) */

@@ -4,6 +4,8 @@ import { StoreFull } from '../store-full.ts';
 import { isErrno } from '../../util/errno.ts';
 import { deniedHintOf, readDenial } from './denied-hint.ts';
 import { readFreeBytes } from './free-space.ts';
+import { isImageInPod } from '../../util/container.ts';
+import { READ_ONLY_POD_HINT } from '../../util/pod-hints.ts';
 
 const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: string }>> = {
   ENOENT: { code: 'store-unavailable', text: 'does not exist', hint: 'check whether the directory was removed or its disk was unmounted' },
@@ -38,7 +40,8 @@ export async function localError(error: unknown, path: string, needed?: number):
   if (isFull(error)) return diskFull(path, await readNearestFreeBytes(path), needed, error);
   const meaning = MEANINGS[errno];
   if (meaning === undefined) return new WardenError('disk-failed', `${path} failed: ${asError(error).message}`, { cause: error });
-  const hint = meaning.code === 'store-denied' ? deniedHintOf(await readDenial(error as NodeJS.ErrnoException, path)) : meaning.hint;
+  const usualHint = errno === 'EROFS' && isImageInPod() ? READ_ONLY_POD_HINT : meaning.hint;
+  const hint = meaning.code === 'store-denied' ? deniedHintOf(await readDenial(error as NodeJS.ErrnoException, path)) : usualHint;
   return new WardenError(meaning.code, `${path} ${meaning.text} (${errno})`, { hint, cause: error });
 }
 

@@ -1,5 +1,6 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
+import type { ExportFile } from '../../../restore/export/file.ts';
 import { possibleSourcesOf } from '../../../catalog/copies.ts';
 import { findBackup } from '../../../catalog/find.ts';
 import { laterInMinuteNote } from '../../../catalog/later-in-minute.ts';
@@ -144,11 +145,18 @@ async function save(
     return {};
   }
   const { createExportFile, streamTo } = await import('../../../restore/export/file.ts');
+  const { findEvictionWarning, withCopyOutHint } = await import('../../../restore/export/pod.ts');
   const force = options.force === true;
   const stdout = { write: (block: Buffer) => output.write(block), close: () => Promise.resolve() };
-  const file = path === STDOUT ? streamTo(stdout) : await createExportFile(path, { force, expectedBytes, signal });
+  const createFile = (): Promise<ExportFile> =>
+    createExportFile(path, { force, expectedBytes, signal }).catch((error: unknown) => {
+      throw withCopyOutHint(error);
+    });
+  const file = path === STDOUT ? streamTo(stdout) : await createFile();
   const manifestPath = signed === undefined || file.isStream ? undefined : `${path}.manifest.json`;
   try {
+    const eviction = file.isStream ? undefined : await findEvictionWarning(path, expectedBytes);
+    if (eviction !== undefined) printNote(output, eviction, 'warning');
     const exported = await work(file);
     if (path === STDOUT) return {};
     if (signed !== undefined && manifestPath !== undefined) {

@@ -1,0 +1,24 @@
+/** In a pod, the usual reason for an export is to copy a backup out, and a file is the wrong way to do that. */
+import { dirname } from 'node:path';
+import { WardenError } from '../../errors.ts';
+import { isImageInPod, isOnEmptyDir } from '../../util/container.ts';
+import { isErrno } from '../../util/errno.ts';
+import { COPY_OUT_HINT } from '../../util/pod-hints.ts';
+import { formatBytes } from '../../util/units.ts';
+
+/** The chart's `sizeLimit` for /tmp, its smallest. A container cannot see the limit of a volume. */
+const SMALLEST_LIMIT_BYTES = 64 * 2 ** 20;
+
+/** Another container of the pod may be waiting for the file, so this is only a warning. */
+export async function findEvictionWarning(path: string, bytes: number): Promise<string | undefined> {
+  const mayExceedLimit = bytes > SMALLEST_LIMIT_BYTES && (await isOnEmptyDir(dirname(path)));
+  if (!mayExceedLimit) return undefined;
+  return `${path} is on an emptyDir, and the kubelet evicts this pod if ${formatBytes(bytes)} exceed its sizeLimit (64Mi for /tmp in the Helm chart); ${COPY_OUT_HINT}`;
+}
+
+/** Replaces the hint if a pod has no place for the file. Returns other errors unchanged. */
+export function withCopyOutHint(error: unknown): unknown {
+  if (!(error instanceof WardenError) || !isImageInPod()) return error;
+  const hasNoPlace = error.code === 'disk-full' || isErrno(error.cause, 'EROFS', 'EACCES');
+  return hasNoPlace ? new WardenError(error.code, error.message, { hint: COPY_OUT_HINT, cause: error.cause }) : error;
+}
