@@ -14,8 +14,8 @@ kind: ConfigMap
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 data:
   config.yaml: |
     clusters:
@@ -53,10 +53,12 @@ kind: DaemonSet
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 spec:
   # The daemons use leader election in etcd. The active daemon takes the backups, and the others stand by.
+  # A daemon that exits just after it has opened its port must not let the rollout continue.
+  minReadySeconds: 10
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd-warden
@@ -77,14 +79,15 @@ spec:
       # The node's own member listens on 127.0.0.1:2379.
       hostNetwork: true
       dnsPolicy: Default
+      # Only root can read the client key.
       securityContext:
-        # Only root can read the client key.
-        runAsUser: 0
         runAsGroup: 0
-        seccompProfile: { type: RuntimeDefault }
+        runAsUser: 0
         seLinuxOptions:
           level: s0
           type: spc_t
+        seccompProfile:
+          type: RuntimeDefault
       nodeSelector:
         node-role.kubernetes.io/control-plane: ""
       tolerations:
@@ -105,6 +108,12 @@ spec:
           ports:
             - { name: warden, containerPort: 9378 }
           # /readyz is not probed: an old backup must alert an operator, but must not block a rollout.
+          # A rollout stops at a daemon that cannot start. One that hangs becomes unready only when it is due for a restart.
+          readinessProbe:
+            httpGet: { path: /healthz, port: warden, host: 127.0.0.1 }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 12
           livenessProbe:
             httpGet: { path: /healthz, port: warden, host: 127.0.0.1 }
             initialDelaySeconds: 10

@@ -18,8 +18,8 @@ kind: ConfigMap
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 data:
   config.yaml: |
     clusters:
@@ -57,8 +57,8 @@ kind: CronJob
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 spec:
   schedule: "17 * * * *"
   timeZone: UTC
@@ -97,14 +97,15 @@ spec:
           # The node's own member listens on 127.0.0.1:2379.
           hostNetwork: true
           dnsPolicy: Default
+          # Only root can read the client key.
           securityContext:
-            # Only root can read the client key.
-            runAsUser: 0
             runAsGroup: 0
-            seccompProfile: { type: RuntimeDefault }
+            runAsUser: 0
             seLinuxOptions:
               level: s0
               type: spc_t
+            seccompProfile:
+              type: RuntimeDefault
           nodeSelector:
             node-role.kubernetes.io/control-plane: ""
           tolerations:

@@ -16,8 +16,8 @@ kind: ConfigMap
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 data:
   config.yaml: |
     clusters:
@@ -54,11 +54,13 @@ kind: Deployment
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 spec:
   # The daemons use leader election in etcd. The active daemon takes the backups, and the others stand by.
   replicas: 2
+  # A daemon that exits just after it has opened its port must not let the rollout continue.
+  minReadySeconds: 10
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd-warden
@@ -77,12 +79,13 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 40
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: etcd-warden
           image: etcd-warden:1.8.0
@@ -97,6 +100,12 @@ spec:
           ports:
             - { name: warden, containerPort: 9378 }
           # /readyz is not probed: an old backup must alert an operator, but must not block a rollout.
+          # A rollout stops at a daemon that cannot start. One that hangs becomes unready only when it is due for a restart.
+          readinessProbe:
+            httpGet: { path: /healthz, port: warden }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 12
           livenessProbe:
             httpGet: { path: /healthz, port: warden }
             initialDelaySeconds: 10

@@ -13,8 +13,8 @@ kind: ConfigMap
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 data:
   config.yaml: |
     clusters:
@@ -44,8 +44,8 @@ kind: CronJob
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd-warden
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd-warden
 spec:
   schedule: "*/10 * * * *"
   timeZone: UTC
@@ -79,12 +79,13 @@ spec:
           # This allows time to abort an upload or release the lock. If the pod is killed earlier, the next run cleans up.
           terminationGracePeriodSeconds: 60
           securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             fsGroup: 65532
             fsGroupChangePolicy: OnRootMismatch
-            seccompProfile: { type: RuntimeDefault }
+            runAsGroup: 65532
+            runAsNonRoot: true
+            runAsUser: 65532
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: maintenance
               image: etcd-warden:1.8.0

@@ -10,13 +10,28 @@
 #
 # Rendered from the chart in deploy/helm, for installations without Helm.
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: etcd-warden
+  labels:
+    app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd
+spec:
+  # A drain waits while another member is down. Two budgets on one pod block every eviction, so keep only one.
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+      app.kubernetes.io/instance: etcd-warden
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: etcd-warden
   labels:
-    app.kubernetes.io/name: etcd
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd
 data:
   config.yaml: |
     clusters:
@@ -51,9 +66,9 @@ kind: Service
 metadata:
   name: etcd
   labels:
-    app.kubernetes.io/name: etcd
-    app.kubernetes.io/instance: etcd-warden
     app.kubernetes.io/component: members
+    app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd
 spec:
   clusterIP: None
   # Members must find each other before they are ready.
@@ -71,8 +86,8 @@ kind: StatefulSet
 metadata:
   name: etcd
   labels:
-    app.kubernetes.io/name: etcd
     app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd
 spec:
   serviceName: etcd
   replicas: 3
@@ -92,12 +107,13 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 40
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: etcd
           image: gcr.io/etcd-development/etcd:v3.6.16

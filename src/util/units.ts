@@ -9,7 +9,7 @@ export const HOUR_MS = 60 * MINUTE_MS;
 export const DAY_MS = 24 * HOUR_MS;
 
 /** Largest first, as in `1d12h`. */
-const DURATION_UNITS: readonly (readonly [string, number])[] = [
+export const DURATION_UNITS: readonly (readonly [string, number])[] = [
   ['w', 604_800_000],
   ['d', 86_400_000],
   ['h', 3_600_000],
@@ -18,7 +18,7 @@ const DURATION_UNITS: readonly (readonly [string, number])[] = [
   ['ms', 1],
 ];
 
-const SIZE_UNITS: readonly (readonly [string, number])[] = [
+export const SIZE_UNITS: readonly (readonly [string, number])[] = [
   ['TiB', 2 ** 40],
   ['TB', 1e12],
   ['GiB', 2 ** 30],

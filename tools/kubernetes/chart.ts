@@ -7,26 +7,18 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isCollection, isMap, isScalar, parseDocument, type Pair, type Scalar } from 'yaml';
-import { describeDefault, LISTS, type Option } from '../../src/config/options/option.ts';
+import { describeDefault, type Option } from '../../src/config/options/option.ts';
 import { STORE_RETENTION_OPTIONS } from '../../src/config/options/store-retention.ts';
 import { OPTIONS } from '../../src/config/options/table.ts';
 import { DAEMON_ONLY_OPTIONS } from '../../src/daemon/once/unused-options.ts';
 import { optionsOf, RECOMMENDED } from '../../src/retention/recommended.ts';
 import { program } from '../programs.ts';
+import { amountLimits } from './chart-amounts.ts';
+import { chartSchema, PASS_THROUGH_VALUES, type Value } from './chart-schema.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CHART = join(ROOT, 'deploy/helm/etcd-warden');
 const EXAMPLES = join(CHART, 'examples');
-/** These values are passed through to Kubernetes, which validates them. */
-const PASS_THROUGH_VALUES = /^(?:affinity|nodeSelector|.*(?:resources|labels|podLabels|annotations|podAnnotations|seLinuxOptions))$/;
-
-type Schema = Readonly<Record<string, unknown>>;
-
-interface Value {
-  readonly path: string;
-  readonly default: unknown;
-  readonly doc: string;
-}
 
 type Files = Readonly<Record<string, string>>;
 
@@ -45,15 +37,16 @@ function filesInChart(): Files {
     'deploy/helm/etcd-warden/files/defaults.json': `${JSON.stringify(parseDocument(text), null, 2)}\n`,
     'deploy/helm/etcd-warden/files/retention.json': `${JSON.stringify(optionsOf(RECOMMENDED), null, 2)}\n`,
     'deploy/helm/etcd-warden/files/daemon-only.json': `${JSON.stringify(DAEMON_ONLY_OPTIONS, null, 2)}\n`,
+    'deploy/helm/etcd-warden/files/limits.json': `${JSON.stringify(amountLimits(), null, 2)}\n`,
     'deploy/helm/etcd-warden/files/etcd-warden.rules.yaml': readFileSync(join(ROOT, 'deploy/prometheus/etcd-warden.rules.yaml'), 'utf8'),
-    'deploy/helm/etcd-warden/values.schema.json': `${JSON.stringify(chartSchema(values), null, 2)}\n`,
+    'deploy/helm/etcd-warden/values.schema.json': `${JSON.stringify(chartSchema(values), null, 2).replaceAll('\uFEFF', '\\ufeff')}\n`,
     'deploy/helm/etcd-warden/README.md': valuesMarkdown(values),
   };
 }
 
-/** Renders the manifests that `helm install` would apply, including the template comments. */
+/** Renders the manifests that `helm install` would apply, including the template comments. In `default`, they name no namespace. */
 function renderManifests(example: string): string {
-  const args = ['template', 'etcd-warden', CHART, '--namespace=etcd-warden', `--values=${join(EXAMPLES, example)}`];
+  const args = ['template', 'etcd-warden', CHART, '--namespace=default', `--values=${join(EXAMPLES, example)}`];
   const rendered = execFileSync(program('helm'), args, { encoding: 'utf8' });
   const [head] = /^(?:#.*\n)+/.exec(readFileSync(join(EXAMPLES, example), 'utf8'))!;
   const plain = rendered
@@ -83,63 +76,6 @@ function descriptionOf(comment: string | null | undefined): string {
   return last.trim().replaceAll(/\s*\n\s*/g, ' ');
 }
 
-function chartSchema(values: readonly Value[]): Schema {
-  const config = objectOf(OPTIONS.daemon.map(entryOf), {
-    clusters: { type: 'object', additionalProperties: { anyOf: [clusterSchema(), { type: 'null' }] } },
-    stores: { type: 'object', additionalProperties: { anyOf: [storeSchema(), { type: 'null' }] } },
-  });
-  const valueEntries = values.map((value): Entry => {
-    if (value.path === 'config') return [value.path, config];
-    if (value.path === 'clusterDefaults') return [value.path, clusterSchema()];
-    return [value.path, { description: value.doc, ...typeOf(value) }];
-  });
-  // Parent charts may pass `global` and `enabled`.
-  return {
-    $schema: 'http://json-schema.org/draft-07/schema#',
-    ...objectOf(valueEntries, { global: { type: 'object' }, enabled: { type: 'boolean' } }),
-  };
-}
-
-function typeOf({ path, default: value }: Value): Schema {
-  if (Array.isArray(value)) return { type: 'array' };
-  if (typeof value === 'object' || PASS_THROUGH_VALUES.test(path)) return { type: 'object' };
-  return typeof value === 'number' ? { type: 'integer', minimum: 0 } : { type: typeof value };
-}
-
-const clusterSchema = (): Schema => objectOf(OPTIONS.cluster.map(entryOf));
-
-/** Allows the options of all store types. etcd-warden itself validates the combination. */
-function storeSchema(): Schema {
-  const { daemon: _, cluster: __, ...stores } = OPTIONS;
-  const options = Object.values(stores).flat();
-  return objectOf(options.map(entryOf), {
-    type: { enum: [...new Set(options.flatMap(({ path, choices }) => (path === 'type' ? choices! : [])))] },
-  });
-}
-
-type Entry = readonly [path: string, schema: Schema | undefined];
-
-/** Secrets must not be stored in a ConfigMap, so only their file options are allowed. */
-function entryOf(option: Option): Entry {
-  if (option.format === 'secret') return [option.path, undefined];
-  const isList = Array.isArray(option.default) || LISTS.has(option.format);
-  const type = isList ? ['array', 'string'] : option.format === 'boolean' ? 'boolean' : ['string', 'number', 'boolean'];
-  return [option.path, { description: option.doc, ...(option.choices === undefined ? { type } : { enum: option.choices }) }];
-}
-
-/** Builds a nested schema, with `backup.schedule` under `backup`. Unknown keys are rejected. */
-function objectOf(entries: readonly Entry[], more: Readonly<Record<string, Schema>> = {}): Schema {
-  const groups = Map.groupBy(
-    entries.filter(([, schema]) => schema !== undefined),
-    ([path]) => path.split('.', 1)[0]!,
-  );
-  const properties = [...groups].map(([name, inside]) => {
-    const leaf = inside.find(([path]) => path === name);
-    return [name, leaf?.[1] ?? objectOf(inside.map(([path, schema]) => [path.slice(name.length + 1), schema]))];
-  });
-  return { type: 'object', additionalProperties: false, properties: { ...Object.fromEntries(properties), ...more } };
-}
-
 function valuesMarkdown(values: readonly Value[]): string {
   const rows = values.map(({ path, default: value, doc }) => `| \`${path}\` | ${code(value)} | ${doc} |`);
   const { daemon, cluster, ...stores } = OPTIONS;
@@ -154,7 +90,7 @@ function valuesMarkdown(values: readonly Value[]): string {
 |---|---|---|
 ${rows.join('\n')}
 
-\`config\` is the etcd-warden [configuration file](../../../docs/configuration.md). Do not put secrets there: use \`existingSecret\`. With a default of *unset (VALUE)*, VALUE applies, but writing it means more.
+\`config\` is the etcd-warden [configuration file](../../../docs/configuration.md). Secrets belong in \`existingSecret\`. Each option \`XFile\` for a secret has a twin \`X\`, which here accepts only a reference: \`credential:KEY\` for a key of that Secret, \`env:NAME\` or \`file:PATH\`. With a default of *unset (VALUE)*, VALUE applies, but writing it means more.
 
 ${section('config', daemon)}
 ${section('config.clusters.NAME', clusterInChart)}

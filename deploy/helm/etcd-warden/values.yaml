@@ -24,7 +24,7 @@ clusterDefaults:
   drill:
     schedule: 'off'
 
-# Secret whose keys are named as in docs/configuration.md#secrets, such as s3-access-key-id.
+# Secret whose keys are named as in docs/configuration.md#secrets, such as s3-access-key-id. `credential:KEY` in `config` names any other.
 existingSecret: ''
 
 etcdTls:
@@ -36,6 +36,8 @@ image:
   repository: etcd-warden
   # Default: the chart's `appVersion`.
   tag: ''
+  # Pins the image, such as `sha256:0123…`. Without `image.tag`, the chart assumes that the image is of its own release.
+  digest: ''
   # In `cronjob` mode: the image is release 1.2.0 or newer, although `image.tag` does not show it. With an older image, a Job only takes and
   # prunes backups.
   hasRunOnce: false
@@ -53,6 +55,8 @@ cronjob:
   deadlineSeconds: 5400
   # A run that is this late is skipped.
   startingDeadlineSeconds: 1800
+  # Pauses the CronJobs: they take no backups and do no maintenance. A running Job finishes.
+  suspend: false
 
 deployment:
   # The daemons use leader election: one is active, and the others stand by.
@@ -76,6 +80,11 @@ sidecar:
   resources:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 2Gi }
+
+podDisruptionBudget:
+  # In `sidecar` mode, lets drains evict only one etcd member at a time. Turn it on, unless you have your own budget for these pods: two
+  # budgets on one pod block every eviction.
+  enabled: false
 
 controlPlane:
   # `kubeadm`, `rke2` or `k3s`. It determines where the certificates are, and which nodes have them.
@@ -116,6 +125,10 @@ monitoring:
     labels: {}
     # Scrape interval.
     interval: 30s
+    # `relabelings` of each endpoint, which apply to its targets.
+    relabelings: []
+    # `metricRelabelings` of each endpoint, which apply to its samples. The alerts need their metrics and labels.
+    metricRelabelings: []
   prometheusRule:
     # Creates the alerts in docs/alerts.md. In `cronjob` mode, it creates alerts on the Jobs instead, which require kube-state-metrics 2.9 or newer.
     enabled: false
@@ -154,6 +167,11 @@ priorityClassName: ''
 env: []
 # Secrets and ConfigMaps whose entries become environment variables, as in a container spec: `[{ secretRef: { name: proxy } }]`.
 envFrom: []
+# Additional labels for all objects and pods, but not for selectors. A change restarts the pods, in `sidecar` mode with etcd.
+commonLabels: {}
+# Replaces fields of the pods' `securityContext`, and `null` removes one. In `sidecar` mode, it also applies to etcd. On a control-plane
+# node, only root can read the client key.
+podSecurityContext: {}
 # Additional pod labels.
 podLabels: {}
 # Additional pod annotations.

@@ -3,39 +3,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parse } from 'yaml';
 import { valuesOf } from '../../../tools/kubernetes/chart.ts';
-import { program } from '../../../tools/programs.ts';
-import { CHART, type Manifest, podTemplateOf, render } from '../../support/kubernetes/kube-chart.ts';
-import { run } from '../../support/processes.ts';
-
-type Values = Record<string, unknown>;
-
-const MAIN = 'config.clusters.main';
-const BASE = { 'config.stores.offsite': { type: 's3', bucket: 'etcd-backups' }, [`${MAIN}.endpoints`]: ['https://10.0.0.1:2379'] };
-
-/** @param settings by dotted path, as for `--set` */
-function valuesWith(settings: Values): Values {
-  const values: Values = {};
-  for (const [path, value] of Object.entries({ ...BASE, ...settings })) {
-    const keys = path.split('.');
-    const parent = keys.slice(0, -1).reduce((node, key) => (node[key] ??= {}) as Values, values);
-    parent[keys.at(-1)!] = value;
-  }
-  return values;
-}
-
-async function install(settings: Values): Promise<{ manifests: Manifest[]; unused: string[]; config: unknown }> {
-  const { manifests } = await render(valuesWith(settings));
-  const { metadata, data } = manifests.find(({ kind }) => kind === 'ConfigMap')!;
-  const warnings = metadata.annotations?.['etcd-warden/unused-values'] ?? '';
-  return { manifests, unused: warnings.match(/^[^:\n]+/gm) ?? [], config: parse(data!['config.yaml']!) };
-}
-
-function readNotes(settings: Values): Promise<string> {
-  const args = ['install', 'backups', CHART, '--dry-run=client', '--values=-'];
-  return run(program('helm'), args, { input: JSON.stringify(valuesWith(settings)) }).then((text) => text.split('NOTES:')[1]!);
-}
+import { CHART, type Manifest, podTemplateOf } from '../../support/kubernetes/kube-chart.ts';
+import { install, MAIN, ofKind, readNotes, type Values } from './chart-settings.ts';
 
 function jobsOf(manifests: readonly Manifest[]): string[] {
   return manifests
@@ -105,7 +75,11 @@ describe('maintenance in cronjob mode', () => {
 });
 
 describe('values without an effect', () => {
-  const SPECIAL_VALUES: Values = { 'controlPlane.platform': 'k3s', 'controlPlane.encryptionConfig': '/srv/keys/enc.yaml' };
+  const SPECIAL_VALUES: Values = {
+    'controlPlane.platform': 'k3s',
+    'image.digest': `sha256:${'0'.repeat(64)}`,
+    'controlPlane.encryptionConfig': '/srv/keys/enc.yaml',
+  };
   const chartValues = valuesOf(readFileSync(join(CHART, 'values.yaml'), 'utf8')).filter(
     ({ path }) => !['mode', 'config', 'clusterDefaults'].includes(path),
   );
@@ -155,7 +129,6 @@ describe('values without an effect', () => {
 
 describe('a store at Google', () => {
   const GOOGLE = { 'config.stores.offsite': { type: 'gs', bucket: 'etcd-backups' }, 'networkPolicy.enabled': true };
-  const ofKind = (manifests: readonly Manifest[], wanted: string): Manifest | undefined => manifests.find(({ kind }) => kind === wanted);
 
   test.each([{}, { 'iam.gke.io/gcp-service-account': 'backups@project.iam.gserviceaccount.com' }])(
     'gets its own ServiceAccount for Workload Identity, and may reach the metadata server: %j',
@@ -168,8 +141,8 @@ describe('a store at Google', () => {
     },
   );
 
-  test('with a credentials file gets neither', async () => {
-    const store = { ...GOOGLE['config.stores.offsite'], credentialsFile: '/key.json' };
+  test.each([{ credentialsFile: '/key.json' }, { credentials: 'credential:key' }])('with %j gets neither', async (credentials) => {
+    const store = { ...GOOGLE['config.stores.offsite'], ...credentials };
     const { manifests } = await install({ ...GOOGLE, 'config.stores.offsite': store });
     expect(JSON.stringify(manifests)).not.toMatch(/"ServiceAccount"|169\.254/);
   });

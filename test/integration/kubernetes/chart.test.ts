@@ -20,7 +20,14 @@ import { checkSecurityOfJobs } from '../restore/statefulset.ts';
 const ROOT = join(import.meta.dirname, '../../..');
 const stores = { offsite: { type: 's3', bucket: 'etcd-backups', endpoint: 'http://minio.storage:9000', retention: { keepWithin: '1y' } } };
 const clusters = { main: { endpoints: ['https://10.0.0.1:2379'] } };
-const monitoring = { serviceMonitor: { enabled: true, labels: { release: 'prometheus' } }, prometheusRule: { enabled: true } };
+const relabeling = {
+  relabelings: [{ targetLabel: 'site', replacement: 'a' }],
+  metricRelabelings: [{ action: 'labeldrop', regex: 'node' }],
+};
+const monitoring = {
+  serviceMonitor: { enabled: true, labels: { release: 'prometheus' }, ...relabeling },
+  prometheusRule: { enabled: true },
+};
 const networkPolicy = { enabled: true, metricsFrom: [{ namespaceSelector: {} }], etcdFrom: [{ podSelector: {} }] };
 const controlPlane = { encryptionConfig: '/etc/kubernetes/enc/enc.yaml' };
 const drill = { image: 'registry.k8s.io/etcd:3.7.0-0' };
@@ -34,6 +41,8 @@ const everything = {
   imagePullSecrets: [{ name: 'registry' }],
   priorityClassName: 'system-cluster-critical',
   affinity: { podAntiAffinity: {} },
+  commonLabels: { 'cost-center': 20_270_103, 'app.kubernetes.io/component': 'backups' },
+  podSecurityContext: { supplementalGroups: [2000] },
   podLabels: { team: 'storage' },
   podAnnotations: { note: 'backups' },
   serviceAccount: { annotations: { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::123456789012:role/backups' } },
@@ -115,6 +124,7 @@ describe('the API server', () => {
       metadata: { name: level, labels: { 'pod-security.kubernetes.io/enforce': level } },
     }));
     await apply({ apiVersion: 'v1', kind: 'List', items: namespaces });
+    await server.kubectl(['create', 'namespace', 'backups']);
     await server.kubectl(['wait', '--for=condition=Established', 'crd', '--all']);
   });
 
@@ -190,7 +200,7 @@ describe('the API server', () => {
     });
 
     test('is accepted by the API server', async () => {
-      const output = await apply({ apiVersion: 'v1', kind: 'List', items: manifests }, '--dry-run=server', '--namespace=privileged');
+      const output = await apply({ apiVersion: 'v1', kind: 'List', items: manifests }, '--dry-run=server');
       expect(output.match(/created \(server dry run\)/g)).toHaveLength(manifests.length);
     });
 
@@ -411,7 +421,7 @@ describe('the chart', () => {
 
   test('rejects a secret in its values without printing it', async () => {
     const refused = render({ config: { clusters, stores: { offsite: { ...stores.offsite, secretAccessKey: 'hunter2' } } } });
-    await expect(refused).rejects.toThrow(/^(?!.*hunter2).*additional properties 'secretAccessKey' not allowed/s);
+    await expect(refused).rejects.toThrow(/^(?!.*hunter2).*secretAccessKey': value must be 'a reference such as credential:KEY/s);
   });
 });
 

@@ -9,6 +9,9 @@
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 mode: sidecar
 existingSecret: etcd-warden
+# A drain waits while another member is down. Remove this if you have your own budget: two on one pod block every eviction.
+podDisruptionBudget:
+  enabled: true
 # A ResourceQuota can demand a CPU limit for each container.
 resources:
   requests: { cpu: 50m, memory: 256Mi }

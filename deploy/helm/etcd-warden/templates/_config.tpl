@@ -6,6 +6,14 @@
 {{- fail "controlPlane.backupFiles needs mode=control-plane or cronjob.onControlPlane=true, whose pods run on the nodes that have the files" -}}
 {{- end -}}
 {{- $known := include "etcd-warden.modeOptions" . | fromYaml -}}
+{{- /* Helm removes a key that is set to `null` only if the chart's own values have it. */ -}}
+{{- range $name, $store := $config.stores -}}
+  {{- if kindIs "invalid" $store }}{{ $_ := unset $config.stores $name }}{{ end -}}
+{{- end -}}
+{{- /* If the mode provides the endpoints, a cluster without options is complete. */ -}}
+{{- range $name, $cluster := $config.clusters -}}
+  {{- if and (kindIs "invalid" $cluster) (not $known.endpoints) }}{{ $_ := unset $config.clusters $name }}{{ end -}}
+{{- end -}}
 {{- $general := deepCopy .Values.clusterDefaults -}}
 {{- if eq $mode "sidecar" -}}
   {{- /* The change log shares its volume with the etcd data. */ -}}

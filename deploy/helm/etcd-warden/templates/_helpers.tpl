@@ -91,24 +91,19 @@ tolerations:
 {{- $name -}}
 {{- end -}}
 
-{{- define "etcd-warden.labels" -}}
-app.kubernetes.io/name: {{ if eq (include "etcd-warden.mode" .) "sidecar" }}etcd{{ else }}etcd-warden{{ end }}
-app.kubernetes.io/instance: {{ .Release.Name }}
-{{- end -}}
-
-{{- /* Converts values to strings. Kubernetes accepts only strings here, but `--set` parses some as numbers or booleans. */ -}}
-{{- define "etcd-warden.texts" -}}
-{{- $texts := dict -}}
-{{- range $name, $value := . }}{{ $_ := set $texts $name (toString $value) }}{{ end -}}
-{{- toYaml $texts -}}
-{{- end -}}
-
-{{- define "etcd-warden.podLabels" -}}
-{{- merge (include "etcd-warden.labels" . | fromYaml) (include "etcd-warden.texts" .Values.podLabels | fromYaml) | toYaml -}}
-{{- end -}}
-
 {{- define "etcd-warden.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- $image := .Values.image -}}
+{{- if $image.digest -}}
+  {{- $digest := $image.digest | trim | trimPrefix "@" | lower -}}
+  {{- /* In `sidecar` mode, a pod with an invalid reference would replace a healthy member. */ -}}
+  {{- if not (regexMatch "^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$" $digest) -}}
+  {{- fail (printf "image.digest is %q: write sha256: and all 64 hexadecimal digits, without the repository" $image.digest) -}}
+  {{- end -}}
+  {{- $tag := $image.tag | default "" | splitList "@" | first -}}
+  {{- list $image.repository $tag | compact | join ":" }}@{{ $digest }}
+{{- else -}}
+  {{- $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}
+{{- end -}}
 {{- end -}}
 
 {{- /* Is not empty if `image.tag` names release 0.1.0, also with a `v`, a suffix or a digest. */ -}}
@@ -124,7 +119,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- /* Is not empty if a store may get its tokens from the metadata server of GKE. */ -}}
 {{- define "etcd-warden.usesGoogleIdentity" -}}
 {{- range .Values.config.stores }}
-{{- if and . (eq (toString .type) "gs") (not .credentialsFile) }}true{{ end }}
+{{- if and . (eq (toString .type) "gs") (not .credentialsFile) (not .credentials) }}true{{ end }}
 {{- end -}}
 {{- end -}}
 
@@ -150,6 +145,15 @@ runAsGroup: 65532
 fsGroup: 65532
 fsGroupChangePolicy: OnRootMismatch
 seccompProfile: { type: RuntimeDefault }
+{{- end -}}
+
+{{- /* Takes a list of the root and the chart's own settings, as YAML. Applies `podSecurityContext` to them. */ -}}
+{{- define "etcd-warden.podSecurityContext" -}}
+{{- $context := last . | fromYaml -}}
+{{- range $field, $value := (first .).Values.podSecurityContext -}}
+  {{- if kindIs "invalid" $value }}{{ $_ := unset $context $field }}{{ else }}{{ $_ := set $context $field $value }}{{ end -}}
+{{- end -}}
+{{- toYaml $context -}}
 {{- end -}}
 
 {{- define "etcd-warden.containerSecurity" -}}

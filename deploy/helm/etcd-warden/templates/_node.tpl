@@ -11,24 +11,27 @@
 # The node's own member listens on 127.0.0.1:2379.
 hostNetwork: true
 dnsPolicy: {{ .Values.controlPlane.dnsPolicy }}
-securityContext:
-  # Only root can read the client key.
-  runAsUser: 0
-  runAsGroup: 0
-  seccompProfile: { type: RuntimeDefault }
-  {{- with .Values.controlPlane.seLinuxOptions }}
-  seLinuxOptions: {{ toYaml . | nindent 4 }}
-  {{- end }}
+# Only root can read the client key.
+securityContext: {{ include "etcd-warden.podSecurityContext" (list . (include "etcd-warden.nodePodSecurity" .)) | nindent 2 }}
 nodeSelector: {{ .Values.nodeSelector | default (dict "node-role.kubernetes.io/control-plane" $platform.label) | toYaml | nindent 2 }}
 tolerations: {{ .Values.tolerations | default $platform.tolerations | toYaml | nindent 2 }}
 {{- else }}
-securityContext: {{ include "etcd-warden.podSecurity" . | nindent 2 }}
+securityContext: {{ include "etcd-warden.podSecurityContext" (list . (include "etcd-warden.podSecurity" .)) | nindent 2 }}
 {{- with .Values.nodeSelector }}
 nodeSelector: {{ toYaml . | nindent 2 }}
 {{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{ toYaml . | nindent 2 }}
 {{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "etcd-warden.nodePodSecurity" -}}
+runAsUser: 0
+runAsGroup: 0
+seccompProfile: { type: RuntimeDefault }
+{{- with .Values.controlPlane.seLinuxOptions }}
+seLinuxOptions: {{ toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 

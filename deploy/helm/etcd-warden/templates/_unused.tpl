@@ -39,7 +39,7 @@ upgrade of a working release. Templates cannot read values.yaml, so files/defaul
 {{- /* Maps the chart values that this release does not use, or groups of them, to the reason. */ -}}
 {{- define "etcd-warden.unusedChartValues" -}}
 {{- $mode := include "etcd-warden.mode" . }}
-{{- range $group, $needed := dict "cronjob" "cronjob" "image.hasRunOnce" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "networkPolicy.etcdFrom" "sidecar" }}
+{{- range $group, $needed := dict "cronjob" "cronjob" "image.hasRunOnce" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "podDisruptionBudget" "sidecar" "networkPolicy.etcdFrom" "sidecar" }}
 {{- if ne $mode $needed }}
 {{ $group }}: it needs mode={{ $needed }}
 {{- end }}
@@ -75,7 +75,7 @@ monitoring.{{ $name }}: it needs monitoring.{{ $name }}.enabled=true
 serviceAccount.annotations: the chart does not modify the existing account in serviceAccount.name
 {{- end }}
 {{- range $label, $_ := include "etcd-warden.labels" . | fromYaml }}
-{{- range list "podLabels" "monitoring.serviceMonitor.labels" "monitoring.prometheusRule.labels" }}
+{{- range list "commonLabels" "podLabels" "monitoring.serviceMonitor.labels" "monitoring.prometheusRule.labels" }}
 {{ . }}.{{ $label }}: the chart sets this label itself
 {{- end }}
 {{- end }}
@@ -129,7 +129,7 @@ serviceAccount.annotations: the chart does not modify the existing account in se
   {{- $_ := set $reasons "drill" "drills are off; drill.image enables them" -}}
 {{- end -}}
 {{- if not $hasBackups -}}
-  {{- range list "backup.schedule" "backup.heartbeatUrlFile" "verify" "retention" }}{{ $_ := set $reasons . "backup.enabled is false" }}{{ end -}}
+  {{- range list "backup.schedule" "backup.heartbeatUrl" "backup.heartbeatUrlFile" "verify" "retention" }}{{ $_ := set $reasons . "backup.enabled is false" }}{{ end -}}
 {{- end -}}
 {{- toYaml $reasons -}}
 {{- end -}}

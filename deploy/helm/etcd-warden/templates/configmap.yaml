@@ -1,8 +1,8 @@
+{{- include "etcd-warden.checkConfig" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "etcd-warden.name" . }}
-  labels: {{ include "etcd-warden.labels" . | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $)) | nindent 2 }}
   {{- with include "etcd-warden.unusedValues" . | fromYaml }}
   annotations:
     # WARNING: these values have no effect. The chart's notes say so too, but `helm template` and Argo CD do not show them.

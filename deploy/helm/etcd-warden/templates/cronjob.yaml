@@ -4,11 +4,14 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ $job.name }}
-  labels: {{ include "etcd-warden.labels" $ | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ $job.name) | nindent 2 }}
 spec:
   schedule: {{ $job.schedule | quote }}
   timeZone: {{ $job.timeZone }}
+  {{- /* Without the field, an upgrade does not resume a CronJob that was suspended with kubectl. */}}
+  {{- if $.Values.cronjob.suspend }}
+  suspend: true
+  {{- end }}
   # Runs must never overlap.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: {{ $.Values.cronjob.startingDeadlineSeconds }}

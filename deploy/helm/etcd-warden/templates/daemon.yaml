@@ -4,8 +4,7 @@
 apiVersion: apps/v1
 kind: {{ $onNode | ternary "DaemonSet" "Deployment" }}
 metadata:
-  name: {{ include "etcd-warden.name" . }}
-  labels: {{ include "etcd-warden.labels" . | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $)) | nindent 2 }}
 spec:
   # The daemons use leader election in etcd. The active daemon takes the backups, and the others stand by.
   {{- if not $onNode }}
@@ -15,6 +14,8 @@ spec:
   strategy: { rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
   {{- end }}
   {{- end }}
+  # A daemon that exits just after it has opened its port must not let the rollout continue.
+  minReadySeconds: 10
   selector:
     matchLabels: {{ include "etcd-warden.labels" . | nindent 6 }}
   template:
@@ -42,6 +43,12 @@ spec:
           ports:
             - { name: warden, containerPort: {{ include "etcd-warden.port" . }} }
           # /readyz is not probed: an old backup must alert an operator, but must not block a rollout.
+          # A rollout stops at a daemon that cannot start. One that hangs becomes unready only when it is due for a restart.
+          readinessProbe:
+            httpGet: { path: /healthz, port: warden{{ if $onNode }}, host: 127.0.0.1{{ end }} }
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 12
           livenessProbe:
             httpGet: { path: /healthz, port: warden{{ if $onNode }}, host: 127.0.0.1{{ end }} }
             initialDelaySeconds: 10

@@ -1,3 +1,13 @@
+{{- /* Takes `monitoring.serviceMonitor`. Renders the settings that all endpoints share. */ -}}
+{{- define "etcd-warden.scraping" -}}
+interval: {{ .interval }}
+{{- range $field, $rules := pick . "relabelings" "metricRelabelings" }}
+{{- if $rules }}
+{{ $field }}: {{- toYaml $rules | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
 {{- $cronjob := eq (include "etcd-warden.mode" .) "cronjob" }}
 {{- with .Values.monitoring.serviceMonitor }}
 {{- if .enabled }}
@@ -7,9 +17,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "etcd-warden.name" $ }}-metrics
-  labels: {{ include "etcd-warden.labels" $ | nindent 4 }}
-    app.kubernetes.io/component: metrics
+  {{- include "etcd-warden.metadata" (list $ (print (include "etcd-warden.name" $) "-metrics") (dict "app.kubernetes.io/component" "metrics")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -20,30 +28,28 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "etcd-warden.name" $ }}
-  labels: {{ merge (include "etcd-warden.labels" $ | fromYaml) .labels | toYaml | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $) .labels) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{ include "etcd-warden.labels" $ | nindent 6 }}
       app.kubernetes.io/component: metrics
   endpoints:
     - port: warden
-      interval: {{ .interval }}
+      {{- include "etcd-warden.scraping" . | nindent 6 }}
 {{- if eq (include "etcd-warden.mode" $) "sidecar" }}
 ---
 # The etcd alerts need etcd's own metrics.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $.Values.sidecar.name }}
-  labels: {{ merge (include "etcd-warden.labels" $ | fromYaml) .labels | toYaml | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ $.Values.sidecar.name .labels) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{ include "etcd-warden.labels" $ | nindent 6 }}
       app.kubernetes.io/component: members
   endpoints:
     - port: etcd-metrics
-      interval: {{ .interval }}
+      {{- include "etcd-warden.scraping" . | nindent 6 }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -53,8 +59,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "etcd-warden.name" $ }}
-  labels: {{ merge (include "etcd-warden.labels" $ | fromYaml) .labels | toYaml | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $) .labels) | nindent 2 }}
 spec:
   {{- if $cronjob }}
   {{- include "etcd-warden.jobRules" $ | nindent 2 }}

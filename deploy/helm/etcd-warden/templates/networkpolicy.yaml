@@ -20,8 +20,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "etcd-warden.name" . }}
-  labels: {{ include "etcd-warden.labels" . | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $)) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{ include "etcd-warden.labels" . | nindent 6 }}

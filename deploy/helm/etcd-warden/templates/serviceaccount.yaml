@@ -2,8 +2,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ include "etcd-warden.name" . }}
-  labels: {{ include "etcd-warden.labels" . | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $)) | nindent 2 }}
   {{- with .Values.serviceAccount.annotations }}
   annotations: {{ include "etcd-warden.texts" . | nindent 4 }}
   {{- end }}

@@ -4,9 +4,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
-  labels: {{ include "etcd-warden.labels" . | nindent 4 }}
-    app.kubernetes.io/component: members
+  {{- include "etcd-warden.metadata" (list $ $name (dict "app.kubernetes.io/component" "members")) | nindent 2 }}
 spec:
   clusterIP: None
   # Members must find each other before they are ready.
@@ -20,8 +18,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  labels: {{ include "etcd-warden.labels" . | nindent 4 }}
+  {{- include "etcd-warden.metadata" (list $ $name) | nindent 2 }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ .Values.sidecar.replicas }}
@@ -37,7 +34,7 @@ spec:
     spec:
       {{- include "etcd-warden.account" . | nindent 6 }}
       terminationGracePeriodSeconds: 40
-      securityContext: {{ include "etcd-warden.podSecurity" . | nindent 8 }}
+      securityContext: {{ include "etcd-warden.podSecurityContext" (list . (include "etcd-warden.podSecurity" .)) | nindent 8 }}
       {{- include "etcd-warden.placement" . | nindent 6 }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{ toYaml . | nindent 8 }}

@@ -1,0 +1,153 @@
+// @programs helm
+/** The chart refuses values that cannot work, and warns of those that can do harm. */
+import { describe, expect, test } from 'vitest';
+import { variants } from '../../../tools/programs.ts';
+import { podTemplateOf } from '../../support/kubernetes/kube-chart.ts';
+import { install, MAIN, ofKind, readNotes, type Values } from './chart-settings.ts';
+
+const OFFSITE = 'config.stores.offsite';
+
+describe('durations and sizes', () => {
+  test.each(
+    variants<[string, unknown, string]>(
+      [
+        ['clusterDefaults.retention.keepWithin', 30, "keepWithin': value must be 'a period such as 12h"],
+        [`${MAIN}.maintenance.quota`, '8Gi', "quota': value must be 'a size in bytes such as 8GiB"],
+        [`${MAIN}.changes.keep`, '30m', 'cluster main: changes.keep is 30m: it must be at least 1h'],
+      ],
+      [
+        ['config.notify.repeat', false, "repeat': value must be 'a duration"],
+        ['config.notify.after', '1d1s', 'config.notify.after is 1d1s: it must be at most 1d'],
+        [`${OFFSITE}.maxRate`, '10M', "maxRate': value must be 'a rate"],
+        [`${OFFSITE}.requestTimeout`, 0, `${OFFSITE}.requestTimeout is 0: it must be at least 10ms`],
+        [`${MAIN}.changes.keep`, '13mo', 'at most 1y'],
+        [`${MAIN}.maintenance.keep`, '0s', 'at least 1ms'],
+        [`${MAIN}.maintenance.quota`, '1.1GiB', 'not a whole number of bytes'],
+      ],
+    ),
+  )('refuses %s=%j, which the loader rejects', async (path, value, message) => {
+    await expect(install({ [path]: value })).rejects.toThrow(message);
+  });
+
+  test('are accepted in every spelling of the loader, and up to their limits', async () => {
+    const cluster = {
+      backup: { jitter: 0, maxRate: '1.1Mbit/s', timeout: '24d' },
+      changes: { keep: '12mo', size: 65_536, limit: '1.5 GiB' },
+      maintenance: { keep: 10_000_000, quota: 8_589_934_592, cooldown: '1.1h\n' },
+      retention: { keepWithin: '2y5m7d3h' },
+    };
+    const { config } = await install({
+      mode: 'deployment',
+      clusterDefaults: cluster,
+      'config.clusters.other': { endpoints: 'a:1', changes: { keep: '1m0d' } },
+    });
+    expect(config).toMatchObject({ clusters: { main: cluster } });
+  });
+});
+
+describe('null', () => {
+  test('removes a store, and a cluster that would need endpoints', async () => {
+    const { config } = await install({ 'config.stores.retired': null, 'config.clusters.retired': null, 'networkPolicy.enabled': true });
+    expect(JSON.stringify(config)).not.toContain('retired');
+  });
+
+  test('keeps a cluster whose endpoints the mode provides', async () => {
+    const { config } = await install({ mode: 'control-plane', 'config.clusters.other': null });
+    expect(config).toHaveProperty('clusters.other.endpoints', ['https://127.0.0.1:2379']);
+  });
+
+  test.each([
+    [{ [OFFSITE]: null }, 'config.stores is empty'],
+    [{ 'config.stores.retired': null, [`${MAIN}.backup.stores`]: 'offsite, retired' }, 'backup.stores names retired'],
+  ])('is refused for a store that is still needed: %j', async (settings, message) => {
+    await expect(install(settings)).rejects.toThrow(message);
+  });
+});
+
+test('secrets can be references', async () => {
+  const keys = { accessKeyId: 'credential:id', secretAccessKey: 'env:KEY', sessionToken: 'file:/token' };
+  const { config } = await install({ [OFFSITE]: { type: 's3', bucket: 'second', ...keys } });
+  expect(config).toMatchObject({ stores: { offsite: keys } });
+});
+
+describe('the notes', () => {
+  test('name each local store that no persistent volume covers', async () => {
+    const paths = {
+      example: '/var/lib/etcd-warden/backups',
+      nested: '/var/lib/etcd-warden/pvc/',
+      neighbor: '/var/lib/etcd-warden/pvc-2',
+      untyped: '/untyped',
+      generic: '/generic/backups',
+      unmounted: '/backups',
+      member: '/var/lib/etcd-volume/backups',
+    };
+    const notes = await readNotes({
+      mode: 'sidecar',
+      'config.stores': Object.fromEntries(Object.entries(paths).map(([name, path]) => [name, { type: 'local', path }])),
+      volumes: [{ name: 'pvc', persistentVolumeClaim: { claimName: 'a' } }, { name: 'untyped' }, { name: 'generic', ephemeral: {} }],
+      volumeMounts: [
+        { name: 'pvc', mountPath: '/var/lib/etcd-warden/pvc' },
+        { name: 'untyped', mountPath: '/untyped/' },
+        { name: 'generic', mountPath: '/generic' },
+      ],
+    });
+    expect(notes.match(/(?<=config\.stores\.)\w+/g)).toEqual(['example', 'generic', 'neighbor', 'unmounted', 'untyped']);
+    expect(notes).toContain('/var/lib/etcd-warden/backups is on the emptyDir volume state');
+  });
+
+  test('warn of drains, compaction and a lost keepWithin, until their flags are set', async () => {
+    const settings = { mode: 'sidecar', 'clusterDefaults.retention.keepMonthly': 24 };
+    const flags = (await readNotes(settings)).match(/(?<=--set )\S+/g);
+    expect(flags).toEqual(['podDisruptionBudget.enabled=true', `${MAIN}.maintenance.enabled=false`, `${MAIN}.retention.keepWithin=2d`]);
+    const followed = { 'podDisruptionBudget.enabled': true, [`${MAIN}.maintenance.enabled`]: true, [`${MAIN}.retention.keepWithin`]: 0 };
+    expect(await readNotes({ ...settings, ...followed })).not.toMatch(/WARNING|--set/);
+  });
+
+  test.each(
+    variants<Values>(
+      [{ mode: 'deployment' }],
+      [
+        { mode: 'sidecar', 'sidecar.replicas': 1 },
+        { 'clusterDefaults.retention.keepMonthly': 24, [`${OFFSITE}.retention.keepLast`]: 5 },
+        { 'clusterDefaults.retention.maxRemovals': 5 },
+      ],
+    ),
+  )('have no warning for %j', async (settings) => {
+    expect(await readNotes(settings)).not.toContain('WARNING');
+  });
+});
+
+describe('the usual values of a chart', () => {
+  const digest = `sha256:${'a'.repeat(64)}`;
+
+  test('reach every object and pod, but no selector', async () => {
+    const { manifests } = await install({
+      mode: 'sidecar',
+      commonLabels: { team: 'storage', 'app.kubernetes.io/name': 'other' },
+      podSecurityContext: { runAsUser: null, fsGroup: 0 },
+      image: { tag: '1.8.0@sha256:00', digest },
+      monitoring: { serviceMonitor: { enabled: true, relabelings: [{ action: 'drop' }] }, prometheusRule: { enabled: true } },
+      'podDisruptionBudget.enabled': true,
+      'networkPolicy.enabled': true,
+      'serviceAccount.annotations.role': 'backups',
+    });
+    const labels = { team: 'storage', 'app.kubernetes.io/name': 'etcd' };
+    for (const { metadata } of manifests) expect(metadata).toMatchObject({ namespace: 'backups', labels });
+    expect(JSON.stringify(manifests.map(({ spec }) => spec)).match(/"team"/g)).toHaveLength(1);
+    const pod = podTemplateOf(ofKind(manifests, 'StatefulSet')!)!;
+    expect(pod).toMatchObject({ metadata: { labels }, spec: { securityContext: { fsGroup: 0, runAsNonRoot: true } } });
+    expect(pod.spec).not.toHaveProperty('securityContext.runAsUser');
+    expect(pod.spec.containers[1]).toHaveProperty('image', `etcd-warden:1.8.0@${digest}`);
+    const monitors = manifests.filter(({ kind }) => kind === 'ServiceMonitor');
+    expect(monitors.map(({ spec }) => spec!['endpoints'])).toMatchObject([1, 2].map(() => [{ relabelings: [{ action: 'drop' }] }]));
+  });
+
+  test('suspend all CronJobs, but never resume one that kubectl has suspended', async () => {
+    const suspensions = async (suspend: boolean): Promise<unknown[]> => {
+      const { manifests } = await install({ 'cronjob.suspend': suspend, [`${MAIN}.maintenance.schedule`]: '5 * * * *' });
+      return manifests.filter(({ kind }) => kind === 'CronJob').map(({ spec }) => spec!['suspend']);
+    };
+    expect(await suspensions(true)).toEqual([true, true]);
+    expect(await suspensions(false)).toEqual([undefined, undefined]);
+  });
+});
