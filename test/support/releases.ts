@@ -9,6 +9,8 @@ const ROOT = join(import.meta.dirname, '../..');
 export const FIRST_RELEASE = 'eb648394';
 /** Its `init` wrote harmful drop-ins, and its backups and journals lack what 1.7.0 has added. */
 export const RELEASE_1_6 = '7df86024';
+/** Its chart has no readiness probe, and its values lack `podDisruptionBudget`, `commonLabels` and others. */
+export const RELEASE_1_8 = '9f2aa246';
 /** 1.7.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
 export const LAST_RELEASE = 'cc85539d';
 

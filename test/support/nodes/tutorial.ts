@@ -21,12 +21,14 @@ export interface Reader {
 }
 
 /**
- * Runs the code blocks of a numbered step.
+ * Runs the code blocks of a step.
+ * @param step its number, or its whole heading
  * @returns what each command block printed, on all its hosts
  */
-export async function runStep(page: string, step: number, { hosts, placeholders, env }: Reader): Promise<string[]> {
-  const sections = readFileSync(join(import.meta.dirname, '../../../docs', page), 'utf8').split(/^## /m);
-  const blocks = [...(sections.find((text) => text.startsWith(`${step}. `)) ?? '').matchAll(/^```(\w.*)\n([^]*?)^```$/gm)];
+export async function runStep(page: string, step: number | string, { hosts, placeholders, env }: Reader): Promise<string[]> {
+  const [headings, start] = typeof step === 'number' ? [/^## /m, `${step}. `] : [/^###? /m, `${step}\n`];
+  const sections = readFileSync(join(import.meta.dirname, '../../../docs', page), 'utf8').split(headings);
+  const blocks = [...(sections.find((text) => text.startsWith(start)) ?? '').matchAll(/^```(\w.*)\n([^]*?)^```$/gm)];
   if (blocks.length === 0) throw new Error(`step ${step} of ${page} has no code`);
   const outputs: Promise<string>[] = [];
   for (const [, info = '', printed = ''] of blocks) {
