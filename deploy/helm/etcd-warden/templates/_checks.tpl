@@ -32,11 +32,15 @@
     {{- $amount := include "etcd-warden.amountOf" (list $text $units) -}}
     {{- if $amount -}}
       {{- $amount = float64 $amount -}}
-      {{- if and $limit.min (lt $amount (include "etcd-warden.amountOf" (list $limit.min $units) | float64)) -}}
-      {{- fail (printf "%s%s is %s: it must be at least %s" $prefix $path $text $limit.min) -}}
+      {{- with $limit.min -}}
+        {{- if lt $amount (include "etcd-warden.amountOf" (list . $units) | float64) -}}
+        {{- fail (printf "%s%s is %s: it must be at least %s" $prefix $path $text .) -}}
+        {{- end -}}
       {{- end -}}
-      {{- if and $limit.max (gt $amount (include "etcd-warden.amountOf" (list $limit.max $units) | float64)) -}}
-      {{- fail (printf "%s%s is %s: it must be at most %s" $prefix $path $text $limit.max) -}}
+      {{- with $limit.max -}}
+        {{- if gt $amount (include "etcd-warden.amountOf" (list . $units) | float64) -}}
+        {{- fail (printf "%s%s is %s: it must be at most %s" $prefix $path $text .) -}}
+        {{- end -}}
       {{- end -}}
       {{- if ne (round $amount 2) (round $amount 0) -}}
       {{- fail (printf "%s%s is %s, which is not a whole number of bytes or milliseconds: use a smaller unit" $prefix $path $text) -}}

@@ -118,8 +118,8 @@ tolerations:
 
 {{- /* Is not empty if a store may get its tokens from the metadata server of GKE. */ -}}
 {{- define "etcd-warden.usesGoogleIdentity" -}}
-{{- range .Values.config.stores }}
-{{- if and . (eq (toString .type) "gs") (not .credentialsFile) (not .credentials) }}true{{ end }}
+{{- range values (.Values.config.stores | default dict) | compact }}
+{{- if and (eq (toString .type) "gs") (not .credentialsFile) (not .credentials) }}true{{ end }}
 {{- end -}}
 {{- end -}}
 
