@@ -1,4 +1,5 @@
 /** Converts a stored object to a manifest that `kubectl apply` accepts in a cluster where the object does not exist. */
+import { applyWarningsOf } from './apply-warnings.ts';
 import { isObject, textOf } from './json.ts';
 import { Draft, type Instruction } from './manifest-draft.ts';
 import type { Json, JsonObject, StoredObject } from './types.ts';
@@ -48,6 +49,7 @@ export function manifestOf(object: StoredObject, { asStored }: { readonly asStor
     draft.comment(`owner references were omitted because they refer to the old UID of ${(owners as Json[]).map(ownerText).join(', ')}`);
   toServedVersion(draft);
   for (const rule of rulesFor({ apiVersion: textOf(draft.get('apiVersion')), kind: object.kind })) rule(draft);
+  for (const { sentence, command } of applyWarningsOf(object)) draft.instruct(sentence, command);
   draft.remove('status');
   draft.removeEmptyTimes();
   if (object.unknown.length > 0) {

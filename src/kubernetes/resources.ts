@@ -110,6 +110,11 @@ export function nearestResource(text: string, all: readonly Resource[]): string 
   );
 }
 
+/** A custom resource can share its kind name with a built-in kind, as Longhorn's `Node` does. */
+export function isBuiltInGroup(apiVersion: string): boolean {
+  return !apiVersion.includes('.') || apiVersion.split('/')[0]!.endsWith('.k8s.io');
+}
+
 /** The key of one object. `namespace` is ignored for cluster-scoped objects. */
 export function keyOf(resource: Resource, namespace: string, name: string, registry = resource.registry): Buffer {
   return Buffer.concat([prefixOf(resource, namespace, registry), Buffer.from(name)]);

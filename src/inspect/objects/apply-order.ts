@@ -1,6 +1,8 @@
 /** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
 import { objectOrEmpty, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
+import { isFinishedOperation } from '../../kubernetes/operations.ts';
+import { isBuiltInGroup } from '../../kubernetes/resources.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 
 /** Dependencies come first. */
@@ -98,11 +100,11 @@ function isRecreatedByOwner({ kind, apiVersion, data }: StoredObject): boolean {
   return CREATED_BY_CONTROLLERS.has(kind) || !isBuiltInGroup(apiVersion);
 }
 
-/** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job would run again. */
+/** Whether a bulk apply should skip an object, because Kubernetes recreates it or because a finished job or request would run again. */
 export function isSkippedOnApply(object: StoredObject): boolean {
   const { kind, name, apiVersion, data } = object;
   if (CREATED_BY_KUBERNETES.has(kind) && isBuiltInGroup(apiVersion)) return true;
-  if (isRecreatedByOwner(object)) return true;
+  if (isRecreatedByOwner(object) || isFinishedOperation(object)) return true;
   const { metadata }: KubernetesObject = data;
   const [labels, annotations] = [objectOrEmpty(metadata?.labels), objectOrEmpty(metadata?.annotations)];
   switch (kind) {
@@ -118,11 +120,6 @@ export function isSkippedOnApply(object: StoredObject): boolean {
     default:
       return false;
   }
-}
-
-/** A custom resource can share its kind name with a built-in kind, as Longhorn's `Node` does. */
-function isBuiltInGroup(apiVersion: string): boolean {
-  return !apiVersion.includes('.') || apiVersion.split('/')[0]!.endsWith('.k8s.io');
 }
 
 /** A pod has a phase. A Job has conditions of the same form as a pod's. */

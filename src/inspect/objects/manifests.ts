@@ -3,6 +3,7 @@ import { refused, WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { partOf, textOf } from '../../kubernetes/json.ts';
 import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
+import { isFinishedOperation } from '../../kubernetes/operations.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
 import { plural } from '../../util/plural.ts';
@@ -92,6 +93,7 @@ export async function* streamManifests(
       if (result.object.kind === 'Namespace' && deletionTimeOf(result.object) !== undefined) options.onTerminating(result.object.name);
       if (options.onlyNeeded && !options.asStored && isSkippedOnApply(result.object)) {
         omitted.count(result.object.kind);
+        if (isFinishedOperation(result.object)) options.instructions.add(FINISHED_OPERATION, nameOf(result.object));
         continue;
       }
       yield `${separator}${render(result, options)}`;
@@ -107,6 +109,10 @@ const OMISSION_REMEDIES = {
   secret: 'secrets are missing from the output; add --show-secrets to include them',
   foreign: 'values that are not readable as Kubernetes objects are missing from the output',
 } as const;
+
+const FINISHED_OPERATION = {
+  sentence: 'finished requests are omitted, because their operator would run them again; to print one, ask for it by name',
+};
 
 /** More names would make the comment longer than the manifests. */
 const MAX_NAMES = 100;

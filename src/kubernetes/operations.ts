@@ -1,0 +1,47 @@
+/** Recognizes custom resources that ask an operator for one operation, such as a restore. Only their status says that it has run. */
+import { objectOrEmpty, objectsOf, textOf } from './json.ts';
+import { isBuiltInGroup } from './resources.ts';
+import type { JsonObject, StoredObject } from './types.ts';
+
+const COMPLETION_TIME_FIELDS = [
+  'completed',
+  'completedAt',
+  'completionTime',
+  'completionTimestamp',
+  'endTime',
+  'finishedAt',
+  'finishTime',
+  'stoppedAt',
+  'timeCompleted',
+];
+const STATE_FIELDS = ['state', 'phase', 'status'];
+const FINAL_STATE = /^(succeeded|success(ful)?|completed?|finished|done|(partially)?failed|failedvalidation|error|cancell?ed|aborted)$/i;
+/** Go writes its zero time, in the year 1, for a time that is not set. */
+const TIME = /^[1-9]\d{3}-\d\d-\d\dT/;
+
+/** A final state alone is not enough: long-lived resources report `Succeeded` too. */
+export function isFinishedOperation(object: StoredObject): boolean {
+  if (isBuiltInGroup(object.apiVersion)) return false;
+  const status = objectOrEmpty(object.data['status']);
+  const hasCompletionTime = COMPLETION_TIME_FIELDS.some((field) => TIME.test(textOf(status[field])));
+  return hasCompletionTime && (hasFinalState(object.kind, status) || hasFinalCondition(status));
+}
+
+export function isRestoreRequest({ apiVersion, kind }: StoredObject): boolean {
+  return !isBuiltInGroup(apiVersion) && kind.endsWith('Restore');
+}
+
+function hasFinalState(kind: string, status: JsonObject): boolean {
+  const states = STATE_FIELDS.map((field) => textOf(status[field]));
+  // Percona's operator for MongoDB calls a finished request `ready`. Most other kinds are ready while they run.
+  const isReadyFinal = /(Backup|Restore)$/.test(kind);
+  return states.some((state) => FINAL_STATE.test(state) || (isReadyFinal && state.toLowerCase() === 'ready'));
+}
+
+/** A Job has the conditions `Complete` and `Failed`. Tekton has only `Succeeded`, which is `Unknown` until the end. */
+function hasFinalCondition({ conditions }: JsonObject): boolean {
+  return objectsOf(conditions).some(({ type, status }) => {
+    if (type === 'Succeeded') return status === 'True' || status === 'False';
+    return status === 'True' && FINAL_STATE.test(textOf(type));
+  });
+}
