@@ -12,6 +12,10 @@ export function maxOf(first: bigint, ...others: readonly bigint[]): bigint {
   return others.reduce((a, b) => (a > b ? a : b), first);
 }
 
+export function minOf(a: bigint, b: bigint): bigint {
+  return a < b ? a : b;
+}
+
 /** Sorts `m2` before `m10`, and `3.5.9` before `3.5.10`. */
 export function compareNames(a: string, b: string): number {
   return a.localeCompare(b, 'en', { numeric: true });

@@ -1,15 +1,16 @@
 /** Says when the requested data was deleted, and which command reads its last state. It affects only notes and errors. */
 import { WardenError } from '../../errors.ts';
+import { type ContentsQuery, findEarlierDeletions } from '../../inspect/before-deletion/contents-search.ts';
 import { findKeyFate, type KeyFate } from '../../inspect/before-deletion/key-search.ts';
 import { Past, type ReadablePoint } from '../../inspect/before-deletion/past.ts';
 import { findChangedKeys, findRangeDeletion } from '../../inspect/before-deletion/range-search.ts';
 import { type Deletion, isExact } from '../../inspect/before-deletion/timeline.ts';
-import { displayKey } from '../../inspect/display/text.ts';
+import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import type { Keyring } from '../../inspect/encryption/keyring.ts';
 import { bracketText } from '../../inspect/history.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
-import { count, plural } from '../../util/plural.ts';
+import { count, plural, shortList } from '../../util/plural.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import { printNote } from '../output/terminal.ts';
 import type { GetInvocation } from './flags.ts';
@@ -29,6 +30,7 @@ export interface NamespaceName {
 }
 
 const SEARCHING = { step: 'find', message: 'searching the backups and the change log for a deletion' };
+const MAX_NAMES = 20;
 
 /** All searches of one instance share one deadline. */
 export class DeletionHints {
@@ -86,10 +88,12 @@ export class DeletionHints {
       const sequel = opened?.kind === 'terminating' ? remnant : newest?.kind === 'intact' ? ', and it was created again' : '';
       const describe = command('kubectl', 'describe', 'namespace', name);
       const wait = newest?.kind === 'terminating' ? `. That fails while it is Terminating: \`${describe}\` shows what holds it` : '';
+      const query = { registry, namespace: name, keyring: this.#keyring, deletion, revision: point.revision };
+      const earlier = await this.#findContents(query, pipeAt);
       leads.push({
         kind: newest?.kind === 'intact' ? 'recreated' : 'deleted',
-        fact: `the deletion of namespace ${name} began ${this.#whenText(deletion)}${sequel}`,
-        advice: `to restore the namespace as it was before: \`${pipeAt(point)}\`${wait}${this.#caveat(deletion, point, history)}`,
+        fact: `the deletion of namespace ${name} began ${this.#whenText(deletion)}${earlier.fact}${sequel}`,
+        advice: `to restore the namespace as it was before: \`${pipeAt(point)}\`${wait}${this.#caveat(deletion, point, history)}${earlier.advice}`,
       });
     } else if (opened?.kind === 'terminating') {
       leads.push({ kind: 'deleted', fact: `the deletion of namespace ${name} began at ${opened.deletionTime}${remnant}`, advice: history });
@@ -125,6 +129,22 @@ export class DeletionHints {
     if (isFound && !this.#invocation.json) return new WardenError(error.code, lead.fact, { hint: lead.advice });
     this.print(lead);
     return isFound ? new WardenError(error.code, error.message, { hint: `${lead.fact}; ${lead.advice}` }) : error;
+  }
+
+  /** Returns what to append to the lead of a namespace whose objects were deleted first. That may have been on purpose. */
+  async #findContents(query: ContentsQuery, pipeAt: (point: ReadablePoint) => string): Promise<Omit<Lead, 'kind'>> {
+    const { groups, isComplete } = await findEarlierDeletions(this.#past, query, this.#invocation.context.signal);
+    const sentences = groups.flatMap(({ names, deletion }) => {
+      const lack = `That lacks ${safeLine(shortList(names, MAX_NAMES))}, whose deletion began ${this.#whenText(deletion)}`;
+      const point = this.#past.lastPointIn(deletion.intact);
+      return point === undefined ? [lack] : [lack, `To restore the namespace as it was before that: \`${pipeAt(point)}\``];
+    });
+    if (!isComplete) sentences.push('The quick search may have missed objects that were deleted before the namespace');
+    const objects = groups.flatMap(({ names }) => names).length;
+    return {
+      fact: objects === 0 ? '' : `, after ${count(objects, 'object')} in it had been deleted`,
+      advice: sentences.map((sentence) => `. ${sentence}`).join(''),
+    };
   }
 
   /** @param putPrefix the prefix that the suggested command writes, if it does */

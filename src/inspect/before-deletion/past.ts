@@ -13,6 +13,7 @@ import type { Revision } from '../../mvcc/revision.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import type { Store } from '../../store/types.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
+import { maxOf } from '../../util/values.ts';
 import { openCopies } from '../copies.ts';
 import { bracketsOf, revisionMarkOf, type TimeBracket } from '../history.ts';
 import { openKeyIndex } from '../index/open.ts';
@@ -30,6 +31,13 @@ export interface PastSources {
 export interface KeysWithHistory {
   readonly directory: KeyDirectory;
   readonly held: RevisionRange;
+}
+
+/** The opened snapshot, or a backup whose key index is read on demand. */
+export interface History {
+  readonly held: RevisionRange;
+  /** @throws if the key index cannot be read */
+  readonly read: (visit: (keys: KeysWithHistory) => Promise<void>, signal: AbortSignal) => Promise<void>;
 }
 
 /** Data that `get` can read. */
@@ -103,6 +111,28 @@ export class Past {
     await this.attempt(visitAll, signal, 0.5);
   }
 
+  /** Returns the snapshots on the way back from a revision. Each reaches further back than the one before it. */
+  historiesFrom(revision: bigint): History[] {
+    const opened: History = { held: this.opened.held, read: (visit) => visit(this.opened) };
+    const backups = this.#backups.toReversed().map((backup): History => ({
+      held: heldBy(backup),
+      read: (visit, signal) => this.#withIndex(backup, visit, signal),
+    }));
+    const histories: History[] = [];
+    for (const history of [opened, ...backups]) {
+      const reached = histories.at(-1)?.held.first ?? revision + 1n;
+      if (history.held.first < reached) histories.push(history);
+    }
+    return histories;
+  }
+
+  /** Returns the last revision that is known to have been written by this time, or 0n. */
+  async findRevisionAt(timeMs: number, signal: AbortSignal): Promise<bigint> {
+    const segment = (await this.listSegments(0n, undefined, signal)).find(({ storedMs }) => storedMs <= timeMs);
+    const marks = this.#marks.filter(({ time }) => Date.parse(time) <= timeMs);
+    return marks.reduce((last, { revision }) => maxOf(last, BigInt(revision)), segment?.last ?? 0n);
+  }
+
   /** Returns the segments with changes after `after` and up to `until`, newest first. */
   async listSegments(after: bigint, until: bigint | undefined, signal: AbortSignal): Promise<StoredSegment[]> {
     if (this.#backup === undefined) return [];
@@ -174,15 +204,14 @@ export class Past {
     return backup && { backup, revision, isUnambiguous: isEligible(backup) && backup.generationId === newest?.generationId };
   }
 
-  async #withIndex(backup: Backup, visit: (keys: KeysWithHistory) => Promise<boolean>, signal: AbortSignal): Promise<boolean | undefined> {
+  async #withIndex<Result>(backup: Backup, visit: (keys: KeysWithHistory) => Promise<Result>, signal: AbortSignal): Promise<Result> {
     const options = { ...this.#sources, signal };
     const snapshot = await openCopies(backup, options);
     try {
       const directory = await openKeyIndex(snapshot, options);
-      if (directory === undefined) return this.#skip(signal);
-      const held = { first: firstRevision(backup.manifest), last: BigInt(backup.manifest.revision) };
+      if (directory === undefined) throw new Error(`backup ${backup.id} has no key index`);
       try {
-        return await visit({ directory, held });
+        return await visit({ directory, held: heldBy(backup) });
       } finally {
         await directory.close();
       }
@@ -196,4 +225,8 @@ export class Past {
     this.isComplete = false;
     return undefined;
   }
+}
+
+function heldBy({ manifest }: Backup): RevisionRange {
+  return { first: firstRevision(manifest), last: BigInt(manifest.revision) };
 }

@@ -1,8 +1,8 @@
-// @programs etcd-3.6 kube-apiserver kubeadm
+// @programs etcd-3.6 kube-apiserver kubeadm helm
 /** Follows docs/inspect.md with a real API server and its controllers. The tests build on each other. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { command } from '../../../src/util/quote.ts';
 import { program } from '../../../tools/programs.ts';
 import { storeChangesSince } from '../../support/backups/stored-changes.ts';
@@ -45,7 +45,10 @@ function writeKeys(file: string, name: string): string {
 
 /** Types a line into a shell, and returns the screen with the exit code. */
 function type(line: string): Promise<string> {
-  const tools = `etcd-warden() { ${command(process.execPath, WARDEN)} "$@"; }; kubectl() { ${command(program('kubectl'))} "$@"; }`;
+  const commands = { 'etcd-warden': [process.execPath, WARDEN], kubectl: [program('kubectl')], helm: [program('helm')] };
+  const tools = Object.entries(commands)
+    .map(([name, args]) => `${name}() { ${command(...args)} "$@"; }`)
+    .join('; ');
   const env = { ...server.env, ETCD_WARDEN_CONFIG: warden.configPath };
   return run('bash', ['-o', 'pipefail', '-c', `${tools}; { ${line}; } 2>&1; echo "exit code $?"`], { env, cwd: directory });
 }
@@ -128,4 +131,49 @@ test('a Secret with a retired key is not put back, even with the old file at han
   expect((await server.get(`${SHOP}/secrets/plain`)).status).toBe(404);
   await type(/`(etcd-warden .+?)`/.exec(refusal)![1]!);
   expect(atob(await field('secret/plain', '.data.password'))).toBe('plain-password');
+});
+
+describe('a Helm release', () => {
+  test('that was uninstalled before its namespace was deleted comes back with the second command', async () => {
+    mkdirSync(join(directory, 'chart/templates'), { recursive: true });
+    writeFileSync(join(directory, 'chart/Chart.yaml'), '{ apiVersion: v2, name: blog, version: 1.0.0 }');
+    writeFileSync(
+      join(directory, 'chart/templates/app.yaml'),
+      'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: app }\ndata: { url: {{ .Values.url }} }',
+    );
+    expect(await type('helm install blog ./chart -n blog --create-namespace --set url=old')).toContain('exit code 0');
+    expect(await type('helm uninstall blog -n blog && kubectl delete namespace blog')).toContain('exit code 0');
+    await warden.backup();
+    const hint = await type('etcd-warden get latest namespace/blog');
+    expect(hint).toContain('That lacks configmaps/app, secrets/sh.helm.release.v1.blog.v1,');
+    const pipe = [...hint.matchAll(/`(etcd-warden .+?)`/g)].at(-1)![1]!;
+    expect(await type(pipe)).toContain('exit code 0');
+    expect(await type('helm status blog -n blog')).toContain('STATUS: deployed');
+  });
+
+  test('needs --force-conflicts for its next upgrade, as the guide says', async () => {
+    const upgrade = 'helm upgrade blog ./chart -n blog --set url=new';
+    expect(await type(upgrade)).toMatch(/conflict with "kubectl"[^]*exit code 1/);
+    expect(await type(`${upgrade} --force-conflicts`)).toContain('exit code 0');
+  });
+});
+
+test('server-side apply rejects the objects that get a warning about a duplicate, and kubectl create restores them', async () => {
+  const container = { name: 'web', image: 'web' };
+  const twice = (item: object): object[] => [item, item];
+  const specs = {
+    env: { containers: [{ ...container, env: twice({ name: 'A', value: '1' }) }] },
+    port: { containers: [{ ...container, ports: twice({ containerPort: 80 }) }] },
+    pull: { containers: [container], imagePullSecrets: twice({ name: 'login' }) },
+    alias: { containers: [container], hostAliases: twice({ ip: '192.0.2.1', hostnames: ['db'] }) },
+  };
+  for (const [name, spec] of Object.entries(specs))
+    expect((await server.post(`${SHOP}/podtemplates`, JSON.stringify({ metadata: { name }, template: { spec } }))).status).toBe(201);
+  await warden.backup();
+  await server.delete(`${SHOP}/podtemplates`);
+  const get = 'etcd-warden get latest podtemplates -n shop --yaml';
+  const screen = await type(`${get} | kubectl apply --server-side -f -`);
+  expect(screen.match(/server-side apply rejects a duplicate/g)).toHaveLength(4);
+  expect(screen.match(/duplicate entries for key/g)).toHaveLength(4);
+  expect(await type(`${get} | ${/`(kubectl create .+?)`/.exec(screen)![1]}`)).toContain('exit code 0');
 });
