@@ -10,6 +10,8 @@ import type { ApiSource, ProbeSource } from './types.ts';
 
 /** Requests within this time share one response, because the metrics and the status page are expensive to compute. */
 const CACHE_TTL_MS = 1_000;
+/** HAProxy's health check sends OPTIONS by default. */
+const PROBE_METHODS = ['GET', 'HEAD', 'OPTIONS'];
 
 export interface PageOptions {
   /** The result of {@link acceptedHosts}. */
@@ -45,11 +47,18 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
   ]);
   const { volume } = source;
   if (volume !== undefined) routes.set('/volume', async () => json(200, await volume()));
-  return (request) => {
+  const get: Handler = (request) => {
     const route = routes.get(request.path);
     if (route === undefined) return problem(404, 'not-found', `no such path; the paths are ${[...routes.keys()].join(', ')}`);
-    return onlyGet(request) ?? route(request);
+    return PROBE_METHODS.includes(request.method) ? route(request) : notAllowed(PROBE_METHODS.join(', '));
   };
+  return (request) => (request.method === 'OPTIONS' ? statusOnly(get(request)) : get(request));
+}
+
+/** Drops the body, and the headers that describe it. */
+async function statusOnly(response: ReturnType<Handler>): Promise<HttpResponse> {
+  const { status } = await response;
+  return { status, body: '', contentType: 'text/plain; charset=utf-8', headers: { Allow: PROBE_METHODS.join(', ') } };
 }
 
 export interface ApiOptions {

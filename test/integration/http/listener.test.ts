@@ -72,6 +72,22 @@ describe('probes', () => {
     expect([metrics.headers.get('content-type'), await metrics.text()]).toEqual(['text/plain; version=0.0.4', 'x 1\n']);
   });
 
+  test("OPTIONS, which HAProxy's check sends, gets the status of GET without a body or CORS headers", async () => {
+    const { url, port } = await start();
+    const reasons = [{ cluster: 'prod', code: 'too-old', message: 'the newest is 9 h old' }] as const;
+    for (const isReady of [false, true]) {
+      ready = { ready: isReady, reasons: isReady ? [] : reasons, clusters: {} };
+      expect(await raw(port, 'OPTIONS /health HTTP/1.0\r\n\r\n')).toMatch(isReady ? /^HTTP\/1.1 200 / : /^HTTP\/1.1 503 /);
+      for (const path of ['/', '/health', '/health?exclude=too-old', '/healthz', '/livez', '/readyz', '/metrics', '/missing']) {
+        const { status } = await fetch(url + path, { method: 'HEAD' });
+        const headers = { Origin: 'http://example.org', 'Access-Control-Request-Method': 'GET' };
+        const response = await fetch(url + path, { method: 'OPTIONS', headers });
+        expect([path, response.status, await response.text()]).toEqual([path, status, '']);
+        expect([...response.headers.keys()].filter((name) => name.startsWith('access-control'))).toEqual([]);
+      }
+    }
+  });
+
   test('HEAD reports the same length as GET', async () => {
     const { port } = await start();
     for (const path of ['/metrics', '/healthz', '/readyz', '/nothing']) {
@@ -193,7 +209,7 @@ describe('probes', () => {
     const { url } = await start();
     for (const path of ['/healthz', '/readyz', '/metrics']) {
       const response = await fetch(url + path, { method, body: 'x' });
-      expect([response.status, response.headers.get('allow')]).toEqual([405, 'GET, HEAD']);
+      expect([response.status, response.headers.get('allow')]).toEqual([405, 'GET, HEAD, OPTIONS']);
     }
   });
 
@@ -348,6 +364,7 @@ describe('the API', () => {
     expect(await status('POST', '/api/v1/clusters/..%2fprod/backup')).toBe(404);
     expect(await status('GET', '/api/v1/jobs/123e4567-e89b-42d3-a456-426614174999')).toBe(404);
     expect(await status('DELETE', '/api/v1/status')).toBe(405);
+    expect(await status('OPTIONS', '/api/v1/status')).toBe(405);
     expect(await status('GET', '/')).toBe(404);
   });
 
