@@ -54,6 +54,23 @@ describe('a cluster is healthy', () => {
   });
 });
 
+describe('a quotaShare of 50 %', () => {
+  const policy = { ...POLICY, quotaShare: 0.5 };
+
+  test('does not make the remedy delete keys that take 54 %', () => {
+    const given = facts(1990, 1100, { policy, contents: contents(0) });
+    expect(first(given).remedy).toBe('free up to 890 MiB with the commands below');
+  });
+
+  test('asks for no second defragmentation that would end above it', () => {
+    const given = facts(1300, 1100, { policy });
+    expect(codes(given)).toEqual(['defragmentation-due']);
+    const defrag = { atMs: 0, tookMs: 1, beforeBytes: 2 * GIB, afterBytes: 1100 * MIB, inUseBytes: 1100 * MIB };
+    const past = { ...given.state.past, defrags: { '1a': defrag, '2a': defrag, '3a': defrag } };
+    expect(codes({ ...given, state: { ...given.state, past } })).toEqual([]);
+  });
+});
+
 describe('the quota', () => {
   test('is critical above 95%, and the remedy states how much space is freed', () => {
     expect(first(facts(1990, 700, { contents: contents(500 * MIB) }))).toMatchObject({

@@ -3,9 +3,18 @@ import { memberText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { keepsFreePages } from '../../maintenance/planner/free-pages.ts';
 import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
+import { quotaText } from '../../maintenance/planner/limit-texts.ts';
 import { historyBytesOf, largestText } from '../../maintenance/planner/live-data.ts';
 import { isLimitedByQuota } from '../../maintenance/planner/quota/pressure.ts';
-import { ALMOST_FULL, freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf } from '../../maintenance/planner/thresholds.ts';
+import {
+  ALMOST_FULL,
+  freeBytes,
+  isNearQuota,
+  quotaShareOf,
+  shareText,
+  sizesOf,
+  staysAboveLoweredShare,
+} from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import { remedyOf } from './remedy.ts';
@@ -89,7 +98,8 @@ function dangerOf(member: MemberState, facts: QuotaFacts): FindingCode | undefin
   const leftMs = (forecast?.reachedMs ?? Infinity) - state.nowMs;
   if (leftMs < LIMITS.soonMs) return 'quota-soon';
   if (share > LIMITS.full && isFullOfData(member, facts)) return 'full-of-data';
-  const isWorthDefragmenting = isNearQuota(sizesOf(member), policy) && freeBytes(member) >= policy.minGain;
+  const isDue = isNearQuota(sizesOf(member), policy) && !staysAboveLoweredShare(member, state, policy);
+  const isWorthDefragmenting = isDue && freeBytes(member) >= policy.minGain;
   return isWorthDefragmenting && !maintained ? 'defragmentation-due' : undefined;
 }
 
@@ -117,7 +127,7 @@ function isFullOfData(member: MemberState, facts: QuotaFacts): boolean {
 export function usedText({ name, dbSize, quota, dbSizeInUse }: MemberState): string {
   return quota.bytes === undefined
     ? `${memberText(name)} has ${formatBytes(dbSize)} and no quota`
-    : `${memberText(name)} uses ${shareText(quotaShareOf({ dbSize, dbSizeInUse, quotaBytes: quota.bytes }))} of its quota of ${formatBytes(quota.bytes)}`;
+    : `${memberText(name)} uses ${shareText(quotaShareOf({ dbSize, dbSizeInUse, quotaBytes: quota.bytes }))} of ${quotaText(quota.source, quota.bytes)}`;
 }
 
 const FORECAST_HORIZON_MS = 365 * 86_400_000;

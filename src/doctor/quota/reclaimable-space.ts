@@ -1,5 +1,5 @@
 /** Computes how much space a member can reclaim, and which quota would fit its data. */
-import { freeBytes, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
+import { freeBytes, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import type { QuotaFacts } from './types.ts';
 import { historyBytesOf } from '../../maintenance/planner/live-data.ts';
@@ -29,7 +29,7 @@ export function reclaimableOf(
   return {
     free: freeBytes(member),
     history,
-    full: wouldFill(member.dbSizeInUse - (history ?? 0), sizesOf(member), facts.policy),
+    full: wouldFill(member.dbSizeInUse - (history ?? 0), sizesOf(member), safeLimitOf(facts.policy)),
   };
 }
 
@@ -49,7 +49,8 @@ function historyOf(
  * Returns a power of two that fits twice the data, but no more than etcd recommends. If that is too small, returns 1.5
  * times the current size.
  */
-export function raisedQuota(currentBytes: number, dataBytes: number, { quotaShare }: QuotaFacts['policy']): number {
+export function raisedQuota(currentBytes: number, dataBytes: number, policy: QuotaFacts['policy']): number {
+  const { quotaShare } = safeLimitOf(policy);
   const wanted = 2 ** Math.ceil(Math.log2(2 * Math.max(1, dataBytes, currentBytes / 2 + 1)));
   if (wanted <= RECOMMENDED_QUOTA) return wanted;
   if (currentBytes < RECOMMENDED_QUOTA && dataBytes < RECOMMENDED_QUOTA * quotaShare) return RECOMMENDED_QUOTA;

@@ -1,6 +1,6 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
 import { formatBytes } from '../../util/units.ts';
-import { isNearQuota, isRelievedByDefrag, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
+import { isNearQuota, isRelievedByDefrag, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { RECOVERY, type ManualWork, hasEffect, recoveryAdviceOf, argsOf } from '../../maintenance/planner/recovery-commands.ts';
 import { hasNospaceAlarm, raisedQuota, RECOMMENDED_QUOTA, type ReclaimableSpace } from './reclaimable-space.ts';
@@ -55,10 +55,11 @@ function largerQuota(member: MemberState, { history }: ReclaimableSpace, facts: 
   const roomy = facts.state.members.filter((each) => hasKnownQuota(each) && (each.quota.bytes ?? Infinity) >= raised);
   const first = isLast ? 'free space with the first commands below; if the database stays full, ' : '';
   const beyond = raised > RECOMMENDED_QUOTA ? ', which is more than etcd recommends' : '';
+  const option = member.quota.source === 'configured' ? '; change maintenance.quota too' : '';
   return {
     change: [{ flag: 'quota-backend-bytes', value: String(raised) }],
     ...(roomy.length > 0 && { unchanged: roomy.map(({ name }) => name) }),
-    remedy: `${first}delete unneeded keys, or raise the quota from ${formatBytes(current)} to ${formatBytes(raised)}${beyond}`,
+    remedy: `${first}delete unneeded keys, or raise the quota from ${formatBytes(current)} to ${formatBytes(raised)}${beyond}${option}`,
   };
 }
 
@@ -72,7 +73,7 @@ function commonQuota(current: number, history: number, { state, policy }: QuotaF
   const largest = Math.max(current, ...members.filter(hasKnownQuota).map(({ quota }) => quota.bytes ?? 0));
   const dbSize = Math.max(...members.map((member) => member.dbSize));
   const dbSizeInUse = Math.max(...members.map((member) => member.dbSizeInUse));
-  const isEnough = largest > current && !wouldFill(dbSize, { dbSize, dbSizeInUse, quotaBytes: largest }, policy);
+  const isEnough = largest > current && !wouldFill(dbSize, { dbSize, dbSizeInUse, quotaBytes: largest }, safeLimitOf(policy));
   if (isEnough) return largest;
   const raised = raisedQuota(largest, dbSizeInUse - history, policy);
   // etcd counts the whole file, which can be far above a quota that was lowered.

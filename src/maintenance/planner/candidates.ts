@@ -4,6 +4,7 @@ import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, refusedCheck, type ManualCommands, type RuleCheck } from './check.ts';
 import { forbiddenFor } from './gates-versions.ts';
 import { freeSpaceHint } from './live-data.ts';
+import { quotaShareText, quotaText, raisedThresholdTexts, safeLimitText } from './limit-texts.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
 import {
   ALMOST_FULL,
@@ -14,9 +15,10 @@ import {
   isFragmented,
   quotaShareOf,
   shareText,
-  sizesInRecovery,
+  isTooFullInRecovery,
+  safeLimitOf,
   sizesOf,
-  wouldFill,
+  staysAboveLoweredShare,
 } from './thresholds.ts';
 import type { MemberState, Rule } from './types.ts';
 import { isConfirmed, isDone, isStreaming, happenedWithin, type View } from './view.ts';
@@ -75,7 +77,7 @@ function whyNotWorthPause(member: MemberState, view: View): string | undefined {
   if (cannotWait(member, state, policy)) return undefined;
   if (pausesWholeCluster(view.members) && !policy.allowSingleMember) {
     const objection = whyClusterNeedsNoPause(member, view);
-    return objection && `${objection}, and defragmentation would pause the whole cluster (maintenance.allowSingleMember)`;
+    return objection && `${objection}, and defragmentation would pause the whole cluster (maintenance.allowSingleMember is false)`;
   }
   const willRefill = isCutShort(state) && !isFragmented(sizes, policy);
   return willRefill && quotaShareOf(sizes) <= ALMOST_FULL ? 'new history will reuse its free pages' : undefined;
@@ -94,28 +96,36 @@ function needByThresholds(member: MemberState, { policy, state }: View): string 
   const sizes = sizesOf(member);
   const free = freeBytes(sizes);
   const near = isNearQuota(sizes, policy);
+  const isInDanger = isNearQuota(sizes, safeLimitOf(policy));
   const text = near
-    ? `${memberText(name)} uses ${shareText(quotaShareOf(sizes))} of its quota of ${formatBytes(sizes.quotaBytes!)}`
+    ? `${memberText(name)} uses ${shareText(quotaShareOf(sizes))} of ${quotaText(member.quota.source, sizes.quotaBytes!)}`
     : `${memberText(name)} has ${formatBytes(free)} free in its ${formatBytes(member.dbSize)} database`;
-  if (!near && !isFragmented(sizes, policy)) return refusedCheck('not-needed', `${text}, which needs no defragmentation`, { member: name });
+  if (!near && !isFragmented(sizes, policy)) {
+    const message = [`${text}, which needs no defragmentation`, ...raisedThresholdTexts(sizes, policy)].join('; ');
+    return refusedCheck('not-needed', message, { member: name });
+  }
   if (isAboutToRaiseNoSpace(sizes, policy)) return `${text}: the next write would raise NOSPACE`;
   if (cannotWait(member, state, policy)) return `${text}: its file is about to reach the quota`;
+  if (staysAboveLoweredShare(member, state, policy) && !isFragmented(sizes, policy)) {
+    const message = `${text}; ${quotaShareText(policy)}, but no defragmentation gets it below that, so the next one is due at ${safeLimitText(policy)}`;
+    return refusedCheck('not-needed', message, { member: name });
+  }
   if (free >= policy.minGain || isRelievedByDefrag(sizes, policy)) return text;
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refusedCheck('nothing-to-gain', message, {
     member: name,
-    ...(near && !isCutShort(state) ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
+    ...(isInDanger && !isCutShort(state) ? { hint: 'delete keys, compact the history, or raise the quota' } : {}),
   });
 }
 
 /** Members that are not too full can wait until the cluster accepts writes again. */
 function needInRecovery(member: MemberState, view: View): string | RuleCheck {
-  const { policy } = view;
-  const { name, dbSizeInUse } = member;
-  const sizes = sizesInRecovery(member, view);
-  const limit = `${shareText(policy.quotaShare)} of its quota`;
-  if (!isNearQuota(sizes, policy)) return refusedCheck('not-needed', `${memberText(name)} is already below ${limit}`, { member: name });
-  if (!wouldFill(dbSizeInUse, sizes, policy)) return `NOSPACE is active, and defragmentation will bring ${memberText(name)} below ${limit}`;
+  const { name, dbSize, dbSizeInUse } = member;
+  const limit = `${safeLimitText(view.policy)} of its quota`;
+  if (!isTooFullInRecovery(dbSize, member, view))
+    return refusedCheck('not-needed', `${memberText(name)} is already below ${limit}`, { member: name });
+  if (!isTooFullInRecovery(dbSizeInUse, member, view))
+    return `NOSPACE is active, and defragmentation will bring ${memberText(name)} below ${limit}`;
   const inUse = formatBytes(dbSizeInUse);
   if (!hasTrialFailed(view)) return `NOSPACE is active, and ${memberText(name)} may have less in use than the ${inUse} that it reports`;
   return refusedCheck('nothing-to-gain', `${memberText(name)} has ${inUse} in use: defragmentation will not bring it below ${limit}`, {
@@ -134,10 +144,10 @@ const TRIAL_BACKOFF_FACTOR = 10;
  * that helped. The trial is repeated only after the revision, the compacted revision or the file size has changed.
  */
 function hasTrialFailed(view: View): boolean {
-  const { state, policy, up, request } = view;
+  const { state, up, request } = view;
   return up.some((member) => {
     const past = state.past.defrags[member.id];
-    if (past === undefined || !isNearQuota(sizesInRecovery(member, view), policy)) return false;
+    if (past === undefined || !isTooFullInRecovery(member.dbSize, member, view)) return false;
     const isUnchanged =
       past.revision === String(state.revision) &&
       past.compactRevision === state.compactRevision?.toString() &&
@@ -200,7 +210,9 @@ function outsideWindow(member: MemberState, view: View): readonly RuleCheck[] {
   // Near the quota there is no time to wait.
   if (!window.configured || window.open || isConfirmed(view) || isNearQuota(sizesOf(member), view.policy)) return [];
   const { name } = member;
-  const message = `${memberText(name)} is not near its quota, so its defragmentation waits for the maintenance window`;
+  const { window: setting } = view.policy;
+  const option = setting === undefined ? '' : `; maintenance.window is "${setting.cron}" in ${setting.timeZone}`;
+  const message = `${memberText(name)} is not near its quota, so its defragmentation waits for the maintenance window${option}`;
   return [
     refusedCheck('outside-window', message, {
       member: name,

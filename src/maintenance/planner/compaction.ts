@@ -8,7 +8,8 @@ import { newestRevisionWarnings } from './gates-versions.ts';
 import { sameRevision, backedUp } from './gates-degraded.ts';
 import { compactTo, emergencyTargetOf, keepText } from './compaction-target.ts';
 import { compactorOf, kubernetesText, MIN_REVISIONS } from './compactor.ts';
-import { sizesInRecovery, wouldFill } from './thresholds.ts';
+import { emergencyKeepText } from './limit-texts.ts';
+import { isTooFullInRecovery } from './thresholds.ts';
 import type { Action, Keep } from './types.ts';
 import { isCompacted, type View } from './view.ts';
 
@@ -22,12 +23,15 @@ export function routineCompaction(view: View): Decision {
   if (left !== undefined) return { checks: [...gates, left], reasons: [left], complete: true };
   const target = compactTo(keep, state);
   const settled = (check: RuleCheck): Decision => ({ checks: [...gates, check], reasons: [check], complete: true });
-  if (target.rule !== undefined) return settled(refusedCheck(target.rule, target.message, { hint: target.hint }));
+  const option = policy.binding.keep ? `; maintenance.keep is ${'ms' in keep ? formatDurationShort(keep.ms) : keep.revisions}` : '';
+  if (target.rule !== undefined) return settled(refusedCheck(target.rule, `${target.message}${option}`, { hint: target.hint }));
   const gain = target.revision - (state.compactRevision ?? 0n);
   const part = (state.revision - target.revision) / MIN_FRACTION_DIVISOR;
   const minimum = part > MIN_REVISIONS ? part : MIN_REVISIONS;
   if (gain < minimum)
-    return settled(refusedCheck('not-needed', `only ${count(gain, 'revision')} could be compacted, and the minimum is ${minimum}`));
+    return settled(
+      refusedCheck('not-needed', `only ${count(gain, 'revision')} could be compacted, and the minimum is ${minimum}${option}`),
+    );
   return compact(target.revision, `${gain} revisions are older than ${keepText(keep)}`, gates, { routine: true });
 }
 
@@ -88,17 +92,16 @@ function fullCompaction(view: View): Decision | undefined {
 }
 
 function needsFullCompaction(view: View): boolean {
-  const { state, policy, up } = view;
+  const { state, up } = view;
   const isFullyCompacted = isCompacted(view) && state.past.compaction?.newest === true;
   const hasHistory = state.revision > (state.compactRevision ?? 0n);
-  return hasHistory && !isFullyCompacted && up.some((member) => wouldFill(member.dbSizeInUse, sizesInRecovery(member, view), policy));
+  return hasHistory && !isFullyCompacted && up.some((member) => isTooFullInRecovery(member.dbSizeInUse, member, view));
 }
 
 export function configuredHistory(view: View): readonly RuleCheck[] {
   const { state, policy } = view;
   if (!policy.binding.emergencyKeep || !needsFullCompaction(view)) return [];
-  const { revisions, ms } = policy.emergencyKeep;
-  const message = `maintenance.emergencyKeep (${formatDurationShort(ms)}) and maintenance.emergencyKeepRevisions (${revisions}) are set, so revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
+  const message = `${emergencyKeepText(policy)} are set, so revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
   return [
     refusedCheck('keeps-everything', message, {
       hint: ({ all }) => `lower these options${all === undefined ? '' : `, or remove all history this once: ${all}`}`,

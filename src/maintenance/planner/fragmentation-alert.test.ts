@@ -30,7 +30,7 @@ test('each member is listed with the rules that keep its alert firing', () => {
   expect(rules(state)).toEqual({ m1: [], m2: ['cooldown'], m3: [], m4: ['learner'] });
   const single = clusterOf(1, { each: () => BARELY });
   expect(alertedMembers(single, POLICY)[0]?.refusals).toEqual([
-    { rule: 'not-needed', message: expect.stringMatching(/allowSingleMember\)$/) },
+    { rule: 'not-needed', message: expect.stringMatching(/allowSingleMember is false\)$/) },
   ]);
   expect(rules(single, { ...POLICY, minFree: 200 * MIB })).toEqual({ m1: ['not-needed'] });
 });

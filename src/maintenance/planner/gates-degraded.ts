@@ -7,7 +7,7 @@ import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { passedCheck, refusedCheck, type RuleCheck, type Purpose } from './check.ts';
 import { predictedPauseMs } from './defrag-rate.ts';
-import { isNearQuota, sizesInRecovery } from './thresholds.ts';
+import { isTooFullInRecovery } from './thresholds.ts';
 import { isDone, namesOf, type View } from './view.ts';
 
 export function degradedGates(purpose: Purpose, view: View): readonly RuleCheck[] {
@@ -50,7 +50,7 @@ export function sameRevision({ members }: Pick<View, 'members'>): RuleCheck {
 /** Checks all members up front, because recovery is pointless if one member cannot be defragmented. */
 function shortPauses(view: View): RuleCheck {
   const { up, policy, state } = view;
-  const due = up.filter((member) => !isDone(member, view) && isNearQuota(sizesInRecovery(member, view), policy));
+  const due = up.filter((member) => !isDone(member, view) && isTooFullInRecovery(member.dbSize, member, view));
   const longestPauseMs = Math.max(0, ...due.map(predictedPauseMs));
   const limit = formatDurationShort(policy.maxFreezeMs);
   if (longestPauseMs <= policy.maxFreezeMs || (state.window.configured && state.window.open))

@@ -64,7 +64,7 @@ function raftSnapshotBugGates(view: View): readonly RuleCheck[] {
       const ago = formatDurationShort(Math.max(0, view.state.nowMs - startedMs));
       return refusedCheck(
         'restarted-lately',
-        `${name} started ${ago} ago and may still receive a raft snapshot; etcd ${version} must not be defragmented during that transfer (etcd #20271)`,
+        `${name} started ${ago} ago and may still receive a raft snapshot; etcd ${version} must not be defragmented during that transfer (etcd #20271); maintenance.restartQuiet is ${formatDurationShort(restartQuietMs)}`,
         { member: name, hint: 'wait, or upgrade etcd', againMs: startedMs + restartQuietMs },
       );
     }),

@@ -2,14 +2,16 @@
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
 import { refusedCheck, type RuleCheck } from './check.ts';
-import { freeBytes, isNearQuota, quotaShareOf, shareText, sizesOf, wouldFill } from './thresholds.ts';
+import { freeBytes, isNearQuota, quotaShareOf, safeLimitOf, shareText, sizesOf, wouldFill } from './thresholds.ts';
 import type { MemberState, Policy } from './types.ts';
 
 /** Whether the member is a learner that is near its quota, and that maintenance would shrink if it could. */
 export function isBloatedLearner(member: MemberState, policy: Policy): boolean {
   const sizes = sizesOf(member);
   if (member.voter || !isNearQuota(sizes, policy)) return false;
-  return freeBytes(sizes) >= policy.minGain || !wouldFill(sizes.dbSizeInUse, sizes, policy);
+  const safeLimit = safeLimitOf(policy);
+  if (!isNearQuota(sizes, safeLimit)) return !wouldFill(sizes.dbSizeInUse, sizes, policy);
+  return freeBytes(sizes) >= policy.minGain || !wouldFill(sizes.dbSizeInUse, sizes, safeLimit);
 }
 
 export function learnerRefusal(learner: MemberState, policy: Policy): RuleCheck {

@@ -2,7 +2,8 @@
 import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { refusedCheck, type ManualCommands, type RuleCheck } from './check.ts';
-import { shareText, sizesInRecovery, wouldFill } from './thresholds.ts';
+import { safeLimitText } from './limit-texts.ts';
+import { isTooFullInRecovery, sizesInRecovery } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';
 import { namesOf, type View } from './view.ts';
 
@@ -68,11 +69,17 @@ function fullOf(bytes: number, size: string, view: View): RuleCheck | undefined 
   const full = filledBy(bytes, view);
   if (full.length === 0) return undefined;
   const quota = Math.min(...full.map((member) => sizesInRecovery(member, view).quotaBytes ?? Infinity));
-  const limit = `${shareText(view.policy.quotaShare)} of the quota of ${namesOf(full)} (${formatBytes(quota)})`;
+  const limit = `${safeLimitText(view.policy)} of the quota of ${namesOf(full)} (${formatBytes(quota)}${quotaOriginText(full)})`;
   const message = `live keys alone take ${size}, which is above ${limit}: neither compaction nor defragmentation can clear NOSPACE`;
   return refusedCheck('live-data', message, {
     hint: `${deletionHint(view.state)}. Or restart the members with a larger --quota-backend-bytes`,
   });
+}
+
+function quotaOriginText(members: readonly MemberState[]): string {
+  const sources = new Set(members.map(({ quota }) => quota.source));
+  if (sources.has('configured')) return ', from maintenance.quota';
+  return sources.has('default') ? ', assumed from the largest database' : '';
 }
 
 export function freeSpaceHint(view: View, { all }: ManualCommands): string {
@@ -85,7 +92,7 @@ export function freeSpaceHint(view: View, { all }: ManualCommands): string {
 }
 
 function filledBy(bytes: number, view: View): MemberState[] {
-  return view.members.filter((member) => member.reachable && wouldFill(bytes, sizesInRecovery(member, view), view.policy));
+  return view.members.filter((member) => member.reachable && isTooFullInRecovery(bytes, member, view));
 }
 
 function storedSizeOf(live: LiveData): string {

@@ -19,7 +19,16 @@ import { configuredHistory, emergencyCompaction } from './compaction.ts';
 import { defragmentation } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { freeSpaceHint } from './live-data.ts';
-import { isNearQuota, quotaShareOf, shareText, sizesForDisarming, sizesInRecovery } from './thresholds.ts';
+import { quotaShareText, quotaText, safeLimitText } from './limit-texts.ts';
+import {
+  DEFAULT_THRESHOLDS,
+  isNearQuota,
+  isTooFullInRecovery,
+  quotaShareOf,
+  safeLimitOf,
+  shareText,
+  sizesForDisarming,
+} from './thresholds.ts';
 import type { AlarmState } from './types.ts';
 import { isZeroId, isStreaming, happenedWithin, memberCommand, type View } from './view.ts';
 
@@ -28,13 +37,15 @@ export const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;
 
 export function planRecovery(view: View): Decision {
   const rolling = defragmentation(view.up, 'recovery', view);
-  const isFull = view.members.some((member) => member.reachable && isNearQuota(sizesInRecovery(member, view), view.policy));
+  const isFull = view.members.some((member) => member.reachable && isTooFullInRecovery(member.dbSize, member, view));
   const before = isFull ? (snapshotWait(view, gatesFor('compaction', view)) ?? emergencyCompaction(view)) : undefined;
   if (before !== undefined) return { ...before, checks: mergeChecks(before.checks, rolling.checks) };
   // With a member down, compaction is the only step that needs no confirmation.
   const refusal = refusalAmong(gatesFor('disarm', view));
   if (refusal !== undefined) return { ...refusal, checks: rolling.checks };
-  if (rolling.complete !== true) return rolling;
+  if (rolling.action !== undefined) return rolling;
+  // Kept history also makes a pause longer, and the copy on the disk larger.
+  if (rolling.complete !== true) return { ...rolling, reasons: [...rolling.reasons, ...configuredHistory(view)] };
   const last = planDisarm(view);
   const history = last.action === undefined ? configuredHistory(view) : [];
   return { ...last, checks: mergeChecks(last.checks, rolling.checks), reasons: [...last.reasons, ...history, ...rolling.reasons] };
@@ -56,7 +67,7 @@ export function planOrphanDisarm(view: View): Decision | undefined {
 
 export function planDisarm(view: View): Decision {
   const checks = [...gatesFor('disarm', view), ...memberlessAlarm(view), ...aboveThreshold(view), tooSoon(view)];
-  return disarm(view.noSpace, false, `every member is below ${shareText(view.policy.quotaShare)} of its quota`, checks);
+  return disarm(view.noSpace, false, `every member is below ${safeLimitText(view.policy)} of its quota`, checks);
 }
 
 function disarm(alarms: readonly AlarmState[], orphans: boolean, why: string, checks: readonly RuleCheck[]): Decision {
@@ -73,13 +84,13 @@ function memberlessAlarm({ noSpace }: View): readonly RuleCheck[] {
 /** Learners count too: they apply every write, and can also raise the alarm. */
 function aboveThreshold(view: View): readonly RuleCheck[] {
   const { members, policy } = view;
-  const limit = shareText(policy.quotaShare);
-  const full = members.filter((member) => member.reachable && isNearQuota(sizesForDisarming(member, view), policy));
+  const limit = safeLimitText(policy);
+  const full = members.filter((member) => member.reachable && isNearQuota(sizesForDisarming(member, view), safeLimitOf(policy)));
   if (full.length === 0) return [passedCheck('above-threshold', `every member is below ${limit} of its quota`)];
   return full.map((member) => {
     const { name, dbSize, dbSizeInUse, quota, voter } = member;
-    const quotaText = `${formatBytes(sizesForDisarming(member, view).quotaBytes!)} (${quota.source})`;
-    const message = `the database of ${memberText(name)} is ${formatBytes(dbSize)}, which is not below ${limit} of its quota of ${quotaText}; ${formatBytes(dbSizeInUse)} are in use`;
+    const ofQuota = quotaText(quota.source, sizesForDisarming(member, view).quotaBytes!);
+    const message = `the database of ${memberText(name)} is ${formatBytes(dbSize)}, which is not below ${limit} of ${ofQuota}; ${formatBytes(dbSizeInUse)} are in use`;
     const hint = voter
       ? (commands: ManualCommands) => `${freeSpaceHint(view, commands)}, or restart the members with a larger --quota-backend-bytes`
       : `etcd does not defragment learners: promote the learner, or remove it and add it again (${memberCommand('remove', name, view)})`;
@@ -93,7 +104,7 @@ const MIN_DISARM_INTERVAL_MS = 3_600_000;
 const AMPLE_FREE_SHARE = 0.5;
 
 function tooSoon(view: View): RuleCheck {
-  const { state, request } = view;
+  const { state, policy, request } = view;
   const { disarmedMs } = state.past;
   if (disarmedMs === undefined || !happenedWithin(disarmedMs, MIN_DISARM_INTERVAL_MS, state.nowMs))
     return passedCheck('disarm-too-soon', 'NOSPACE was not disarmed recently');
@@ -104,7 +115,10 @@ function tooSoon(view: View): RuleCheck {
   const ago = formatDurationShort(Math.max(0, state.nowMs - disarmedMs));
   if (share <= 1 - AMPLE_FREE_SHARE)
     return passedCheck('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);
-  const message = `NOSPACE was disarmed ${ago} ago and is active again, and ${shareText(share)} of the quota is still used`;
+  // With the default, the recovery would have freed space first.
+  const isLeftByOption = share >= DEFAULT_THRESHOLDS.quotaShare && share < policy.quotaShare;
+  const option = isLeftByOption ? ` (${quotaShareText(policy)})` : '';
+  const message = `NOSPACE was disarmed ${ago} ago and is active again, and ${shareText(share)} of the quota is still used${option}`;
   if ('yes' in request && request.yes) return checkOf('disarm-too-soon', 'overridden', `${message}; --yes allows this`);
   return refusedCheck(
     'disarm-too-soon',

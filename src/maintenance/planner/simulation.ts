@@ -1,6 +1,6 @@
 /** Simulates the cluster state after a step, for dry runs. Real rounds probe the cluster instead. */
 import { predictedPauseMs } from './defrag-rate.ts';
-import { sizesOf, wouldFill } from './thresholds.ts';
+import { safeLimitOf, sizesOf, wouldFill } from './thresholds.ts';
 import type { Action, ClusterState, MemberState, MaintenanceHistory, Policy } from './types.ts';
 import { pastCutOf } from './quota/cut-result.ts';
 import { leastBytesOf } from './live-data.ts';
@@ -55,8 +55,9 @@ function compacted(member: MemberState, { live }: ClusterState, policy: Policy):
   const { quota, dbSizeInUse } = member;
   const liveBytes = live === undefined ? 0 : leastBytesOf(live);
   const disk = member.disk && { disk: { ...member.disk, copyBytes: Math.min(dbSizeInUse, liveBytes) } };
-  if (quota.bytes === undefined || !wouldFill(dbSizeInUse, sizesOf(member), policy)) return { ...member, ...disk };
-  return { ...member, ...disk, dbSizeInUse: Math.max(liveBytes, Math.ceil(quota.bytes * policy.quotaShare) - 1) };
+  const limit = safeLimitOf(policy);
+  if (quota.bytes === undefined || !wouldFill(dbSizeInUse, sizesOf(member), limit)) return { ...member, ...disk };
+  return { ...member, ...disk, dbSizeInUse: Math.max(liveBytes, Math.ceil(quota.bytes * limit.quotaShare) - 1) };
 }
 
 /** Under NOSPACE, a member can overreport its bytes in use, so more space may be reclaimed. */

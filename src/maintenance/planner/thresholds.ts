@@ -1,7 +1,7 @@
 /** Determines whether a member is near its quota or has too much free space. */
 import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';
-import type { AlarmState, MemberState, Policy } from './types.ts';
+import type { AlarmState, ClusterState, MemberState, Policy } from './types.ts';
 import { byId, type View } from './view.ts';
 
 export interface Sizes {
@@ -12,6 +12,17 @@ export interface Sizes {
 }
 
 type QuotaLimit = Pick<Policy, 'quotaShare'>;
+
+/** The defaults of these options. */
+export const DEFAULT_THRESHOLDS = { quotaShare: 0.8, freeShare: 0.45, minFree: 100 * 1024 * 1024 } as const;
+
+/**
+ * Returns the limit below which a member is out of danger, and NOSPACE may be disarmed. A lower `quotaShare` only makes
+ * routine defragmentation begin earlier.
+ */
+export function safeLimitOf({ quotaShare }: QuotaLimit): QuotaLimit {
+  return { quotaShare: Math.max(quotaShare, DEFAULT_THRESHOLDS.quotaShare) };
+}
 
 export function sizesOf({ dbSize, dbSizeInUse, quota }: Pick<MemberState, 'dbSize' | 'dbSizeInUse' | 'quota'>): Sizes {
   return { dbSize, dbSizeInUse, quotaBytes: quota.bytes };
@@ -35,7 +46,7 @@ export const ALMOST_FULL = 0.95;
 
 /** Whether defragmentation takes an almost full member out of danger, however few bytes it frees. */
 export function isRelievedByDefrag(sizes: Sizes, policy: QuotaLimit): boolean {
-  return quotaShareOf(sizes) > ALMOST_FULL && !wouldFill(sizes.dbSizeInUse, sizes, policy);
+  return quotaShareOf(sizes) > ALMOST_FULL && !wouldFill(sizes.dbSizeInUse, sizes, safeLimitOf(policy));
 }
 
 /**
@@ -43,12 +54,23 @@ export function isRelievedByDefrag(sizes: Sizes, policy: QuotaLimit): boolean {
  * return in this state.
  */
 export function isAboutToRaiseNoSpace(sizes: Sizes, policy: QuotaLimit): boolean {
-  return quotaShareOf(sizes) >= 1 && !wouldFill(sizes.dbSizeInUse, sizes, policy);
+  return quotaShareOf(sizes) >= 1 && !wouldFill(sizes.dbSizeInUse, sizes, safeLimitOf(policy));
 }
 
 /** Whether this many bytes would still be near the quota. */
 export function wouldFill(bytes: number, sizes: Sizes, policy: QuotaLimit): boolean {
   return isNearQuota({ ...sizes, dbSize: bytes }, policy);
+}
+
+/**
+ * Whether the member is out of danger, but its data does not fit below a lowered `quotaShare`. Its last defragmentation
+ * has shown that, and the next one would end the same way.
+ */
+export function staysAboveLoweredShare(member: MemberState, { past }: Pick<ClusterState, 'past'>, policy: QuotaLimit): boolean {
+  const sizes = sizesOf(member);
+  const last = past.defrags[member.id];
+  if (last === undefined || isNearQuota(sizes, safeLimitOf(policy))) return false;
+  return wouldFill(last.afterBytes, sizes, policy) && wouldFill(sizes.dbSizeInUse, sizes, policy);
 }
 
 export function isFragmented(sizes: Sizes, { freeShare, minFree }: Pick<Policy, 'freeShare' | 'minFree'>): boolean {
@@ -68,6 +90,11 @@ export function shareText(share: number): string {
 export function sizesInRecovery(member: MemberState, view: View): Sizes {
   const sizes = sizesOf(member);
   return isQuotaKnown(member) ? sizes : { ...sizes, quotaBytes: largestFile(view) };
+}
+
+/** Whether a file of this size would keep the member from being disarmed. */
+export function isTooFullInRecovery(bytes: number, member: MemberState, view: View): boolean {
+  return wouldFill(bytes, sizesInRecovery(member, view), safeLimitOf(view.policy));
 }
 
 /** Assumes at least the default quota. If the quota is smaller, etcd rejects the test write. */

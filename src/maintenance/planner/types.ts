@@ -335,6 +335,8 @@ type ConfiguredPolicy = Pick<
 >;
 
 export interface Policy extends ConfiguredPolicy {
+  /** Only for messages. `ClusterState.window` says whether it is open. */
+  readonly window?: MaintenanceConfig['window'];
   /** Which options were set explicitly. Those also limit NOSPACE recovery; defaults do not. */
   readonly binding: Readonly<Record<keyof MaintenanceConfig['setBy'], boolean>>;
 }

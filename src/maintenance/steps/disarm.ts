@@ -6,6 +6,7 @@ import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { formatBytes } from '../../util/units.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import { nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
 
@@ -31,14 +32,14 @@ export async function disarm(
   if (!orphans) {
     // Even if the test write fails, the next disarm must wait.
     await context.note({ kind: 'disarmed', atMs: context.now().getTime() });
-    await verifyWrite(context);
+    await verifyWrite(state, context);
   }
   const { state: after } = await context.probe(signal);
   const remaining = after.alarms.filter(({ type, memberId }) => type === 'NOSPACE' && members.includes(memberId));
   if (remaining.length > 0) {
     throw unexpectedResult(
       `etcd raised NOSPACE again for ${remaining.map(({ memberId }) => nameOf(state, memberId)).join(', ')}`,
-      'clients fill the quota as fast as space is freed: raise --quota-backend-bytes, or delete keys',
+      `clients fill the quota as fast as space is freed: raise --quota-backend-bytes, or delete keys${configuredQuotaHint(state)}`,
     );
   }
   crashPoint('after-disarm');
@@ -48,15 +49,21 @@ export async function disarm(
   return { action: 'disarm', member: members.length === 1 ? names : undefined, tookMs, message };
 }
 
-async function verifyWrite({ maintenanceClient, keyPrefix, signal }: StepContext): Promise<void> {
+async function verifyWrite(state: ClusterState, { maintenanceClient, keyPrefix, signal }: StepContext): Promise<void> {
   try {
     await maintenanceClient.provePut(ownKey(keyPrefix, 'probe'), signal);
   } catch (error) {
     signal.throwIfAborted();
     if (error instanceof WardenError && error.code === 'permission-denied') throw error;
-    const hint = 'see `etcd-warden status`: the alarm may be active again, or the cluster may have lost quorum';
+    const hint = `see \`etcd-warden status\`: the alarm may be active again, or the cluster may have lost quorum${configuredQuotaHint(state)}`;
     throw unexpectedResult(`NOSPACE is disarmed, but etcd still rejects writes: ${asError(error).message}`, hint, error);
   }
+}
+
+/** If the option overstates the quota, a full member seems to have room, and the recovery frees no space. */
+function configuredQuotaHint({ members }: ClusterState): string {
+  const bytes = members.find(({ reachable, quota }) => reachable && quota.source === 'configured')?.quota.bytes;
+  return bytes === undefined ? '' : `. maintenance.quota is ${formatBytes(bytes)}: check that etcd's --quota-backend-bytes is not smaller`;
 }
 
 /** Prefers the leader, which learns of alarms first. */

@@ -246,7 +246,8 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
       if (action.kind !== 'compact' || action.newest !== true) return true;
       const isTooFull = votersOf(state).some(
         ({ reachable, dbSizeInUse, quota }) =>
-          reachable && (quota.source === 'default' || (quota.bytes !== undefined && dbSizeInUse >= policy.quotaShare * quota.bytes)),
+          reachable &&
+          (quota.source === 'default' || (quota.bytes !== undefined && dbSizeInUse >= Math.max(0.8, policy.quotaShare) * quota.bytes)),
       );
       const revisions = new Set(state.members.filter(({ reachable }) => reachable).map(({ revision }) => revision));
       return isTooFull && revisions.size === 1 && !policy.binding.emergencyKeep && !state.members.some(({ compacting }) => compacting);
@@ -313,7 +314,7 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
       if (action.kind !== 'disarm' || action.orphans) return true;
       return state.members.every((member) =>
         member.reachable
-          ? member.dbSize < policy.quotaShare * quotaOf(member, state)
+          ? member.dbSize < Math.max(0.8, policy.quotaShare) * quotaOf(member, state)
           : member.neverStarted || !member.voter || isDegraded(testCase),
       );
     },

@@ -41,7 +41,8 @@
  * | 97 % | in use + expected | IMMINENT_SHARE         | pressure.ts      | A cut no longer waits for the change log or a running |
  * |      |                   |                        |                  | defragmentation, and doubts estimates of live data.   |
  * | 80 % | file              | maintenance.quotaShare | ../thresholds.ts | A defragmentation is due, unless history will refill  |
- * |      |                   |                        |                  | the free pages. NOSPACE is disarmed only below it.    |
+ * |      |                   |                        |                  | the free pages. NOSPACE is disarmed only below it,    |
+ * |      |                   |                        |                  | or below 80 % if the option is lower.                 |
  * | 95 % | file              | ALMOST_FULL            | ../thresholds.ts | Even a small gain is worth a defragmentation. Three   |
  * |      |                   |                        |                  | or more voters keep no free pages for history.        |
  * | 99 % | file              | MAX_KEPT_FILE_SHARE    | ../free-pages.ts | One or two voters keep no free pages either.          |
@@ -60,12 +61,12 @@
  * step, and cut-result.ts evaluates it. This file decides whether the step runs, and notices.ts what operators are told.
  */
 import { memberText } from '../../../util/names.ts';
-import { formatBytes } from '../../../util/units.ts';
 import { asWarning, isRefused, refusedCheck, unlessRefused, type RuleCheck, type Decision } from '../check.ts';
 import { compactTo, emergencyTargetOf } from '../compaction-target.ts';
 import { compactorOf } from '../compactor.ts';
 import { compactionWaitOf, compacting } from '../defragmentation.ts';
 import { gatesFor } from '../gates.ts';
+import { emergencyKeepText, quotaText } from '../limit-texts.ts';
 import { snapshotWait } from '../nospace-recovery.ts';
 import { shareText } from '../thresholds.ts';
 import type { Action, PastCut } from '../types.ts';
@@ -158,7 +159,7 @@ function expiredRevisionOf(view: View): bigint {
 function tightestBoundOf(pressure: Pressure, { state, policy }: View): { readonly revision: bigint; readonly refusal: RuleCheck } {
   const bounds = [{ revision: state.revision - 1n, refusal: nothingToGain(pressure) }];
   if (policy.binding.emergencyKeep) {
-    const message = 'maintenance.emergencyKeep and maintenance.emergencyKeepRevisions keep the remaining history';
+    const message = `${emergencyKeepText(policy)} keep the remaining history`;
     const refusal = refusedCheck('keeps-everything', message, { hint: 'lower or unset these options, or raise the quota' });
     bounds.push({ revision: emergencyTargetOf(policy.emergencyKeep, { ...state, recorded: undefined }), refusal });
   }
@@ -181,6 +182,5 @@ function settled(check: RuleCheck): Decision {
 }
 
 export function inUseText({ member, inUseBytes, quotaBytes }: Pressure): string {
-  const quota = member.quota.source === 'default' ? 'an assumed quota' : 'its quota';
-  return `${memberText(member.name)} has ${shareText(inUseBytes / quotaBytes)} of ${quota} of ${formatBytes(quotaBytes)} in use`;
+  return `${memberText(member.name)} has ${shareText(inUseBytes / quotaBytes)} of ${quotaText(member.quota.source, quotaBytes)} in use`;
 }
