@@ -4,7 +4,7 @@
  */
 import { formatDuration } from '../util/units.ts';
 import { calendarNames, type CalendarNames } from './calendar.ts';
-import type { KeepRules, RetentionBackup, RetentionPolicy } from './types.ts';
+import type { KeepRules, RetentionBackup, RetentionPolicy, RetentionVerdict } from './types.ts';
 
 interface Rule {
   readonly name: string;
@@ -43,6 +43,20 @@ export function describePolicy(policy: KeepRules): string {
   const rules = RULES.flatMap(({ name, count }) => (count(policy) > 0 ? `${name} ${count(policy)}` : []));
   if (policy.keepWithinMs > 0) rules.push(`keepWithin ${formatDuration(policy.keepWithinMs)}`);
   return rules.join(', ') || 'keep all';
+}
+
+/** The periods of these rules begin at midnight. The name of an hour has its own offset. */
+const DAY_RULES = RULES.filter(({ name }) => name !== 'keepLast' && name !== 'keepHourly');
+
+/** Whether a rule that counts days keeps the backup, or has passed it over. The verdict then depends on the time zone. */
+export function goesByDays(
+  { action, reasons }: Pick<RetentionVerdict, 'action' | 'reasons'>,
+  backup: Pick<RetentionBackup, 'id' | 'timeMs'>,
+  policy: RetentionPolicy,
+): boolean {
+  const rules = DAY_RULES.filter(({ count }) => count(policy) > 0);
+  if (action === 'remove') return rules.length > 0;
+  return rules.some(({ period, reason }) => reasons.includes(reason(period(backup, namesOf(backup, policy)), 0, 0)));
 }
 
 export function isGood({ verified, suspect }: RetentionBackup): boolean {

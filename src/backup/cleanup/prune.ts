@@ -14,6 +14,7 @@ import type { JobContext } from '../../context.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError } from '../../errors.ts';
 import { applyRetention } from '../../retention/apply.ts';
+import { goesByDays } from '../../retention/rules.ts';
 import { expendableBackups, rulesByStore } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict } from '../../retention/types.ts';
 import type { StoreNote, Store } from '../../store/types.ts';
@@ -34,6 +35,8 @@ export interface PruneLine extends RetentionVerdict {
   /** `locked`: the store rejects the removal, for example because of an object lock. */
   readonly outcome: 'kept' | 'would-remove' | 'removed' | 'locked' | 'failed';
   readonly detail?: string;
+  /** The zone in which days begin. Absent unless the verdict depends on it. */
+  readonly timeZone?: string;
 }
 
 export interface PruneResult {
@@ -88,7 +91,8 @@ export async function pruneCluster(
     const urgent = urgentRemovals(input, await readShortage(store, catalog, 0, context.signal), backups);
     for (const planned of applyRetention(input)) {
       const { newer, ...verdict } = urgent.get(planned.id) ?? planned;
-      const line = { ...verdict, store: store.name };
+      const zone = goesByDays(planned, backups.get(planned.id)!, input.policy) ? { timeZone: input.policy.timeZone } : {};
+      const line = { ...verdict, store: store.name, ...zone };
       if (verdict.action === 'keep') lines.push({ ...line, outcome: 'kept' });
       else if (store.isAppendOnly === true) lines.push({ ...line, outcome: 'locked', detail: APPEND_ONLY_REASON });
       else if (dryRun || (skipped.length > 0 && !urgent.has(line.id))) lines.push({ ...line, outcome: 'would-remove' });

@@ -23,16 +23,35 @@ export function nextRuns({ cron, timeZone }: Pick<Schedule, 'cron' | 'timeZone'>
 
 /** Example: `next backups: 2026-12-19 02:00 and 2026-12-20 02:00 in Asia/Shanghai, which is … UTC`. */
 export function nextRunsText({ timeZone, next }: NextRuns): string {
-  const length = next.every(({ time }) => time.slice(17, 19) === '00') ? 'YYYY-MM-DD hh:mm'.length : 'YYYY-MM-DD hh:mm:ss'.length;
-  const list = (times: readonly string[]): string => times.map((time) => time.slice(0, length).replace('T', ' ')).join(' and ');
+  const withSeconds = next.some(({ time }) => hasSeconds(time));
+  const list = (times: readonly string[]): string => times.map((time) => clockText(time, withSeconds)).join(' and ');
   const utc = `${list(next.map(({ time }) => time))} UTC`;
   return `next backups: ${timeZone === 'UTC' ? utc : `${list(next.map(({ local }) => local))} in ${timeZone}, which is ${utc}`}`;
 }
 
-function localTime(ms: number, timeZone: string): string {
+/** Shortens an ISO 8601 time to `2026-12-19 02:00`. */
+export function clockText(time: string, withSeconds = hasSeconds(time)): string {
+  return time.slice(0, withSeconds ? 'YYYY-MM-DD hh:mm:ss'.length : 'YYYY-MM-DD hh:mm'.length).replace('T', ' ');
+}
+
+function hasSeconds(time: string): boolean {
+  return time.slice(17, 19) !== '00';
+}
+
+/** Like `localTime`, in the zone of this host. That may have no name, as with `TZ=CST-8`. */
+export function hostTime(ms: number): string {
+  return timeAtOffset(ms, -new Date(ms).getTimezoneOffset());
+}
+
+/** Returns the time in ISO 8601, with the offset of the zone. */
+export function localTime(ms: number, timeZone: string): string {
   const parts = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }).formatToParts(ms);
   const zone = parts.find(({ type }) => type === 'timeZoneName')?.value ?? '';
   const [, sign = '+', hours = '00', minutes = '00'] = /([+-])(\d\d):(\d\d)/.exec(zone) ?? [];
-  const offsetMs = Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
-  return `${new Date(ms + offsetMs).toISOString().slice(0, 19)}${sign}${hours}:${minutes}`;
+  return timeAtOffset(ms, Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)));
+}
+
+function timeAtOffset(ms: number, offsetMinutes: number): string {
+  const offset = new Date(Math.abs(offsetMinutes) * 60_000).toISOString().slice(11, 16);
+  return `${new Date(ms + offsetMinutes * 60_000).toISOString().slice(0, 19)}${offsetMinutes < 0 ? '-' : '+'}${offset}`;
 }

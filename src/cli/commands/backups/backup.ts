@@ -62,6 +62,7 @@ export const definition = defineCommand({
     'signing-key-file',
     'backup-files',
     ...RETENTION_FLAGS,
+    'time-zone',
   ],
   uses: ['etcd', 'stores'],
   endpointsFlag: true,

@@ -26,8 +26,11 @@ export const definition = defineCommand({
     [`etcd-warden prune --from /srv/backups ${RECOMMENDED_FLAGS}`, 'without a configuration file'],
   ],
   options: [['--dry-run', 'only show what would be removed'], YES],
-  shows: [...RETENTION_FLAGS, 'changes-keep', ...ETCD_FLAGS],
-  describes: { endpoints: 'comma-separated client URLs of the members. If they lead to an unrelated cluster, nothing is removed' },
+  shows: [...RETENTION_FLAGS, 'time-zone', 'changes-keep', ...ETCD_FLAGS],
+  describes: {
+    'time-zone': 'time zone in which the rules count days, weeks, months and years (default: UTC)',
+    endpoints: 'comma-separated client URLs of the members. If they lead to an unrelated cluster, nothing is removed',
+  },
   uses: ['stores'],
   hasSideEffects: true,
   run: async (invocation) =>
@@ -71,8 +74,13 @@ const COLUMNS: readonly Column<PruneLine>[] = [
   { title: 'STORE', value: 'store' },
   { title: 'ID', value: 'id' },
   { title: 'VERDICT', value: 'outcome' },
-  { title: 'REASON', wrap: true, hasCommands: true, value: ({ reasons, detail }) => [...reasons, detail].filter(Boolean).join('; ') },
+  { title: 'REASON', wrap: true, hasCommands: true, value: reasonText },
 ];
+
+function reasonText({ reasons, detail, timeZone }: PruneLine): string {
+  const zone = timeZone === undefined ? '' : ` (days in ${timeZone})`;
+  return [`${reasons.join('; ')}${zone}`, detail].filter(Boolean).join('; ');
+}
 
 export function pruneText({ cluster, lines, skipped, remarks, dryRun, changes = [], rules = [] }: PruneResult): Text {
   if (lines.length === 0 && skipped.length === 0) return `no backups of ${clusterText(cluster)}`;

@@ -11,7 +11,7 @@ export const definition = defineCommand({
     ['etcd-warden maintain --dry-run', 'show what is due'],
   ],
   options: [DRY_RUN, TERMINATION_MESSAGE],
-  shows: ['metrics-url', 'quota', 'keep-history', 'allow-single-member', 'maintenance-window'],
+  shows: ['metrics-url', 'quota', 'keep-history', 'allow-single-member', 'maintenance-window', 'time-zone'],
   uses: ['etcd'],
   maintenanceFlags: true,
   hasSideEffects: true,

@@ -49,6 +49,7 @@ export const definition = defineCommand({
 
 async function check({ loaded, context, options }: ConfigInvocation): Promise<CommandResult> {
   const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
+  const { nextWindow, nextWindowText } = await import('../../output/next-window.ts');
   const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
   const { emergencyKeepNotesOf } = await import('../../../config/emergency-keep.ts');
   const notes = [...sparseRetentionNotesOf(loaded.config, context.now()), ...emergencyKeepNotesOf(loaded)];
@@ -59,6 +60,12 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
     const runs = nextRuns(cluster.backup.schedule, context.now());
     return runs === undefined ? [] : [{ cluster: cluster.name, ...runs }];
   });
+  const windows = Object.values(config.clusters).flatMap((cluster) =>
+    (['maintenance', 'proof'] as const).flatMap((kind) => {
+      const window = nextWindow(cluster[kind].window, context.now().getTime());
+      return window === undefined ? [] : [{ cluster: cluster.name, kind, ...window }];
+    }),
+  );
   let tried: readonly StoreTestResult[] | undefined;
   if (options.connect === true) {
     const [{ withStores }, { testStores }, { testStoresForBackups }] = await Promise.all([
@@ -83,6 +90,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       clusters,
       stores,
       schedules,
+      windows,
       tried,
       notes,
       warnings: [...loaded.warnings, ...probes.flatMap(({ problems }) => problems)],
@@ -90,6 +98,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
     text: [
       `${file ?? 'without a configuration file'}: no errors; clusters: ${[...clusters, ...watched].join(', ')}; stores: ${stores.join(', ') || 'none'}`,
       schedules.map((runs) => `${clusterText(runs.cluster)}: ${nextRunsText(runs)}`),
+      windows.map((window) => `${clusterText(window.cluster)}: ${nextWindowText(window.kind, window)}`),
       notes,
       file !== undefined && 'a running daemon applies changes to this file only after a reload',
       tried?.map(storeTestText),
