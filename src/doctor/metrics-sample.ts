@@ -39,7 +39,7 @@ export async function readMetricsSamples(cluster: ClusterConfig, view: ClusterVi
     if (askedAt === undefined || isDropped(member.error)) return [];
     const id = hex(member.id);
     try {
-      const page = await pages.read(askedAt, metricsParser(), { signal, member: { id, isSilent: status === undefined } });
+      const page = await pages.read(askedAt, metricsParser, { signal, member: { id, isSilent: status === undefined } });
       const { memberId: _, ...sample } = page.content;
       return [[id, { ...sample, ...timesOf(page) }]];
     } catch (error) {

@@ -44,7 +44,7 @@ export async function maintain(
   return withResources(request, context, prefetched, async (resources) => {
     const { cluster, access, record } = resources;
     const planned = await probeAndPlan(request, context, resources);
-    const { state: before, notes } = planned.observation;
+    const { state: before, notes, caveats } = planned.observation;
     // If only learners are configured, start again through the voters, because a learner cannot grant the lock.
     const voters = prefetched.access === undefined ? voterFallbackAccess(access, before.members) : undefined;
     if (voters !== undefined) return maintain(request, context, timing, { access: voters });
@@ -58,7 +58,14 @@ export async function maintain(
 
     const notices = isAutomatic(request.work) ? noticesOf(before, after, planned.policy) : [];
     const cost = request.work.kind === 'cut' ? { stepMs: stepMsOf(after) } : {};
-    return { ...result, last: lastDoneOf(record.current()), notices, quotaWarnings: quotaWarningsOf(after, planned.policy), ...cost };
+    return {
+      ...result,
+      last: lastDoneOf(record.current()),
+      notices,
+      caveats,
+      quotaWarnings: quotaWarningsOf(after, planned.policy),
+      ...cost,
+    };
   });
 }
 

@@ -8,6 +8,7 @@ import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { openMaintenanceClient, type MaintenanceClient } from '../etcd/kv/maintenance-client.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import { clusterOf } from '../store/stores.ts';
+import { caveatsOf } from './observe/caveats.ts';
 import { diskReader } from './observe/disks.ts';
 import { openObserver } from './observe/observer.ts';
 import { needsHistorySize } from './planner/free-pages.ts';
@@ -94,7 +95,8 @@ export async function withResources<T>(
       if (isCounted || mayKeepFreePages) live ??= countLiveData(access, state, isUrgent, inner);
       const backup = stored.backup?.clusterId === state.clusterId ? stored.backup : undefined;
       const details = { recentGrowth, fileBytesPerSecond, recorded, backup, backupsOff: !cluster.backup.enabled, live: await live };
-      return { notes: [...notes, ...stored.notes], state: withRecordSizes({ ...state, ...details }) };
+      const caveats = caveatsOf(state.members, cluster.maintenance.metrics.url);
+      return { notes: [...notes, ...stored.notes], caveats, state: withRecordSizes({ ...state, ...details }) };
     };
     try {
       resources = { cluster, access, maintenanceClient, record, probe, lock: undefined };

@@ -18,6 +18,7 @@ export interface MaintenanceReport {
   readonly plan: Plan;
   /** Whether the daemon runs maintenance automatically. */
   readonly enabled: boolean;
+  readonly window?: ClusterConfig['maintenance']['window'];
   /** The samples taken by a daemon on this host. */
   readonly samples: Samples;
   /** The members for which etcd's own fragmentation alert fires. */
@@ -52,7 +53,8 @@ export async function reportMaintenance(cluster: ClusterConfig, context: JobCont
     const fragmented = alertedMembers(observation.state, policy);
     const recovery = recoveryAdviceOf(observation.state, policyOf(cluster.maintenance, true));
     const disarmOnly = recovery.kind === 'command' ? recovery.disarmOnly : undefined;
-    return { observation, plan, enabled: cluster.maintenance.enabled, samples, fragmented, disarmOnly };
+    const { enabled, window } = cluster.maintenance;
+    return { observation, plan, enabled, window, samples, fragmented, disarmOnly };
   } catch (error) {
     context.signal.throwIfAborted();
     if (!isTimeUp(signal)) throw error;

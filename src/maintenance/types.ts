@@ -1,4 +1,5 @@
 /** Types shared across the maintenance code. The planner has its own types. */
+import type { Caveats } from './observe/caveats.ts';
 import type { Action, ClusterState, Growth, Notice, Plan, Quota, QuotaWarning, RevisionMark, Work } from './planner/types.ts';
 
 export interface MaintainRequest {
@@ -25,6 +26,7 @@ export interface Observation {
   readonly state: ClusterState;
   /** Warnings to show to the user. */
   readonly notes: readonly string[];
+  readonly caveats?: Caveats;
 }
 
 export interface ActionResult {
@@ -57,6 +59,8 @@ export interface RoundResult {
   /** The last maintenance of the cluster by any etcd-warden process. */
   readonly last?: LastDone;
   readonly notices?: readonly Notice[];
+  /** What the first probe of the round could not measure. */
+  readonly caveats?: Caveats | undefined;
   /** The warnings that hold after the round. */
   readonly quotaWarnings?: readonly QuotaWarning[];
   /** How long a compaction takes. Set only by the daemon's cuts, which must begin that much earlier. */

@@ -86,7 +86,7 @@ export async function makeRoom(
 ): Promise<StepNote[]> {
   return withMember(access, access.endpoints[0], async (client) => {
     const before = await client.status(signal);
-    const reported = await fetchQuota(before, openMetrics(access, cluster.maintenance.metrics), signal);
+    const { quota: reported } = await fetchQuota(before, openMetrics(access, cluster.maintenance.metrics), signal);
     const quota = reported ?? request.quota;
     if (!fillsQuota(before.dbSize, quota)) {
       // An alarm outlasts a raised quota. But if the quota is only assumed, the alarm may be right.

@@ -6,6 +6,7 @@ import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { maintain, policyOf, previewMaintenance } from '../../maintenance/maintain.ts';
+import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { noticeText } from '../../maintenance/obstacles.ts';
 import type { Plan, Policy, Refusal } from '../../maintenance/planner/types.ts';
 import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
@@ -19,7 +20,7 @@ import { pick } from '../output/json.ts';
 import { rulesTable } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import { render, type Text } from '../output/text.ts';
+import { labelled, render, type Text } from '../output/text.ts';
 import { withNextSteps } from '../next-steps.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -32,6 +33,8 @@ export interface MaintenanceJobs {
   preview(request: MaintainRequest, context: JobContext): Promise<{ readonly observation: Observation; readonly plan: Plan }>;
   maintain(request: MaintainRequest, context: JobContext): Promise<RoundResult>;
 }
+
+type MaintenanceResult = CommandResult & { readonly json: object };
 
 /** `--data-dir` is a configuration flag, which these commands only warn about. */
 type MaintenanceInvocation = Invocation<[typeof DRY_RUN, typeof YES, ['--data-dir <path>', string]]>;
@@ -98,9 +101,9 @@ export function dryRun(
   observation: Observation,
   plan: Plan,
   { yes, notices, recoveryHint }: { readonly yes: boolean; readonly notices: Text; readonly recoveryHint: Text },
-): CommandResult {
+): MaintenanceResult {
   const { cluster } = request;
-  const { state, notes } = observation;
+  const { state, caveats } = observation;
   const outcome =
     plan.cannotEndNospace === true ? 'refused' : plan.action !== undefined ? 'planned' : plan.complete ? 'nothing' : 'refused';
   const result = {
@@ -124,12 +127,14 @@ export function dryRun(
         quotaSource: member.quota.source,
         metricsError: member.gaugesError ?? null,
       })),
-      notes,
+      notes: [...observation.notes, ...caveatTexts(caveats)],
     },
     text: [
       recoveryHint,
       `cluster ${cluster} (${state.clusterId}): ${result}`,
       planText(observation, isIdleUnderNoSpace ? { ...plan, refusals: [] } : plan),
+      // The plan already says which metrics cannot be read.
+      caveats?.assumedQuota !== undefined && `note: ${caveats.assumedQuota}`,
       notices,
       rulesTable(plan.gates),
       !yes &&
@@ -214,9 +219,10 @@ function warningsOf(request: MaintainRequest, observation: Observation, { steps 
   return 'warning: NOSPACE remains active after these steps; `etcd-warden disarm --dry-run` shows the reason';
 }
 
-export function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): CommandResult {
+export function roundCommandResult(result: RoundResult, observation: Observation, recoveryHint: Text): MaintenanceResult {
   const { cluster, outcome, actions, plan, failure, notices = [] } = result;
   const code = failure?.code ?? 'failed';
+  const notes = caveatTexts(observation.caveats);
   return {
     exitCode:
       outcome === 'refused'
@@ -236,12 +242,13 @@ export function roundCommandResult(result: RoundResult, observation: Observation
       plan: planJson(plan, observation.state),
       failure,
       notices,
+      notes,
     },
     // The reasons why nothing is due assume a cluster that accepts writes.
     text:
       outcome === 'nothing' && recoveryHint !== undefined
-        ? [recoveryHint, `cluster ${cluster}: nothing was changed`]
-        : [roundText(result), notices.map(noticeText), recoveryHint],
+        ? [recoveryHint, `cluster ${cluster}: nothing was changed`, labelled('note', notes)]
+        : [roundText(result), notices.map(noticeText), labelled('note', notes), recoveryHint],
   };
 }
 

@@ -3,8 +3,10 @@ import { asError } from '../../errors.ts';
 import { maintain, previewMaintenance } from '../../maintenance/maintain.ts';
 import { obstaclesOf } from '../../maintenance/obstacles.ts';
 import type { Plan } from '../../maintenance/planner/types.ts';
+import { clusterOf } from '../../store/stores.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import type { DRY_RUN, TERMINATION_MESSAGE } from '../flags.ts';
+import { nextWindow, nextWindowText } from '../output/next-window.ts';
 import { printNote } from '../output/terminal.ts';
 import { chosenCluster } from '../selection.ts';
 import { writeTerminationMessage } from '../termination-message.ts';
@@ -24,14 +26,19 @@ export async function runScheduledMaintenance(
     const cluster = chosenCluster(loaded);
     const request: MaintainRequest = { cluster, work: { kind: 'routine' }, elected: false, manual: true, withoutDaemon: true };
     const { observation, plan } = await previewMaintenance(request, context);
-    if (options.dryRun === true)
-      return dryRun(request, observation, completeIfDeferred(plan), { yes: true, notices: undefined, recoveryHint: undefined });
+    const window = nextWindow(clusterOf(loaded.config, cluster).maintenance.window, observation.state.nowMs);
+    const windowText = window && nextWindowText('maintenance', window);
+    if (options.dryRun === true) {
+      const planned = dryRun(request, observation, completeIfDeferred(plan), { yes: true, notices: windowText, recoveryHint: undefined });
+      return { ...planned, json: { ...planned.json, window } };
+    }
     const round = await maintain(request, context);
     const isDeferred = round.outcome === 'refused' && completeIfDeferred(round.plan).complete;
     const outcome = isDeferred ? (round.actions.length > 0 ? 'done' : 'nothing') : round.outcome;
     if (round.failure !== undefined) await reportFailure([round.failure.message]);
     else if (outcome === 'refused') await reportFailure(obstaclesOf(round.plan).map(({ rule, message }) => `${rule}: ${message}`));
-    return roundCommandResult({ ...round, outcome }, observation, undefined);
+    const result = roundCommandResult({ ...round, outcome }, observation, undefined);
+    return { ...result, json: { ...result.json, window }, text: [result.text, windowText] };
   } catch (error) {
     await reportFailure(asError(error));
     throw error;

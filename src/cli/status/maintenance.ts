@@ -6,7 +6,8 @@ import { FRAGMENTATION_ALERT } from '../../maintenance/planner/fragmentation-ale
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { actionText, planJson, refusalsText, actionJson } from '../maintenance/plan.ts';
-import type { Text } from '../output/text.ts';
+import { nextWindow, nextWindowText } from '../output/next-window.ts';
+import { labelled, type Text } from '../output/text.ts';
 import { nullable } from '../../util/values.ts';
 
 /** These rules mean that no action is needed, so `nothing is due` is sufficient. */
@@ -24,6 +25,7 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, forecast
   const { observation, plan, enabled } = maintenance;
   const { state } = observation;
   const { failure } = state.past;
+  const window = nextWindow(maintenance.window, nowMs);
   const steps = plan.steps.map(({ action }) => actionText(action, state)).join(', then ');
   const next =
     plan.action === undefined
@@ -37,9 +39,11 @@ export function maintenanceText(maintenance: MaintenanceReport | Error, forecast
       'not now',
     ),
     plan.againMs !== undefined && plan.action === undefined && !plan.complete && `next attempt: in ${duration(plan.againMs - nowMs)}`,
+    window && nextWindowText('maintenance', window),
     failure !== undefined && `the last round failed ${duration(nowMs - failure.atMs)} ago (${failure.rule}): ${failure.reason}`,
     fragmentationText(maintenance),
     forecastText(forecast, nowMs),
+    labelled('note', observation.caveats?.metricsUrl ?? []),
   ];
 }
 
@@ -106,6 +110,7 @@ export function maintenanceJson(maintenance: MaintenanceReport | Error, forecast
     steps,
     refusals,
     again,
+    window: nextWindow(maintenance.window, state.nowMs),
     fragmented,
     revision: state.revision,
     compactRevision: state.compactRevision,

@@ -2,6 +2,7 @@
 import { backupShortcomingsOf, pruneShortcomingsOf } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { type ErrorCode, errorDetails, ERRORS, explained } from '../../errors.ts';
+import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { noticeText, obstaclesOf } from '../../maintenance/obstacles.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
@@ -95,7 +96,8 @@ function evaluateMaintenance(jobs: JobResults): Verdict {
   const actions = roundsOf(jobs).flatMap((each) => each.actions);
   const messages = [...actions.map(({ message }) => message), ...maintenanceNoticesOf(jobs).map(noticeText)];
   if (obstacles.length > 0) return { outcome: 'refused', code: 'maintenance-failed', messages: [...obstacles, ...messages] };
-  return done(messages);
+  const caveats = caveatTexts(round.caveats).map((text) => `note: ${text}`);
+  return { ...done(messages), messages: [...messages, ...caveats] };
 }
 
 /** Returns the first notice of each kind, because that round measured the growth. Only the last round knows the final size. */

@@ -79,6 +79,13 @@ describe('the status page model', () => {
     ]);
   });
 
+  test('marks a quota that is only assumed', () => {
+    const view = clusterViewOf([memberView(1n)], { leader: 1n });
+    const members = [{ status: view.members[0]!.status!, quota: { bytes: 2 * 1024 ** 3, source: 'default' as const } }];
+    const { etcd } = model([clusterStatus(NOW, { observation: { view, members, alarms: [], crossings: [] } })]).clusters[0]!;
+    expect(etcd?.quota?.isAssumed).toBe(true);
+  });
+
   test('is not red before the stores were listed', () => {
     const starting = clusterStatus(undefined, { inventory: undefined });
     expect(model([starting]).clusters[0]).toMatchObject({ listing: true, verdict: 'unknown', findings: [] });

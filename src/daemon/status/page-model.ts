@@ -161,8 +161,8 @@ function storesOf(inventory: BackupInventory | undefined): PageStore[] {
 function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEtcd | undefined {
   if (observation === undefined) return undefined;
   const { view, members } = observation;
-  const limited = members.flatMap(({ status, quota: { bytes } }) =>
-    bytes === undefined || bytes <= 0 ? [] : [{ id: hex(status.memberId), usedBytes: status.dbSize, bytes }],
+  const limited = members.flatMap(({ status, quota: { bytes, source } }) =>
+    bytes === undefined || bytes <= 0 ? [] : [{ id: hex(status.memberId), usedBytes: status.dbSize, bytes, source }],
   );
   const nearest = limited.toSorted((a, b) => b.usedBytes / b.bytes - a.usedBytes / a.bytes)[0];
   const largest = Math.max(0, ...members.map(({ status }) => status.dbSize));
@@ -191,7 +191,12 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
     quota:
       members.length === 0
         ? undefined
-        : { usedBytes: nearest?.usedBytes ?? largest, bytes: nearest?.bytes, reachedMs: forecast?.reachedMs },
+        : {
+            usedBytes: nearest?.usedBytes ?? largest,
+            bytes: nearest?.bytes,
+            ...(nearest?.source === 'default' && { isAssumed: true }),
+            reachedMs: forecast?.reachedMs,
+          },
     leaderChanges: leaderChanges.day,
   };
 }

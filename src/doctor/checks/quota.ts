@@ -3,6 +3,7 @@ import { ASSUMED_OWNER } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { asError } from '../../errors.ts';
+import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { quotaForecastOf, type MaintenanceReport } from '../../maintenance/status.ts';
 import type { Step } from '../../step.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';
@@ -41,7 +42,11 @@ async function run(checkContext: CheckContext): Promise<CheckReport> {
   const allFacts = { ...known, writer: isInDanger ? await describeLargestWriter(checkContext, state) : undefined };
   const findings = await Promise.all(evaluateQuota(allFacts).map((finding) => withSteps(finding, checkContext)));
   const warnings = (facts.warnings ?? []).map(warningFinding);
-  return reportOf('quota', { measured: measuredText(allFacts, by), findings: [...findings, ...warnings], gaps: gapsOf(allFacts) });
+  const gaps = gapsOf(allFacts);
+  // A gap fails `doctor --strict`, so an assumed quota is one only if the database is near it.
+  const caveats = gaps.length > 0 ? [] : caveatTexts(report.observation.caveats);
+  const measured = [measuredText(allFacts, by), ...caveats].join('; ');
+  return reportOf('quota', { measured, findings: [...findings, ...warnings], gaps });
 }
 
 async function describeLargestWriter(checkContext: CheckContext, { live, nowMs }: QuotaFacts['state']): Promise<string | undefined> {

@@ -5,6 +5,31 @@ import { parseEndpoint } from '../transport/endpoint.ts';
 import { TlsMaterial } from '../transport/tls.ts';
 import type { ClusterAccess, MetricsAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
+import { fetchMetricsPage, type MetricsPage, type MetricsParser } from './metrics-page.ts';
+
+/**
+ * Fetches the metrics at a URL. One without a path, as in etcd's --listen-metrics-urls, is tried as it is, because a
+ * proxy may serve them there, and then with `/metrics`.
+ */
+export async function fetchMetrics<T>(
+  url: URL,
+  tls: TlsMaterial,
+  createParser: () => MetricsParser<T>,
+  signal: AbortSignal,
+): Promise<MetricsPage<T>> {
+  try {
+    return await fetchMetricsPage(url, tls, createParser(), signal);
+  } catch (error) {
+    const hasResponded = error instanceof WardenError && error.code === 'etcd-failed';
+    if (!hasResponded || url.pathname !== '/') throw error;
+    return fetchMetricsPage(new URL(`/metrics${url.search}`, url), tls, createParser(), signal);
+  }
+}
+
+/** @param whose the members whose metrics were needed */
+export function metricsUrlFailureText(template: string, whose: string, reason: string): string {
+  return `maintenance.metricsUrl (${template}) does not work for ${whose}: ${reason}`;
+}
 
 /**
  * @param template `{host}` stands for the member's host. If undefined, the client address is used.

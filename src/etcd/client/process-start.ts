@@ -1,6 +1,6 @@
 import type { ClusterAccess } from '../types.ts';
-import { metricsTls, metricsUrl } from './metrics-address.ts';
-import { createMetricsParser, fetchMetricsPage } from './metrics-page.ts';
+import { fetchMetrics, metricsTls, metricsUrl } from './metrics-address.ts';
+import { createMetricsParser, type MetricsParser } from './metrics-page.ts';
 
 interface ProcessStart {
   /** In Unix milliseconds, by the member's clock. */
@@ -11,17 +11,20 @@ interface ProcessStart {
 
 /** Reads when a member's process started. Returns undefined if its metrics cannot be read. */
 export async function fetchProcessStart(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<ProcessStart | undefined> {
-  let startedSeconds: number | undefined;
-  const parser = createMetricsParser({
-    wanted: /^process_start_time_seconds /,
-    series: (_name, _labels, value) => void (startedSeconds = value),
-    end: () => startedSeconds,
-  });
   try {
     const { metrics = {} } = access;
-    const { content, date } = await fetchMetricsPage(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), parser, signal);
+    const { content, date } = await fetchMetrics(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), startParser, signal);
     return { startedMs: Math.round(content * 1000), date };
   } catch {
     return undefined;
   }
+}
+
+function startParser(): MetricsParser<number> {
+  let startedSeconds: number | undefined;
+  return createMetricsParser({
+    wanted: /^process_start_time_seconds /,
+    series: (_name, _labels, value) => void (startedSeconds = value),
+    end: () => startedSeconds,
+  });
 }

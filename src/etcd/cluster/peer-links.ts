@@ -1,8 +1,9 @@
 /** Reads from the metrics of members which peers they are connected to. This covers members that this host cannot reach. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { asError } from '../../errors.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { metricsTls, metricsUrl } from '../client/metrics-address.ts';
-import { createMetricsParser, fetchMetricsPage, type MetricsParser } from '../client/metrics-page.ts';
+import { fetchMetrics, metricsTls, metricsUrl } from '../client/metrics-address.ts';
+import { createMetricsParser, type MetricsParser } from '../client/metrics-page.ts';
 import type { ClusterAccess } from '../types.ts';
 import type { PeerLinks } from './presence.ts';
 
@@ -21,18 +22,18 @@ interface Reading extends PeerLinks {
  * A connection to a host that is powered off can count as active for minutes. So a leader's links count only if
  * responses to its heartbeats arrive. Followers exchange no messages with each other.
  * @param absent the members in question
- * @returns the links of the endpoints whose metrics can be read; never rejects
+ * @returns the links of the endpoints whose metrics can be read, and why the others cannot; never rejects
  */
 export async function fetchPeerLinks(
   access: ClusterAccess,
   endpoints: readonly string[],
   { absent, signal }: { readonly absent: readonly bigint[]; readonly signal: AbortSignal | undefined },
-): Promise<PeerLinks[]> {
+): Promise<{ readonly links: PeerLinks[]; readonly errors: string[] }> {
   const { metrics = {} } = access;
   const read = (endpoint: string): Promise<Reading> =>
     withTimeout(TIMEOUT_MS, signal, async (deadline) => {
       const url = metricsUrl(endpoint, metrics.url);
-      return (await fetchMetricsPage(url, metricsTls(access, metrics), linksParser(), deadline)).content;
+      return (await fetchMetrics(url, metricsTls(access, metrics), linksParser, deadline)).content;
     });
   async function fetchLinks(endpoint: string): Promise<PeerLinks[]> {
     const first = await read(endpoint);
@@ -47,7 +48,11 @@ export async function fetchPeerLinks(
       if (!isUndecided || count === MAX_REREADINGS) return [{ ...last, connected }];
     }
   }
-  return (await Promise.all(endpoints.map((endpoint) => fetchLinks(endpoint).catch(() => [])))).flat();
+  const results = await Promise.allSettled(endpoints.map(fetchLinks));
+  return {
+    links: results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])),
+    errors: results.flatMap((result) => (result.status === 'rejected' ? asError(result.reason).message : [])),
+  };
 }
 
 /** A peer that has not connected since the member started has no series (rafthttp/peer_status.go). */

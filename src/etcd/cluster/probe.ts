@@ -15,6 +15,7 @@ import { fetchMemberListFromDatabase } from './database-member-list.ts';
 import { isListening } from './address-probes.ts';
 import { isBriefHang, isDropped, isHang, isMajorityDown, presenceOf, REACH_HINT } from './presence.ts';
 import { selectCluster, distinctMembers, type Identity, combineEndpointErrors } from './cluster-selection.ts';
+import { metricsUrlFailureText } from '../client/metrics-address.ts';
 import { isProxyList, MemberClient } from '../client/member-client.ts';
 import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clusters.ts';
 import { hasLeader, isVoter, leaderOf, onlyLearnersNote, partitionedIn } from './quorum.ts';
@@ -217,9 +218,14 @@ class ClusterProbe {
     const { signal } = this.#options;
     const { fetchPeerLinks } = await import('./peer-links.ts');
     const endpoints = [...new Set(members.flatMap(({ endpoint }) => endpoint ?? []))];
-    const links = await fetchPeerLinks(this.#access, endpoints, { absent: absent.map(({ id }) => id), signal });
+    const { links, errors } = await fetchPeerLinks(this.#access, endpoints, { absent: absent.map(({ id }) => id), signal });
     const facts = { members, quorum: this.#quorumOf(members), links, waitedMs };
-    return new Map(absent.map((member) => [member.id, presenceOf(member, facts)]));
+    const presences = new Map(absent.map((member) => [member.id, presenceOf(member, facts)]));
+    const template = this.#access.metrics?.url;
+    const wereMetricsNeeded = links.length === 0 && [...presences.values()].includes('unknown');
+    if (wereMetricsNeeded && template !== undefined && errors[0] !== undefined)
+      this.#notes.push(metricsUrlFailureText(template, 'the members that respond', errors[0]));
+    return presences;
   }
 
   /**

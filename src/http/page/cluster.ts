@@ -61,7 +61,7 @@ function keyFacts(cluster: PageCluster, nowMs: number): Html {
   const share = etcd?.quota?.bytes === undefined ? undefined : etcd.quota.usedBytes / etcd.quota.bytes;
   return html`<ul class="key">
     <li>${newestMs === undefined ? noBackupText(cluster, nowMs) : html`backup ${ago(newestMs, nowMs)}`}</li>
-    ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of quota</li>`}
+    ${oldestMs !== undefined && html`<li>history: ${formatSpan(nowMs - oldestMs)}</li>`}${share !== undefined && html`<li>${percent(share)} of ${etcd?.quota?.isAssumed === true ? 'assumed quota' : 'quota'}</li>`}
   </ul>`;
 }
 

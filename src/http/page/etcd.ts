@@ -40,7 +40,7 @@ function memberTable(members: readonly PageMember[]): Html {
   </table>`;
 }
 
-export function quotaSection({ usedBytes, bytes, reachedMs }: NonNullable<PageEtcd['quota']>, nowMs: number): Html {
+export function quotaSection({ usedBytes, bytes, isAssumed, reachedMs }: NonNullable<PageEtcd['quota']>, nowMs: number): Html {
   if (bytes === undefined)
     return html`<section>
       <h4>Database size</h4>
@@ -52,12 +52,14 @@ export function quotaSection({ usedBytes, bytes, reachedMs }: NonNullable<PageEt
   const forecast =
     reachedMs !== undefined &&
     html`<p class="note">Full in ${formatSpan(reachedMs - nowMs)} at the current growth rate: ${exactly(reachedMs)}.</p>`;
+  const assumption =
+    isAssumed === true && html`<p class="note">The quota is assumed, because etcd does not report it. Set maintenance.quota.</p>`;
   return html`<section class="quota">
     <h4>Database size</h4>
     <p><strong>${percent(share)}</strong> of the quota used: ${formatBytes(usedBytes)} of ${formatBytes(bytes)}</p>
     <svg class="bar" viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true">
       <rect width="100" height="1" />
       <rect class="${verdict}" width="${filled}" height="1" /></svg
-    >${forecast}
+    >${assumption}${forecast}
   </section>`;
 }

@@ -92,7 +92,14 @@ export interface PageEtcd {
   readonly quorum: boolean | undefined;
   readonly members: readonly PageMember[];
   /** The values of the member that is closest to its quota. */
-  readonly quota: { readonly usedBytes: number; readonly bytes: number | undefined; readonly reachedMs: number | undefined } | undefined;
+  readonly quota:
+    | {
+        readonly usedBytes: number;
+        readonly bytes: number | undefined;
+        readonly isAssumed?: boolean;
+        readonly reachedMs: number | undefined;
+      }
+    | undefined;
   /** The number of leader changes in the last day. */
   readonly leaderChanges: number;
 }

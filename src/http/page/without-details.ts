@@ -88,7 +88,12 @@ function publicCluster({
     })),
     etcd: etcd && {
       quorum: etcd.quorum,
-      quota: etcd.quota && { usedBytes: etcd.quota.usedBytes, bytes: etcd.quota.bytes, reachedMs: etcd.quota.reachedMs },
+      quota: etcd.quota && {
+        usedBytes: etcd.quota.usedBytes,
+        bytes: etcd.quota.bytes,
+        ...(etcd.quota.isAssumed === true && { isAssumed: true }),
+        reachedMs: etcd.quota.reachedMs,
+      },
       leaderChanges: etcd.leaderChanges,
       // Only the member count remains.
       members: etcd.members.map(({ role }) => ({

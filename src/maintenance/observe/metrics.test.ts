@@ -102,7 +102,7 @@ describe("fetching a member's metrics", () => {
     }
   });
 
-  async function serve(listener: RequestListener): Promise<{ endpoint: string; reader: MetricsReader }> {
+  async function serve(listener: RequestListener, path?: string): Promise<{ endpoint: string; reader: MetricsReader }> {
     const server = createServer(listener);
     servers.push(server);
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -117,7 +117,8 @@ describe("fetching a member's metrics", () => {
       streamIdleTimeoutMs: 10_000,
       discover: false,
     };
-    return { endpoint, reader: openMetrics(access, { url: undefined, caFile: undefined, certFile: undefined, keyFile: undefined }) };
+    const url = path === undefined ? undefined : `${endpoint}${path}`;
+    return { endpoint, reader: openMetrics(access, { url, caFile: undefined, certFile: undefined, keyFile: undefined }) };
   }
 
   test('sends no credentials', async () => {
@@ -133,6 +134,30 @@ describe("fetching a member's metrics", () => {
       connection: 'close',
       host: endpoint.replace('http://', ''),
     });
+  });
+
+  test.each([
+    ['', '/metrics', ['/', '/metrics']],
+    ['/', '/metrics', ['/', '/metrics']],
+    ['', '/', ['/']],
+  ])('a URL with the path "%s" finds the metrics at %s', async (path, served, expected) => {
+    const requested: unknown[] = [];
+    const { endpoint, reader } = await serve(({ url }, response) => {
+      requested.push(url);
+      response.writeHead(url === served ? 200 : 404).end(PAGE);
+    }, path);
+    expect(await reader.read(endpoint)).toEqual(READING);
+    expect(requested).toEqual(expected);
+  });
+
+  test('an index page at the root does not hide /metrics', async () => {
+    const { endpoint, reader } = await serve(({ url }, response) => response.end(url === '/' ? '<html>' : PAGE), '');
+    expect(await reader.read(endpoint)).toEqual(READING);
+  });
+
+  test('a URL with a path is tried only as it is', async () => {
+    const { endpoint, reader } = await serve(({ url }, response) => response.writeHead(url === '/metrics' ? 200 : 404).end(PAGE), '/stats');
+    await expect(reader.read(endpoint)).rejects.toMatchObject({ message: `${endpoint}/stats responded with 404 Not Found` });
   });
 
   test('does not follow redirects', async () => {

@@ -3,8 +3,8 @@ import { status as Code } from '@grpc/grpc-js';
 import type { MaintenanceConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { explainCall } from '../../etcd/client/call-errors.ts';
-import { metricsTls, metricsUrl } from '../../etcd/client/metrics-address.ts';
-import { type MetricsPage, type MetricsParser, fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
+import { fetchMetrics, metricsTls, metricsUrl } from '../../etcd/client/metrics-address.ts';
+import type { MetricsPage, MetricsParser } from '../../etcd/client/metrics-page.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { metricsParser, type MetricsReading } from './metrics-parser.ts';
@@ -35,24 +35,28 @@ export interface PageReader {
   /** Like `MetricsReader.read`, but for other series. */
   read<T extends { readonly memberId?: string | undefined }>(
     endpoint: string,
-    parser: MetricsParser<T>,
+    createParser: () => MetricsParser<T>,
     options?: MetricsOptions,
   ): Promise<MetricsPage<T>>;
 }
 
 export function openMetrics(access: ClusterAccess, config: MaintenanceConfig['metrics']): MetricsReader {
   const pages = openPages(access, config);
-  return { read: async (endpoint, options) => (await pages.read(endpoint, metricsParser(), options)).content };
+  return { read: async (endpoint, options) => (await pages.read(endpoint, metricsParser, options)).content };
 }
 
 export function openPages(access: ClusterAccess, config: MaintenanceConfig['metrics']): PageReader {
   const tls = metricsTls(access, config);
   return {
-    async read(endpoint, parser, { signal, member, timeoutMs = member?.isSilent === true ? access.requestTimeoutMs : TIMEOUT_MS } = {}) {
+    async read(
+      endpoint,
+      createParser,
+      { signal, member, timeoutMs = member?.isSilent === true ? access.requestTimeoutMs : TIMEOUT_MS } = {},
+    ) {
       const url = metricsUrl(endpoint, config.url);
       const limited = abortAfter(timeoutMs, signal);
       try {
-        const page = await fetchMetricsPage(url, tls, parser, limited);
+        const page = await fetchMetrics(url, tls, createParser, limited);
         const { memberId } = page.content;
         // The address may be a load balancer, or `maintenance.metricsUrl` may lack {host}.
         if (member !== undefined && memberId !== undefined && memberId !== member.id)

@@ -1,5 +1,6 @@
 /** Checks that restored members will accept writes. etcd raises NOSPACE only when it rejects the first one. */
 import type { MaintenanceConfig } from '../../config/types.ts';
+import { asError } from '../../errors.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
@@ -16,11 +17,10 @@ export async function checkQuotas(
   signal: AbortSignal,
 ): Promise<RestoredCheck> {
   const metrics = openMetrics(access, config);
-  const found = await Promise.all(compared.members.map((member) => findExcess(member, access, metrics, signal)));
+  const checks = await Promise.all(compared.members.map((member) => checkMember(member, access, metrics, signal)));
   signal.throwIfAborted();
-  const silent = compared.members.filter((_, index) => found[index] === 'silent');
-  const notes = [...compared.notes, ...silent.map(({ name }) => `the quota of ${name} was not checked, because it has stopped responding`)];
-  const excesses = found.filter((excess) => typeof excess === 'object');
+  const notes = [...compared.notes, ...checks.flatMap(({ note }) => note ?? [])];
+  const excesses = checks.flatMap(({ excess }) => excess ?? []);
   if (excesses.length === 0) return { ...compared, notes };
 
   const isDataRight = compared.outcome === 'restored' || compared.outcome === 'agreed';
@@ -39,18 +39,19 @@ interface Excess {
   readonly hasAlarm: boolean;
 }
 
-async function findExcess(
+async function checkMember(
   { name, endpoint }: RestoredMember,
   access: ClusterAccess,
   metrics: MetricsReader,
   signal: AbortSignal,
-): Promise<Excess | 'silent' | undefined> {
-  if (endpoint === undefined) return undefined;
+): Promise<{ readonly excess?: Excess; readonly note?: string }> {
+  if (endpoint === undefined) return {};
   const status = await withMember(access, endpoint, (client) => client.status(signal)).catch(() => undefined);
-  if (status === undefined) return 'silent';
-  const quota = await fetchQuota(status, metrics, signal);
-  if (quota === undefined || status.dbSize < quota) return undefined;
-  return { name, dbSize: status.dbSize, quota, hasAlarm: status.alarms.some(({ type }) => type === 'NOSPACE') };
+  if (status === undefined) return { note: `the quota of ${name} was not checked, because it has stopped responding` };
+  const { quota, error = 'they do not show it' } = await fetchQuota(status, metrics, signal);
+  if (quota === undefined) return { note: `the quota of ${name} was not checked, because only its metrics report it: ${error}` };
+  if (status.dbSize < quota) return {};
+  return { excess: { name, dbSize: status.dbSize, quota, hasAlarm: status.alarms.some(({ type }) => type === 'NOSPACE') } };
 }
 
 function describeExcesses(excesses: readonly Excess[]): string {
@@ -62,10 +63,20 @@ function describeExcesses(excesses: readonly Excess[]): string {
   return `${cause}: restart etcd there with a quota-backend-bytes of ${sufficientQuotaOf(bytes)} or more${disarm}`;
 }
 
-/** @returns undefined if neither the status nor the metrics of the member report its quota */
-export async function fetchQuota(status: MemberStatus, metrics: MetricsReader, signal: AbortSignal): Promise<number | undefined> {
-  if (status.dbSizeQuota !== undefined) return quotaBytesOf(status.dbSizeQuota);
+interface ReportedQuota {
+  /** Undefined if neither the status nor the metrics of the member report it. */
+  readonly quota: number | undefined;
+  /** Why the metrics cannot be read. */
+  readonly error?: string;
+}
+
+export async function fetchQuota(status: MemberStatus, metrics: MetricsReader, signal: AbortSignal): Promise<ReportedQuota> {
+  if (status.dbSizeQuota !== undefined) return { quota: quotaBytesOf(status.dbSizeQuota) };
   const member = { id: hex(status.memberId), isSilent: false };
-  const reading = await metrics.read(status.endpoint, { signal, member }).catch(() => undefined);
-  return reading?.quotaBytes === undefined ? undefined : quotaBytesOf(reading.quotaBytes);
+  try {
+    const { quotaBytes } = await metrics.read(status.endpoint, { signal, member });
+    return { quota: quotaBytes === undefined ? undefined : quotaBytesOf(quotaBytes) };
+  } catch (error) {
+    return { quota: undefined, error: asError(error).message };
+  }
 }

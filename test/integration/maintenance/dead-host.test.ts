@@ -57,6 +57,7 @@ describe('under NOSPACE', () => {
     const round = await subject.maintain(ROUTINE);
     expectOutcome(round, 'refused');
     expect(round.plan.refusals).toContainEqual(expect.objectContaining({ rule: 'member-down', member: follower.name }));
+    expect(round.caveats?.metricsUrl[0]).toContain(`maintenance.metricsUrl (${follower.metrics}/metrics) does not work`);
   });
 
   test('--degraded refuses while a member accepts connections and may be defragmenting', async () => {
