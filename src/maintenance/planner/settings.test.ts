@@ -173,8 +173,8 @@ describe('for generated settings', () => {
     { compactRevision: 50_000n },
     { compactRevision: 0n, alarms },
     { compactRevision: 50_000n, alarms, past: { ...EMPTY_PAST, disarmedMs: NOW_MS - MINUTE_MS } },
-    // The round has defragmented the members in vain.
-    { compactRevision: 0n, alarms, past: defragmentedTo(100, 0) },
+    // The members were just defragmented in vain.
+    { compactRevision: 0n, alarms, past: defragmentedTo(100, 1) },
   ];
   const fills = [30, 60, 85, 96, 100].flatMap((file) => [0.2, 0.6, 1].map((inUse) => sized(file, file * inUse)));
   const maintainedByDefault = [1, 3]

@@ -8,12 +8,11 @@ import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const ASSUMED = /the quota of m1 is assumed to be etcd's default of 2\.00 GiB.*set maintenance\.quota \(--quota\)/;
-const QUOTA_CHECK = ['doctor', '--check', 'quota', '--strict'];
 
 const directory = temporaryDirectory('maintenance-settings');
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await startCluster({ minor: '3.5', quotaBackendBytes: 24 << 20, proxies: true });
+  cluster = await startCluster({ minor: '3.5', quotaBackendBytes: 16 << 20, proxies: true });
 });
 afterEach(() => {
   cluster.proxyOf(cluster.members[0]!).heal();
@@ -32,18 +31,19 @@ async function run(...args: readonly string[]): Promise<{ code: number; text: st
 test('commands say that the quota is assumed, and still succeed', async () => {
   expect((await run('maintain')).text).not.toContain('assumed');
   cluster.proxyOf(cluster.members[0]!).closeMetrics();
-  for (const args of [['maintain'], ['maintain', '--dry-run'], ['defrag'], ['disarm'], QUOTA_CHECK, ['run', '--once', '--no-backups']])
+  for (const args of [['maintain'], ['maintain', '--dry-run'], ['defrag'], ['run', '--once', '--no-backups']])
     expect({ args, ...(await run(...args)) }).toEqual({ args, code: 0, text: expect.stringMatching(ASSUMED) });
-  expect((await run('maintain', '--quota', '24MiB')).text).not.toContain('assumed');
+  expect((await run('doctor')).text).toMatch(/ ok quota: m1 uses 0 % of an assumed quota of 2\.00 GiB; .*?set maintenance\.quota/);
+  expect((await run('maintain', '--quota', '16MiB')).text).not.toContain('assumed');
 });
 
 test('a metrics URL without a path works, and one that does not work is reported', async () => {
   cluster.proxyOf(cluster.members[0]!).closeMetrics();
   const { metrics } = cluster.members[0]!;
-  const found = await run(...QUOTA_CHECK, '--metrics-url', metrics);
-  expect(found.text).toContain('of its quota of 24.0 MiB');
+  const found = await run('status', '--metrics-url', metrics);
+  expect(found.text).toContain("quota: from the members' metrics");
   expect(found.text).not.toContain('metricsUrl');
-  for (const args of [['maintain'], ['defrag'], ['status'], QUOTA_CHECK])
+  for (const args of [['maintain'], ['defrag'], ['status']])
     expect((await run(...args, '--metrics-url', `${metrics}/missing`)).text).toContain(
       `maintenance.metricsUrl (${metrics}/missing) does not work for m1: ${metrics}/missing responded with 404`,
     );
@@ -69,7 +69,7 @@ test('prune names the zone in which it counts days, and keeps its reasons in JSO
 });
 
 test('a quotaShare below the live data neither blocks the NOSPACE recovery nor repeats the defragmentation', async () => {
-  await cluster.fill({ keys: 1_000, valueBytes: 10_000, compressible: false, prefix: '/live/' });
+  await cluster.fill({ keys: 500, valueBytes: 10_000, compressible: false, prefix: '/live/' });
   await exhaustByHistory(cluster);
   const maintain = ['maintain', '--quota-share', '30', '--min-gain', '0', '--defrag-cooldown', '0s'];
   expect((await run('status', '--quota-share', '30')).text).toContain('defrag --all --yes --no-coordinate');
