@@ -1,4 +1,5 @@
 /** Writes deploy/grafana/etcd-warden.json, which shows the state of backups and of etcd on one page. */
+import { maxOverActiveDaemons } from './alerts-backups.ts';
 
 export interface Panel {
   readonly title: string;
@@ -14,8 +15,22 @@ export interface Panel {
 const CLUSTER = 'cluster=~"$cluster"';
 const JOB = 'job=~"$job"';
 
+const BACKUP_AGE = `time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{${CLUSTER},store=""})`;
+const MAX_AGE = `max by (cluster) (etcd_warden_backup_max_age_seconds{${CLUSTER}})`;
+const SERIOUS = maxOverActiveDaemons(`etcd_warden_finding{${CLUSTER},verdict="bad"}`, 'cluster, code');
+
+function members(filter: string): string {
+  return `max by (cluster) (etcd_warden_etcd_members{${CLUSTER}${filter}})`;
+}
+
+/** If no daemon reaches a member, the unknown ones count too. Up to 1.8.0, a daemon then counts none. */
+const UNREACHED_CLUSTER = `clamp_min(${members('')}, 1) and ${members(',state="reachable"')} == 0`;
+
 /** Widths are in 24ths of the page, and heights are in Grafana grid units. */
-const SIZES = { stat: { w: 6, h: 5 }, timeseries: { w: 12, h: 8 } };
+const SIZES = { stat: { w: 4, h: 5 }, timeseries: { w: 12, h: 8 } };
+
+/** Grafana would show a missing value in the color of a good one. */
+const NO_DATA = { type: 'special', options: { match: 'null+nan', result: { text: 'No data', color: 'orange' } } };
 
 function stat(title: string, unit: string, red: number, query: string): Panel {
   return { title, type: 'stat', unit, red, queries: { '{{cluster}}': query } };
@@ -30,15 +45,13 @@ function p99(histogram: string): string {
 }
 
 export const PANELS: readonly Panel[] = [
-  stat(
-    'Age of the newest backup',
-    's',
-    7_200,
-    `time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{${CLUSTER},store=""})`,
-  ),
+  // The limit depends on the schedule, so only the share has a threshold.
+  { title: 'Age of the newest backup', type: 'stat', unit: 's', queries: { '{{cluster}}': BACKUP_AGE } },
+  stat('Age as a share of its limit', 'percentunit', 1, `(${BACKUP_AGE}) / ${MAX_AGE} or ${MAX_AGE} * Inf`),
   stat('Failed backups since the last success', 'none', 1, `max by (cluster) (etcd_warden_backup_consecutive_failures{${CLUSTER}})`),
   stat('Quota usage', 'percentunit', 0.8, `max by (cluster) (etcd_warden_etcd_quota_share{${CLUSTER}})`),
-  stat('Unreachable members', 'none', 1, `max by (cluster) (etcd_warden_etcd_members{${CLUSTER},state="unreachable"})`),
+  stat('Unreachable members', 'none', 1, `${UNREACHED_CLUSTER} or ${members(',state="unreachable"')}`),
+  stat('Serious findings', 'none', 1, `count by (cluster) (${SERIOUS}) or 0 * max by (cluster) (etcd_warden_leader{${CLUSTER}})`),
   graph('Backups per hour by outcome', 'none', {
     '{{cluster}} {{outcome}}': `sum by (cluster, outcome) (increase(etcd_warden_backups_total{${CLUSTER}}[1h]))`,
   }),
@@ -64,14 +77,21 @@ export function dashboardJson(): string {
     if (x + w > 24) [x, y] = [0, y + height];
     const gridPos = { x, y, w, h };
     [x, height] = [x + w, h];
-    const steps = [{ color: 'green', value: null }, ...(red === undefined ? [] : [{ color: 'red', value: red }])];
+    const steps =
+      red === undefined
+        ? [{ color: 'text', value: null }]
+        : [
+            { color: 'green', value: null },
+            { color: 'red', value: red },
+          ];
+    const mappings = type === 'stat' ? [NO_DATA] : [];
     return {
       id: index + 1,
       title,
       type,
       gridPos,
       datasource,
-      fieldConfig: { defaults: { unit, min: 0, thresholds: { mode: 'absolute', steps } }, overrides: [] },
+      fieldConfig: { defaults: { unit, min: 0, mappings, thresholds: { mode: 'absolute', steps } }, overrides: [] },
       targets: Object.entries(queries).map(([legendFormat, expr], query) => ({
         refId: String.fromCharCode(65 + query),
         expr,

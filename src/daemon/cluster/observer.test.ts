@@ -65,6 +65,21 @@ describe('the cluster observer', () => {
     return { it, clock, lines, signals, samples, metric, look: (sample?: boolean) => it.probe(sample) };
   }
 
+  test.each([
+    ['are down', new WardenError('no-quorum', 'no leader'), { unreachable: 3, unknown: 0 }],
+    ['reject this host', new WardenError('login-failed', 'wrong password'), { unreachable: 0, unknown: 3 }],
+  ])('still counts the members when all %s', async (_, error, { unreachable, unknown }) => {
+    const views = [view(member(1), member(2), member(3))];
+    const { look: probe, metric } = createObserver(() => (views.length > 0 ? Promise.resolve(views.pop()!) : Promise.reject(error)));
+    await probe();
+    await probe();
+    expect(await metric('etcd_warden_etcd_members')).toEqual([
+      'etcd_warden_etcd_members{cluster="prod",state="reachable"} 0',
+      `etcd_warden_etcd_members{cluster="prod",state="unreachable"} ${unreachable}`,
+      `etcd_warden_etcd_members{cluster="prod",state="unknown"} ${unknown}`,
+    ]);
+  });
+
   test('reports the member that is nearest to its quota', async () => {
     const {
       look: probe,

@@ -114,6 +114,8 @@ export class Observer {
   #samplesFailed = false;
   /** Undefined if the last probe succeeded. */
   #probeError: Error | undefined;
+  /** The number of members in the last probe that succeeded. */
+  #memberCount: number | undefined;
   #failedProbe: FailedProbe | undefined;
   readonly #partitions = new PartitionTimer();
   readonly #absences = new PartitionTimer();
@@ -265,14 +267,14 @@ export class Observer {
       const view = await observe(this.#config, abortAfter(PROBE_TIMEOUT_MS, stopping), logger);
       this.#logFallback(view);
       this.#probeError = undefined;
+      this.#memberCount = view.members.length;
       recordView(metrics, cluster, view);
       return view;
     } catch (error) {
       if (stopping.aborted) return undefined;
       logger.debug({ error: asError(error) }, 'the cluster does not respond');
       this.#probeError = asError(error);
-      metrics.set('etcd_warden_etcd_quorum', { cluster }, 0);
-      metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, 0);
+      recordFailedProbe(metrics, cluster, this.#probeError, this.#memberCount ?? this.#config.endpoints.length);
       return undefined;
     }
   }
@@ -329,6 +331,15 @@ function forecastOf(samples: Samples, members: readonly MemberWithQuota[], nowMs
       return found === undefined ? [] : [{ member, ...found }];
     });
   return soonest(forecasts);
+}
+
+/** If this host is cut off or rejected, the members may be healthy. */
+function recordFailedProbe(metrics: Metrics, cluster: string, error: Error, members: number): void {
+  const areDown = probeFailureOf(error) === 'down';
+  metrics.set('etcd_warden_etcd_quorum', { cluster }, 0);
+  metrics.set('etcd_warden_etcd_members', { cluster, state: 'reachable' }, 0);
+  metrics.set('etcd_warden_etcd_members', { cluster, state: 'unreachable' }, areDown ? members : 0);
+  metrics.set('etcd_warden_etcd_members', { cluster, state: 'unknown' }, areDown ? 0 : members);
 }
 
 function recordView(metrics: Metrics, cluster: string, view: ClusterView): void {
