@@ -59,12 +59,12 @@ groups:
           description: A store has lost backups or changes that retention keeps. They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.
           runbook: docs/alerts.md#etcdwardenbackupslost
       - alert: EtcdWardenBackupsFail
-        expr: max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) max_over_time(etcd_warden_leader[1h]) == 1) >= 3
+        expr: max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) max_over_time(etcd_warden_leader[1h]) == 1) >= 3 or max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) etcd_warden_run_failed{code="backup-failed"} == 1)
         for: 0m
         labels:
           severity: warning
         annotations:
-          summary: The last {{ $value }} attempts to back up cluster {{ $labels.cluster }} failed
+          summary: The last {{ if gt $value 1.0 }}{{ $value }} attempts{{ else }}attempt{{ end }} to back up cluster {{ $labels.cluster }} failed
           description: The last backup failed. Unless a later attempt succeeds, the newest backup will become too old.
           runbook: docs/alerts.md#etcdwardenbackupsfail
       - alert: EtcdWardenBackupUnproved
@@ -321,6 +321,53 @@ groups:
           summary: The rule {{ $labels.rule }} has blocked maintenance of cluster {{ $labels.cluster }} for a day
           description: A safety rule blocks maintenance. Maintenance is due, and until it runs, the database grows toward its quota.
           runbook: docs/alerts.md#etcdwardenmaintenancerefused
+  - name: etcd-warden-runs
+    rules:
+      - alert: EtcdWardenRunCopiesMissing
+        expr: max by (cluster) (etcd_warden_run_failed{code="copies-missing"}) == 1
+        for: 2h
+        labels:
+          severity: warning
+        annotations:
+          summary: A store lacks backups of cluster {{ $labels.cluster }}, or cannot be listed
+          description: The last run could not bring every store up to date.
+          runbook: docs/alerts.md#etcdwardenruncopiesmissing
+      - alert: EtcdWardenRunMaintenanceFailed
+        expr: max by (cluster) (etcd_warden_run_failed{code="maintenance-failed"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The maintenance of cluster {{ $labels.cluster }} failed in the last run
+          description: The last maintenance round failed. Without compaction and defragmentation, the database can reach its quota.
+          runbook: docs/alerts.md#etcdwardenrunmaintenancefailed
+      - alert: EtcdWardenRunMaintenanceRefused
+        expr: max by (cluster) (etcd_warden_run_failed{code="maintenance-refused"}) == 1
+        for: 1d
+        labels:
+          severity: warning
+        annotations:
+          summary: A safety rule has blocked the maintenance of cluster {{ $labels.cluster }} for a day
+          description: A safety rule blocks maintenance. Maintenance is due, and until it runs, the database grows toward its quota.
+          runbook: docs/alerts.md#etcdwardenrunmaintenancerefused
+      - alert: EtcdWardenRunVerifyFailed
+        expr: max by (cluster) (etcd_warden_run_failed{code="verification-failed"}) == 1
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: A stored backup of cluster {{ $labels.cluster }} is damaged or unreadable
+          description: A run could not verify a stored backup. It may have replaced that copy from another store.
+          runbook: docs/alerts.md#etcdwardenrunverifyfailed
+      - alert: EtcdWardenRunRetentionFailed
+        expr: max by (cluster) (etcd_warden_run_failed{code="retention-failed"}) == 1
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: The last run could not prune old backups of cluster {{ $labels.cluster }}
+          description: Old backups or changes could not be removed. The store grows until it is full.
+          runbook: docs/alerts.md#etcdwardenrunretentionfailed
   - name: etcd
     rules:
       - alert: EtcdNoLeader

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { expectGenerated } from '../../test/support/generated-page.ts';
 import { BAD_RELEASES } from '../../tools/monitoring/alerts-etcd.ts';
+import { RUN_ALERTS } from '../../tools/monitoring/alerts-runs.ts';
 import { ALERT_GROUPS, alertsMarkdown, rulesYaml } from '../../tools/monitoring/alerts.ts';
 import { dashboardJson, PANELS } from '../../tools/monitoring/dashboard.ts';
 import { findingsMarkdown } from '../../tools/monitoring/findings-page.ts';
@@ -33,8 +34,8 @@ describe('alerts', () => {
     for (const { expr } of alerts) for (const [metric] of expr.matchAll(/etcd_warden_\w+/g)) expect(Object.keys(METRICS)).toContain(metric);
   });
 
-  test('that only mirror a finding are the only alert for that finding', () => {
-    const alerts = ALERT_GROUPS.flatMap((group) => group.alerts);
+  test('that only mirror a finding are the only alert of a daemon for that finding', () => {
+    const alerts = ALERT_GROUPS.filter((group) => group !== RUN_ALERTS).flatMap((group) => group.alerts);
     const repeated = alerts.flatMap((alert) => ('finding' in alert && alert.check === undefined ? alert.finding : []));
     const explained = alerts.flatMap((alert) => ('finding' in alert && alert.check !== undefined ? alert.finding : []));
     expect(repeated.length).toBeGreaterThan(10);

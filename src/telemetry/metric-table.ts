@@ -189,6 +189,13 @@ export const METRICS = {
     'reason: jump (etcd skipped changes), compacted (before the changes were recorded), other-history (a different cluster, or an older state), no-backup, users-changed (or roles), folder-full',
   ),
 
+  etcd_warden_run_exit_code: gauge('Exit code of the last run; only in the file of --metrics-file.', CLUSTER),
+  etcd_warden_run_failed: gauge(
+    '1 for each part that failed in the last run that tried it; only in the file of --metrics-file. A taken lock is no failure.',
+    ['cluster', 'code'],
+    'code: backup-failed, maintenance-failed, maintenance-refused, verification-failed, copies-missing, retention-failed',
+  ),
+
   etcd_warden_jobs_total: counter(
     'Jobs by kind (the verb label) and outcome.',
     ['verb', 'outcome'],

@@ -18,6 +18,7 @@ export function firingWhile(name: string, code: FindingCode): string {
   return `(max by (cluster) (ALERTS{alertname="${name}",alertstate="firing"}) and on (cluster) ${reported(code)})`;
 }
 
+const FAILURES = 'etcd_warden_backup_consecutive_failures';
 const TWO_DAYS_S = 2 * 86_400;
 const LAST_SUCCESS_TIME = 'max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""})';
 /** A standby or a watcher may still export a backup that the active daemon has found to be lost. */
@@ -71,10 +72,13 @@ export const BACKUP_ALERTS: AlertGroup = {
       name: 'EtcdWardenBackupsFail',
       finding: 'backup-failed',
       // The daemon yields after three failures. It keeps its count until it finds a newer backup.
-      expr: 'max by (cluster) (etcd_warden_backup_consecutive_failures and on (cluster, instance) max_over_time(etcd_warden_leader[1h]) == 1) >= 3',
+      // A timer does not retry, so one failed run counts.
+      expr: `max by (cluster) (${FAILURES} and on (cluster, instance) max_over_time(etcd_warden_leader[1h]) == 1) >= 3 or max by (cluster) (${FAILURES} and on (cluster, instance) etcd_warden_run_failed{code="backup-failed"} == 1)`,
       severity: 'warning',
-      summary: 'The last {{ $value }} attempts to back up cluster {{ $labels.cluster }} failed',
-      check: 'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)).',
+      summary:
+        'The last {{ if gt $value 1.0 }}{{ $value }} attempts{{ else }}attempt{{ end }} to back up cluster {{ $labels.cluster }} failed',
+      check:
+        'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)). A daemon fires it after three attempts, and a timer after one run.',
     },
     {
       name: 'EtcdWardenBackupUnproved',

@@ -6,6 +6,7 @@ import { withDocLinks, sentence } from './findings-page.ts';
 import { doctorAlerts } from './alerts-doctor.ts';
 import { ETCD_ALERTS } from './alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from './alerts-maintenance.ts';
+import { RUN_ALERTS } from './alerts-runs.ts';
 import type { Alert, AlertGroup } from './types.ts';
 
 const DAEMON_GROUPS: readonly AlertGroup[] = [followingReadiness(BACKUP_ALERTS), followingReadiness(MAINTENANCE_ALERTS)];
@@ -26,7 +27,7 @@ function followingReadiness(group: AlertGroup): AlertGroup {
 /** An alert on the metrics of etcd covers no finding of the daemon, because etcd may not be scraped. */
 const DOCTOR_ALERTS = doctorAlerts(DAEMON_GROUPS.flatMap(({ alerts }) => alerts));
 
-export const ALERT_GROUPS: readonly AlertGroup[] = [...DAEMON_GROUPS, ETCD_ALERTS, DOCTOR_ALERTS];
+export const ALERT_GROUPS: readonly AlertGroup[] = [...DAEMON_GROUPS, RUN_ALERTS, ETCD_ALERTS, DOCTOR_ALERTS];
 
 const RULES_HEADER = `# Alerting rules for backups, maintenance and etcd, for Prometheus 2.42 or newer.
 # docs/alerts.md explains each alert. Generated from tools/monitoring.
@@ -68,9 +69,10 @@ Respond to a *critical* alert immediately, and to a *warning* on the same day. T
 `;
 
 export function alertsMarkdown(): string {
-  const sections = ALERT_GROUPS.map(({ title, alerts }) => {
+  const sections = ALERT_GROUPS.map(({ title, introduction, alerts }) => {
     const [explained, others] = [alerts.filter(hasRunbookEntry), alerts.filter((alert) => !hasRunbookEntry(alert))];
-    return `## ${title}\n\n${explained.map(runbookEntryOf).join('\n')}${others.length === 0 ? '' : `\n${otherFindings(others)}`}`;
+    const opening = introduction === undefined ? '' : `${introduction}\n\n`;
+    return `## ${title}\n\n${opening}${explained.map(runbookEntryOf).join('\n')}${others.length === 0 ? '' : `\n${otherFindings(others)}`}`;
   });
   return `${PAGE_HEADER}\n${sections.join('\n')}`;
 }

@@ -34,5 +34,7 @@ interface CustomRunbook {
 export interface AlertGroup {
   readonly name: string;
   readonly title: string;
+  /** Markdown that precedes the entries in the runbook. */
+  readonly introduction?: string;
   readonly alerts: readonly Alert[];
 }

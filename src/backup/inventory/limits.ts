@@ -56,7 +56,7 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
 
 /** Returns the warnings of a backup that need an operator although the run has succeeded. Their codes are findings. */
 export function storeWarningsOf({ warnings }: Pick<Manifest, 'warnings'>): Manifest['warnings'] {
-  return warnings.filter(({ code }) => code === 'store-filling' || code === 'backups-lost');
+  return warnings.filter(({ code }) => code === 'store-filling' || code === 'backups-lost' || code === 'store-ephemeral');
 }
 
 /** Returns the warnings of a backup that later ones will fail for lack of space. */

@@ -7,7 +7,7 @@ import { type ClusterReport, runOnce } from '../../daemon/once/run-once.ts';
 import { unusedOptionsOf } from '../../daemon/once/unused-options.ts';
 import { asError, usageError } from '../../errors.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { writeBackupMetrics } from '../backup-metrics.ts';
+import { writeRunMetrics } from '../backup-metrics.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { fields, indented, printable, type Text } from '../output/text.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
@@ -77,9 +77,10 @@ async function reportFailure(failure: Error | readonly string[], { options, cont
   );
 }
 
-async function writeMetrics({ cluster, backup, maxAgeMs }: ClusterReport, { options, context }: OnceInvocation): Promise<void> {
-  if (options.metricsFile === undefined || backup === undefined) return;
-  await writeBackupMetrics(options.metricsFile, cluster, backup, { nowMs: context.now().getTime(), maxAgeMs }).catch((error: unknown) =>
+async function writeMetrics(report: ClusterReport, { options, context }: OnceInvocation): Promise<void> {
+  if (options.metricsFile === undefined) return;
+  const outcome = { ...report, exitCode: exitCodeOf(report.parts) };
+  await writeRunMetrics(options.metricsFile, report.cluster, outcome, context).catch((error: unknown) =>
     context.logger.warn({ error: asError(error) }, 'cannot write the metrics file'),
   );
 }

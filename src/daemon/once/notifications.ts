@@ -15,23 +15,18 @@ import { DAY_MS } from '../../util/units.ts';
 import type { JobResults } from './job-results.ts';
 import type { FailedPart, Part, PartName } from './parts.ts';
 import { planNotices } from './plan-notices.ts';
+import { failureCodeOf } from './run-problems.ts';
 import { updateSentNotices } from './sent-notices.ts';
-
-const CONDITION_CODES: Readonly<Record<PartName, string>> = {
-  backup: 'backup-failed',
-  maintenance: 'maintenance-failed',
-  verification: 'verification-failed',
-  copies: 'copies-missing',
-  retention: 'retention-failed',
-};
 
 /** Adds the failures that the daemon reports only through its metrics, which a single run does not serve. */
 export function withFailedParts(cluster: string, conditions: readonly Condition[], failures: readonly FailedPart[]): Condition[] {
   const known = new Set(conditions.map(({ code }) => code));
-  const ofParts = failures.map(({ part, outcome, messages }): Condition => {
-    const code = outcome === 'refused' ? 'maintenance-refused' : CONDITION_CODES[part];
-    return { cluster, code, severity: 'warning', text: messages.join('; ') };
-  });
+  const ofParts = failures.map((part): Condition => ({
+    cluster,
+    code: failureCodeOf(part),
+    severity: 'warning',
+    text: part.messages.join('; '),
+  }));
   const all = [...conditions, ...ofParts.filter(({ code }) => !known.has(code))];
   // The record is per cluster, so a problem of this host is reported under the cluster's name too.
   return [...byKey(all.map((condition) => ({ ...condition, cluster }))).values()];

@@ -35,6 +35,7 @@ import { failedStoresOf, withoutRetries } from './failed-stores.ts';
 import { JobResults } from './job-results.ts';
 import { notify, quotaConditionsOf, uncheckedByParts, withFailedParts } from './notifications.ts';
 import { hasFailed, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
+import { problemsOfSingleRun, type RunProblems } from './run-problems.ts';
 
 export interface OnceRequest {
   readonly clusters: readonly ClusterConfig[];
@@ -52,6 +53,8 @@ export interface ClusterReport {
   readonly diskFindings: readonly Finding[];
   /** What this process cannot see of the members on its host. */
   readonly gaps: readonly string[];
+  /** For the metrics file. */
+  readonly problems: RunProblems;
 }
 
 interface ClusterRun {
@@ -138,7 +141,7 @@ function createCollectingExecutor(runs: readonly ClusterRun[], hanging: HangTrac
 async function runCluster(
   { cluster, jobs }: ClusterRun,
   services: Pick<ControllerPorts, 'clock' | 'metrics' | 'queue'>,
-  { config, logger, signal }: JobContext,
+  { config, logger, signal, now }: JobContext,
 ): Promise<FinishedCluster> {
   const ports: ControllerPorts = {
     ...services,
@@ -172,14 +175,26 @@ async function runCluster(
   const isUnobserved = uncheckedIn([{ ...status, nextSlotMs: undefined }]);
   const isSkipped = uncheckedByParts(parts, jobs);
   const { disks, gaps, unchecked } = await readMemberDisks(cluster, observed.observation?.view, { config, signal });
+  const diskFindings = evaluateDisks(disks);
+  const isUnchecked: IsUnchecked = (problem) =>
+    isUnobserved(problem) || isSkipped(problem) || unchecked.some((code) => code === problem.code);
+  const problems = problemsOfSingleRun({
+    parts,
+    jobs,
+    assessed: findingsOf(status, now().getTime()).map(({ code }) => code),
+    ofDisks: diskFindings.map(({ code }) => code),
+    // The metrics file is a record, like that of the notifications, but without times.
+    isUnchecked: (code) => isUnchecked({ cluster: cluster.name, code, severity: 'warning', sentMs: 0 }),
+  });
   return {
     cluster,
     status,
     maxAgeMs,
     parts,
-    diskFindings: evaluateDisks(disks),
+    diskFindings,
     gaps,
-    isUnchecked: (problem) => isUnobserved(problem) || isSkipped(problem) || unchecked.some((code) => code === problem.code),
+    isUnchecked,
+    problems,
     backup: jobs.last('backup'),
     notices: maintenanceNoticesOf(jobs),
   };

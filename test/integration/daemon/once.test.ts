@@ -154,6 +154,26 @@ describe('backups', () => {
     expect(readdirSync(join(directory, 'disk/other'))).toContainEqual(expect.stringMatching(/\.db\.zst$/));
   });
 
+  test('the metrics file shows lost data until the cluster is accepted', async () => {
+    await cluster.etcdctl(['put', '/app/order', '1']);
+    const empty = await startCluster({ minor: '3.6', members: 1 });
+    onTestFinished(() => empty.stop());
+    const metrics = join(directory, 'warden.prom');
+    const problemsAfter = async (command: string, { endpoints }: Cluster): Promise<string[]> => {
+      const flags = ['--endpoints', endpoints.join(), '--to', join(directory, 'disk'), '--metrics-file', metrics];
+      await runWarden([...command.split(' '), ...flags]);
+      const series = readFileSync(metrics, 'utf8').matchAll(/^etcd_warden_(?:finding|run_failed)\{.*code="([\w-]+)"/gm);
+      return Array.from(series, ([, code]) => code!);
+    };
+    expect(await problemsAfter('run --once', cluster)).toEqual([]);
+    expect(await problemsAfter('backup', empty)).toEqual(['backup-failed', 'generation-unaccepted', 'writes-left-behind']);
+    rmSync(metrics);
+    expect(await problemsAfter('run --once', empty)).toEqual(['generation-unaccepted', 'writes-left-behind']);
+    const flags = ['--endpoints', empty.endpoints.join(), '--from', join(directory, 'disk'), '--reason', 'emptied-on-purpose', '--yes'];
+    expect(await runWarden(['accept-cluster', ...flags])).toMatchObject({ code: 0 });
+    expect(await problemsAfter('run --once', empty)).toEqual([]);
+  });
+
   test('flags alone are enough, and an option that needs the daemon is named', async () => {
     const metrics = join(directory, 'warden.prom');
     const flags = ['--endpoints', cluster.endpoints.join(), '--to', join(directory, 'disk'), '--metrics-file', metrics];

@@ -144,6 +144,19 @@ test('each kind of certificate fires only its worst alert', async () => {
   await expect(replay).resolves.toBeUndefined();
 });
 
+test('one failed run of a timer fires, but not one failed attempt of a daemon', async () => {
+  const attempt = { ...ACTIVE, [`etcd_warden_backup_consecutive_failures{${PROD}}`]: '1x30' };
+  const run = { ...attempt, [`etcd_warden_run_failed{${PROD},code="backup-failed"}`]: '1x30' };
+  const replay = expectAlerts(
+    { alerts: /^EtcdWardenBackupsFail$/, interval: '5m' },
+    {
+      daemon: { series: attempt, firing: { '5m': [] } },
+      timer: { series: run, firing: { '5m': ['EtcdWardenBackupsFail{cluster="prod"}'] } },
+    },
+  );
+  await expect(replay).resolves.toBeUndefined();
+});
+
 test('the findings about a host fire from a standby', async () => {
   const series = {
     [`etcd_warden_leader{${PROD}}`]: '0x30',

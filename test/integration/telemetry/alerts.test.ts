@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { FindingMetrics } from '../../../src/daemon/status/finding-metrics.ts';
+import { hasAlert } from '../../../src/telemetry/findings/behavior.ts';
 import { DAEMON_FINDINGS } from '../../../src/telemetry/findings/daemon.ts';
 import { FINDINGS, type FindingCode } from '../../../src/telemetry/findings/findings.ts';
 import { createMetrics } from '../../../src/telemetry/metrics.ts';
@@ -72,7 +73,9 @@ describe('the alerts, checked by promtool', () => {
   });
 
   test('fire for every reason that makes the active daemon unready, although etcd is not scraped and a standby sees no problem', async () => {
-    const reasons = (Object.keys(FINDINGS) as FindingCode[]).filter((code) => FINDINGS[code].unready === true);
+    const reasons = (Object.keys(FINDINGS) as FindingCode[]).filter(
+      (code) => FINDINGS[code].unready === true && hasAlert(FINDINGS[code].behavior),
+    );
     const alerts = ALERT_GROUPS.flatMap((group) => group.alerts);
     const standby = [
       { series: 'etcd_warden_leader{cluster="prod",instance="b"}', values: '0x70' },

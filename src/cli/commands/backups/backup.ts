@@ -78,12 +78,11 @@ export const definition = defineCommand({
     if (invocation.options.prune === true) await confirmPeriods(invocation, cluster.name);
     const { metricsFile } = invocation.options;
     // Metrics, notifications and the heartbeat only report on the backup, so their failure does not fail the backup.
-    const writeMetrics = async (outcome: BackupResult | Error, maxAgeMs?: number): Promise<void> => {
+    const writeMetrics = async (outcome: BackupAndPruning | Error): Promise<void> => {
       if (metricsFile === undefined) return;
-      const { writeBackupMetrics } = await import('../../backup-metrics.ts');
-      await writeBackupMetrics(metricsFile, cluster, outcome, { nowMs: context.now().getTime(), maxAgeMs }).catch((error: unknown) =>
-        printNote(output, asError(error).message),
-      );
+      const { outcomeOfBackup, outcomeOfError, writeRunMetrics } = await import('../../backup-metrics.ts');
+      const run = outcome instanceof Error ? outcomeOfError(outcome) : outcomeOfBackup(outcome, exitCodeOf(outcome.result, outcome.prune));
+      await writeRunMetrics(metricsFile, cluster, run, context).catch((error: unknown) => printNote(output, asError(error).message));
     };
     const messageFile = invocation.options.terminationMessage;
     const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
@@ -107,8 +106,8 @@ export const definition = defineCommand({
     const accepts = invocation.options.acceptCluster === true;
     const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster).catch(fail) : undefined;
     const taken = await takeBackup(cluster.name, invocation).catch(fail);
-    const { result, prune, maxAgeMs } = taken;
-    await writeMetrics(result, maxAgeMs);
+    const { result, prune } = taken;
+    await writeMetrics(taken);
     if (exitCodeOf(result, prune) !== 0) {
       const { shortcomingsOf } = await import('../../termination-message.ts');
       await reportFailure(shortcomingsOf(result, prune));
