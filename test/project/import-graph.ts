@@ -108,6 +108,17 @@ export function loadedWith(files: readonly SourceFile[], entries: readonly strin
   return new Set([...reachedFrom(files, entries)].filter((name) => !PROJECT_FILE.test(name)));
 }
 
+/** Lists the files that these may load, also with `import()`, unless the only way leads through one of the `barriers`. */
+export function loadableFrom(files: readonly SourceFile[], entries: readonly string[], barriers: readonly string[]): SourceFile[] {
+  const byPath = new Map(files.map((file) => [file.path, file]));
+  const reached = new Set(entries);
+  for (const path of reached) {
+    const text = withoutComments(byPath.get(path)?.text ?? '').replaceAll(TYPE_IMPORT, '');
+    for (const name of importsOf({ path, text })) if (!barriers.includes(name)) reached.add(name);
+  }
+  return files.filter(({ path }) => reached.has(path)).map(({ path, text }) => ({ path, text: withoutComments(text) }));
+}
+
 function reachedFrom(files: readonly SourceFile[], entries: readonly string[]): ReadonlySet<string> {
   const texts = new Map(files.map(({ path, text }) => [path, text]));
   const reached = new Set(entries);

@@ -53,14 +53,14 @@ export const LOG_FINDINGS = {
     title: 'a member had no leader',
     why: 'Without a leader, the member rejects writes and serves only reads that may be stale.',
     act: "Check the other members' logs for the same period. They show whether those members were down, or only this member was partitioned.",
-    behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
+    behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'stranger-calls': {
     verdict: 'warn',
     title: 'a member of a different cluster is contacting this member',
     why: 'etcd rejects the requests, so no data is at risk. However, the other cluster may be missing a member, or a removed member may still be running.',
     act: 'Find the etcd whose --initial-cluster lists this member, and stop it or correct its configuration.',
-    behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
+    behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'member-was-removed': {
     verdict: 'warn',
@@ -109,7 +109,7 @@ export const LOG_FINDINGS = {
     title: 'etcd failed earlier, and has started since',
     why: 'The member runs again, but the cause may still exist.',
     act: 'Check that the cause is fixed.',
-    behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
+    behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'peer-tls-failed': {
     verdict: 'bad',
