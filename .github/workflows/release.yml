@@ -47,7 +47,13 @@ jobs:
             exit 1
           fi
           # Registries accept only lower-case names.
-          printf '%s\n' "VERSION=$version" "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_ENV"
+          printf '%s\n' "VERSION=$version" "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" \
+            "DOCS=${GITHUB_SERVER_URL:-https://github.com}/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs" >> "$GITHUB_ENV"
+
+      # Every package has the rules. docs/alerts.md has the same command, for a build from a checkout.
+      - name: Link the alerts to their runbook
+        run: |
+          sed -i -E "s|^( +)runbook: docs/(.*)|&\n\1runbook_url: $DOCS/\2|" deploy/prometheus/etcd-warden.rules.yaml
 
       - name: Build the packages
         run: |
@@ -55,11 +61,12 @@ jobs:
           sudo apt-get install --yes --no-install-recommends rpm qemu-user-static libstdc++6-arm64-cross
           npm run package
 
-      # The npm package has deploy/ too. It is built first, so that it stays reproducible from a checkout.
+      # The npm package has deploy/ too. It is built first, so that it does not depend on the image name.
       - name: Name the image in the chart, the manifests and the Compose file
         run: |
           cd deploy
           sed -i "s|^  repository: etcd-warden$|  repository: $IMAGE|" helm/etcd-warden/values.yaml
+          sed -i "s|^annotations:$|&\n  etcd-warden/runbook-url: $DOCS|" helm/etcd-warden/Chart.yaml
           sed -i -e "s|image: etcd-warden:$VERSION$|image: $IMAGE:$VERSION|" \
             -e 's|build the image (docker build .), push it to your registry, and set its name|check that your nodes can pull the image|' \
             -e '/# EDIT: your registry/d' kubernetes/*.yaml sidecar/*.yaml helm/etcd-warden/examples/*.yaml

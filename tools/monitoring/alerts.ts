@@ -65,6 +65,11 @@ The rules select etcd by job name: the etcd job name must contain \`etcd\`, and 
 
 There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). The Debian package installs both files under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 
+Each alert names its entry in the annotation \`runbook\`. The rules of a published release also have \`runbook_url\`, which a pager can open. The chart takes another address in \`monitoring.prometheusRule.runbookUrl\`. In a checkout, add the annotation with the address of your copy of \`docs\`:
+
+    DOCS=https://git.example.com/etcd-warden/blob/main/docs
+    sed -i -E "s|^( +)runbook: docs/(.*)|&\\n\\1runbook_url: $DOCS/\\2|" deploy/prometheus/etcd-warden.rules.yaml
+
 Respond to a *critical* alert immediately, and to a *warning* on the same day. To read the daemon log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
 `;
 

@@ -134,6 +134,10 @@ monitoring:
     enabled: false
     # Labels that your Prometheus uses to select this resource.
     labels: {}
+    # Names of alerts to leave out, such as `EtcdSlowFsync`.
+    disabledAlerts: []
+    # Address of a copy of the `docs` directory, for the annotation `runbook_url`. A published chart defaults to the docs of its release.
+    runbookUrl: ''
 
 networkPolicy:
   # Allows ingress only for metrics, and egress only to etcd, the stores and DNS.

@@ -50,6 +50,7 @@ describe('the assets of a release', () => {
     await runStep('Choose the version and the image name', { GITHUB_REF_NAME: `v${version}`, GITHUB_REPOSITORY: 'Team/Backups' });
     const lines = readFileSync(join(checkout, 'env'), 'utf8').trim().split('\n');
     const variables = Object.fromEntries(lines.map((line) => line.split('=') as [string, string]));
+    await runStep('Link the alerts to their runbook', variables);
     await runStep('Name the image in the chart, the manifests and the Compose file', variables);
     await runStep('Package the chart and the manifests', variables);
     cwd = join(checkout, 'packages');
@@ -66,6 +67,18 @@ describe('the assets of a release', () => {
   test.each([`./helm-chart-${version}.tgz`, './deploy/helm/etcd-warden'])('%s runs the image of the repository', async (chart) => {
     const manifests = await run(program('helm'), ['template', chart, '--values=deploy/helm/etcd-warden/examples/cronjob.yaml'], { cwd });
     expect(manifests).toContain(` image: ${IMAGE}\n`);
+  });
+
+  test('every alert links to the docs of the tag, in the rules file and in the chart', async () => {
+    const values = ['--values=deploy/helm/etcd-warden/examples/deployment.yaml', '--set=monitoring.prometheusRule.enabled=true'];
+    const flags = [...values, '--show-only=templates/monitoring.yaml'];
+    const { spec } = parse(await run(program('helm'), ['template', `./helm-chart-${version}.tgz`, ...flags], { cwd }));
+    const file = parse(readUnpacked('deploy/prometheus/etcd-warden.rules.yaml')) as {
+      groups: { rules: { annotations: Record<string, string> }[] }[];
+    };
+    expect(spec).toEqual(file);
+    for (const { annotations } of file.groups.flatMap(({ rules }) => rules))
+      expect(annotations['runbook_url']).toBe(`https://github.com/Team/Backups/blob/v${version}/${annotations['runbook']}`);
   });
 
   test('the manifests differ from those of the checkout only in the image', () => {

@@ -61,10 +61,6 @@ kind: PrometheusRule
 metadata:
   {{- include "etcd-warden.metadata" (list $ (include "etcd-warden.name" $) .labels) | nindent 2 }}
 spec:
-  {{- if $cronjob }}
-  {{- include "etcd-warden.jobRules" $ | nindent 2 }}
-  {{- else }}
-  {{- $.Files.Get "files/etcd-warden.rules.yaml" | nindent 2 }}
-  {{- end }}
+  {{- include "etcd-warden.rules" $ | nindent 2 }}
 {{- end }}
 {{- end }}
