@@ -10,8 +10,13 @@ const QUOTA_SHARE = 'etcd_warden_etcd_quota_share';
 const QUOTA = 'etcd_warden_etcd_quota_bytes';
 /** With one or two members, maintenance leaves the free pages of a file to new history. */
 const KEEPS_FREE_PAGES = `${QUOTA_SHARE} < ${MAX_KEPT_FILE_SHARE} and ${DAEMON} etcd_warden_etcd_db_in_use_bytes <= ${DAEMON} group_left () ${ALMOST_FULL} * max by (cluster, instance) (${QUOTA}) and ${DAEMON} sum by (cluster, instance) (etcd_warden_etcd_members) <= 2`;
-/** An assumed quota may be larger in fact, and NOSPACE has its own alert. A doctor run knows better than these guesses. */
-const NOT_NEAR_QUOTA = `(${KEEPS_FREE_PAGES} or ${QUOTA}{source="default"} or etcd_warden_etcd_alarms{alarm="nospace"} > 0) unless ${DAEMON} etcd_warden_finding{code="quota-near"} == 1`;
+/** NOSPACE has its own alert. If this one fires already, its end would announce an improvement. */
+const ONLY_NO_SPACE =
+  'etcd_warden_etcd_alarms{alarm="nospace"} > 0 unless on (cluster) ALERTS{alertname="EtcdWardenQuotaNear",alertstate="firing"}';
+/** An assumed quota may be larger in fact. A doctor run knows better than these guesses. */
+const NOT_NEAR_QUOTA = `(${KEEPS_FREE_PAGES} or ${QUOTA}{source="default"} or ${ONLY_NO_SPACE}) unless ${DAEMON} etcd_warden_finding{code="quota-near"} == 1`;
+
+const FAILED_LATELY = 'increase(etcd_warden_maintenance_rounds_total{outcome="failed"}[15m]) > 0';
 
 export const MAINTENANCE_ALERTS: AlertGroup = {
   name: 'etcd-warden-maintenance',
@@ -110,6 +115,16 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       severity: 'warning',
       summary: 'Live data is filling the quota of cluster {{ $labels.cluster }}',
       check: "`etcd-warden status` on the daemon's host names the top writer, and the time left.",
+    },
+    {
+      name: 'EtcdWardenMaintenanceFails',
+      finding: 'maintenance-failed',
+      // The finding is about a round without a plan. If a step keeps failing, failed rounds alternate with delays.
+      expr: `${reported('maintenance-failed')} or ${maxOverActiveDaemons(`(${FAILED_LATELY} or etcd_warden_maintenance_refused{rule="backing-off"} == 1)`)}`,
+      after: '1h',
+      severity: 'warning',
+      summary: 'The maintenance of cluster {{ $labels.cluster }} keeps failing',
+      check: '`etcd-warden status`, and the daemon log.',
     },
     {
       name: 'EtcdWardenMaintenanceRefused',

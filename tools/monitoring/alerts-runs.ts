@@ -65,7 +65,7 @@ The file of \`run --once\` also has the findings about the stored backups and th
       ends: 'With the next run that verifies backups, as `verify.schedule` says.',
     },
     {
-      name: 'EtcdWardenRunRetentionFailed',
+      name: 'EtcdWardenRunRetentionFails',
       finding: 'retention-failed',
       expr: failed('retention-failed'),
       severity: 'warning',

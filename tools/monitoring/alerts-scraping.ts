@@ -56,7 +56,7 @@ export const SCRAPING_ALERTS: readonly Alert[] = [
     check:
       '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
     act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',
-    ends: 'It lasts as long as the target is down. **If the target has left service discovery, as a deleted pod does, it ends after a day, even without a daemon.** After you uninstall a daemon, or rename its job, silence it for that day. Without any daemon, the alert has no `cluster` label, and does not end.',
+    ends: 'It lasts as long as the target is down. **If the target has left service discovery, as a deleted pod does, it ends after a day, even without a daemon.** After you uninstall a daemon, rename its job, or switch between a daemon and a timer, silence it for that day. If Prometheus sees no daemon at all, the alert has no labels, and lasts until one returns.',
   },
   {
     name: 'EtcdWardenTargetDown',
@@ -64,7 +64,8 @@ export const SCRAPING_ALERTS: readonly Alert[] = [
     after: '10m',
     severity: 'warning',
     summary: 'etcd-warden on {{ $labels.instance }} is down, or cannot be scraped',
-    means: 'If this daemon is not a standby, and shares its cluster name and job with another installation, its cluster gets no backups.',
+    means:
+      'A standby may have taken over. But if another installation has the same cluster name and job, this is the only sign that a cluster gets no backups.',
     check: '`systemctl status etcd-warden` on this host, and the error of the target in Prometheus.',
     act: 'Start the daemon, or remove its target from Prometheus.',
   },

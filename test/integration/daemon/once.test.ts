@@ -169,7 +169,7 @@ describe('backups', () => {
     expect(await problemsAfter('backup', empty)).toEqual(['backup-failed', 'generation-unaccepted', 'writes-left-behind']);
     rmSync(metrics);
     expect(await problemsAfter('run --once', empty)).toEqual(['generation-unaccepted', 'writes-left-behind']);
-    const flags = ['--endpoints', empty.endpoints.join(), '--from', join(directory, 'disk'), '--reason', 'emptied-on-purpose', '--yes'];
+    const flags = ['--endpoints', empty.endpoints.join(), '--from', join(directory, 'disk'), '--reason', 'emptied-on-purpose'];
     expect(await runWarden(['accept-cluster', ...flags])).toMatchObject({ code: 0 });
     expect(await problemsAfter('run --once', empty)).toEqual([]);
   });

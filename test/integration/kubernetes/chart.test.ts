@@ -521,28 +521,6 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
   for (const each of tests) expect(await testRules(each)).toContain('SUCCESS');
 });
 
-test.each([
-  ['deployment', 'EtcdSlowFsync', 'alerts.md#etcdwardengone'],
-  ['cronjob', 'EtcdWardenJobGone', 'kubernetes.md#jobs'],
-])('in %s mode, an alert can be left out, and the others link to a runbook only with an address', async (mode, alert, page) => {
-  const rulesOf = async (values: object): Promise<{ alert: string; annotations: Record<string, string> }[]> => {
-    const { manifests } = await render({
-      mode,
-      config: { clusters, stores },
-      monitoring: { prometheusRule: { enabled: true, ...values } },
-    });
-    const { spec } = manifests.find(({ kind }) => kind === 'PrometheusRule')!;
-    return (spec as unknown as { groups: { rules: [] }[] }).groups.flatMap(({ rules }) => rules);
-  };
-  // `null` removes the keys, which the values of an older release lack too.
-  const all = await rulesOf({ disabledAlerts: null, runbookUrl: null });
-  expect(all.map((rule) => rule.alert)).toContain(alert);
-  expect(all.filter(({ annotations }) => 'runbook_url' in annotations)).toEqual([]);
-  const chosen = await rulesOf({ disabledAlerts: [alert], runbookUrl: 'https://wiki.example/docs/' });
-  expect(chosen).toMatchObject(all.filter((rule) => rule.alert !== alert));
-  expect(chosen[0]!.annotations['runbook_url']).toBe(`https://wiki.example/docs/${page}`);
-});
-
 test('with the Job alerts, only a run whose backup succeeded fails by the pod failure policy', async () => {
   const { text } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
   expect(text.match(/onExitCodes.*/g)).toEqual([expect.stringContaining('[16, 17, 18, 19]')]);

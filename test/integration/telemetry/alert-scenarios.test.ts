@@ -118,6 +118,10 @@ test('a database near its quota fires without the metrics of etcd, unless mainte
       'free pages that the doctor does not count on': { series: { ...database(1, 97, 70), ...finding('quota-near') }, firing: fires },
       'a defragmentation since the doctor run': { series: { ...database(3, 40, 40), ...finding('quota-near') }, firing: quiet },
       'an assumed quota': { series: database(3, 150, 150, 'default'), firing: quiet },
+      'NOSPACE after the alert': {
+        series: { ...database(3, 99, 99), [`etcd_warden_etcd_alarms{${PROD},alarm="nospace"}`]: '0x3 1x30' },
+        firing: { '30m': fires['15m'] },
+      },
       NOSPACE: { series: { ...database(3, 100, 100), [`etcd_warden_etcd_alarms{${PROD},alarm="nospace"}`]: '1x30' }, firing: quiet },
     },
   );
@@ -141,6 +145,25 @@ test('each kind of certificate fires only its worst alert', async () => {
     'EtcdCertificateExpiresSoon{cluster="prod",certificate="client"}',
   ];
   const replay = expectAlerts({ alerts: /^EtcdCertificate/, interval: '5m' }, { three: { series, firing: { '70m': expected } } });
+  await expect(replay).resolves.toBeUndefined();
+});
+
+test('a maintenance step that keeps failing fires, but not one that fails once', async () => {
+  const rounds = (failed: string, delayed: string): Series => ({
+    ...ACTIVE,
+    [`etcd_warden_maintenance_rounds_total{${PROD},outcome="failed"}`]: failed,
+    [`etcd_warden_maintenance_refused{${PROD},rule="backing-off"}`]: delayed,
+  });
+  const replay = expectAlerts(
+    { alerts: /^EtcdWardenMaintenanceFails$/, interval: '5m' },
+    {
+      again: {
+        series: rounds('0 1x1 2x2 3x4 4x9', '_ _ 1 stale 1x1 stale 1x3 stale 1x8'),
+        firing: { '70m': ['EtcdWardenMaintenanceFails{cluster="prod"}'] },
+      },
+      once: { series: rounds('0 1x20', '_ _ 1 stale'), firing: { '70m': [] } },
+    },
+  );
   await expect(replay).resolves.toBeUndefined();
 });
 

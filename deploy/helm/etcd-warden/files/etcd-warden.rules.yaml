@@ -20,7 +20,7 @@ groups:
           severity: warning
         annotations:
           summary: etcd-warden on {{ $labels.instance }} is down, or cannot be scraped
-          description: If this daemon is not a standby, and shares its cluster name and job with another installation, its cluster gets no backups.
+          description: A standby may have taken over. But if another installation has the same cluster name and job, this is the only sign that a cluster gets no backups.
           runbook: docs/alerts.md#etcdwardentargetdown
       - alert: EtcdWardenBackupTooOld
         expr: time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""}) > on (cluster) max by (cluster) (etcd_warden_backup_max_age_seconds) or time() - min by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{store=""} and on (cluster, instance) etcd_warden_finding{code="too-old"} == 1 and on (cluster, instance) etcd_warden_leader == 1)
@@ -250,7 +250,7 @@ groups:
           description: A member is down. The cluster is available, but tolerates fewer failures.
           runbook: docs/alerts.md#etcdwardenmemberdown
       - alert: EtcdWardenQuotaNear
-        expr: max by (cluster) ((etcd_warden_etcd_quota_share > 0.95 unless on (cluster, instance) ((etcd_warden_etcd_quota_share < 0.99 and on (cluster, instance) etcd_warden_etcd_db_in_use_bytes <= on (cluster, instance) group_left () 0.95 * max by (cluster, instance) (etcd_warden_etcd_quota_bytes) and on (cluster, instance) sum by (cluster, instance) (etcd_warden_etcd_members) <= 2 or etcd_warden_etcd_quota_bytes{source="default"} or etcd_warden_etcd_alarms{alarm="nospace"} > 0) unless on (cluster, instance) etcd_warden_finding{code="quota-near"} == 1)) and on (cluster, instance) etcd_warden_leader == 1) or max by (cluster) (etcd_warden_finding{code="quota-near"} and on (cluster, instance) etcd_warden_leader == 1) == 1 unless on (cluster) etcd_warden_etcd_quota_share
+        expr: max by (cluster) ((etcd_warden_etcd_quota_share > 0.95 unless on (cluster, instance) ((etcd_warden_etcd_quota_share < 0.99 and on (cluster, instance) etcd_warden_etcd_db_in_use_bytes <= on (cluster, instance) group_left () 0.95 * max by (cluster, instance) (etcd_warden_etcd_quota_bytes) and on (cluster, instance) sum by (cluster, instance) (etcd_warden_etcd_members) <= 2 or etcd_warden_etcd_quota_bytes{source="default"} or etcd_warden_etcd_alarms{alarm="nospace"} > 0 unless on (cluster) ALERTS{alertname="EtcdWardenQuotaNear",alertstate="firing"}) unless on (cluster, instance) etcd_warden_finding{code="quota-near"} == 1)) and on (cluster, instance) etcd_warden_leader == 1) or max by (cluster) (etcd_warden_finding{code="quota-near"} and on (cluster, instance) etcd_warden_leader == 1) == 1 unless on (cluster) etcd_warden_etcd_quota_share
         for: 10m
         labels:
           severity: critical
@@ -312,6 +312,15 @@ groups:
           summary: Live data is filling the quota of cluster {{ $labels.cluster }}
           description: Live data is filling the quota. Neither compaction nor defragmentation frees live keys. At the quota, etcd rejects writes.
           runbook: docs/alerts.md#etcdlivedatagrows
+      - alert: EtcdWardenMaintenanceFails
+        expr: max by (cluster) (etcd_warden_finding{code="maintenance-failed"} and on (cluster, instance) etcd_warden_leader == 1) == 1 or max by (cluster) ((increase(etcd_warden_maintenance_rounds_total{outcome="failed"}[15m]) > 0 or etcd_warden_maintenance_refused{rule="backing-off"} == 1) and on (cluster, instance) etcd_warden_leader == 1)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The maintenance of cluster {{ $labels.cluster }} keeps failing
+          description: The last maintenance round failed. Without compaction and defragmentation, the database can reach its quota.
+          runbook: docs/alerts.md#etcdwardenmaintenancefails
       - alert: EtcdWardenMaintenanceRefused
         expr: max by (cluster, rule) (etcd_warden_maintenance_refused{rule!~"not-needed|nothing-to-gain|done|cooldown|outside-window|kubernetes-compacts|etcd-compacts|compaction-off|no-time-known|keeps-everything|not-armed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1d
@@ -359,7 +368,7 @@ groups:
           summary: A stored backup of cluster {{ $labels.cluster }} is damaged or unreadable
           description: A run could not verify a stored backup. It may have replaced that copy from another store.
           runbook: docs/alerts.md#etcdwardenrunverifyfailed
-      - alert: EtcdWardenRunRetentionFailed
+      - alert: EtcdWardenRunRetentionFails
         expr: max by (cluster) (etcd_warden_run_failed{code="retention-failed"}) == 1
         for: 0m
         labels:
@@ -367,7 +376,7 @@ groups:
         annotations:
           summary: The last run could not prune old backups of cluster {{ $labels.cluster }}
           description: Old backups or changes could not be removed. The store grows until it is full.
-          runbook: docs/alerts.md#etcdwardenrunretentionfailed
+          runbook: docs/alerts.md#etcdwardenrunretentionfails
   - name: etcd
     rules:
       - alert: EtcdNoLeader
@@ -1119,15 +1128,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: an upgrade to etcd 3.6 would change the membership'
           description: An upgrade to etcd 3.6 would change the membership. etcd 3.6 reads the member list from its database, where the list is wrong. The cluster is not affected until that upgrade.
           runbook: docs/findings.md#stored-members-differ
-      - alert: EtcdDoctorMaintenanceFailed
-        expr: max by (cluster) (etcd_warden_finding{code="maintenance-failed"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 1h
-        labels:
-          severity: warning
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: the last maintenance round failed'
-          description: The last maintenance round failed. Without compaction and defragmentation, the database can reach its quota.
-          runbook: docs/findings.md#maintenance-failed
       - alert: EtcdDoctorStoreHangs
         expr: max by (instance) (etcd_warden_finding{code="store-hangs"}) == 1
         for: 5m
