@@ -29,6 +29,8 @@ export interface FoundCheck {
   readonly timeMs: number;
   /** Undefined if the check is unreadable. The catalog then assumes the worst case that the object key allows. */
   readonly check: StoredCheck | undefined;
+  /** Signatures are checked, and no trusted key has signed this check. */
+  readonly isUntrusted?: true;
 }
 
 export interface StoreScan {

@@ -98,6 +98,8 @@ export interface RecordedDrill {
   readonly check: StoredCheck;
   /** The present name of the store that was read. Undefined if another store now has the recorded name. */
   readonly store: string | undefined;
+  /** A failure without a trusted signature. It has a store only while its backup exists. */
+  readonly isUntrusted?: true | undefined;
 }
 
 /** An object that does not belong to a readable backup. */

@@ -13,6 +13,8 @@ export interface DrillSummary {
   /** The last successful drill. The field keeps its name, because the daemon's state file stores it. */
   readonly sound: DrillRecord | undefined;
   readonly failed: DrillRecord | undefined;
+  /** The times of the untrusted failures that do not count for this store. A daemon may have saved one while it did. */
+  readonly disregardedMs?: readonly number[] | undefined;
 }
 
 export type DrillRecord = { readonly [Name in keyof DrillStats]?: DrillStats[Name] | undefined } & {
@@ -28,6 +30,7 @@ export function drillsOn({ backups, addresses, drills: recorded }: Catalog, stor
     (backup) => backup.pruned?.includes(store) === true || backup.copies.some((copy) => copy.store === store),
   );
   const drills = recorded.filter((drill) => drill.store === store).map(({ check }) => drillRecordOf(check));
+  const disregarded = recorded.filter((drill) => drill.isUntrusted === true && drill.store !== store);
   return {
     store,
     address: addresses.get(store),
@@ -35,6 +38,7 @@ export function drillsOn({ backups, addresses, drills: recorded }: Catalog, stor
     last: drills[0],
     sound: drills.find(({ outcome }) => outcome === 'ok'),
     failed: drills.find(({ outcome }) => outcome === 'failed'),
+    ...(disregarded.length > 0 && { disregardedMs: disregarded.map(({ check }) => Date.parse(check.time)) }),
   };
 }
 

@@ -14,13 +14,24 @@ import { isSameDirectory } from './store-identity.ts';
 export function recordedDrillsOf(checks: readonly LocatedCheck[], scans: readonly StoreScan[]): RecordedDrill[] {
   const drills = new Map<string, RecordedDrill>();
   const successes: RecordedDrill[] = [];
-  for (const { key, kind, check, holders } of checks) {
+  for (const { key, kind, check, holders, isUntrusted } of checks) {
     if (kind !== 'drill' || check === undefined) continue;
-    const drill = { key, check, store: drilledStoreOf(check, holders, scans, successes) };
+    const store = isUntrusted === true ? untrustedStoreOf(check, scans) : drilledStoreOf(check, holders, scans, successes);
+    const drill = { key, check, store, isUntrusted };
     drills.set(key, drill);
     if (check.outcome === 'ok') successes.push(drill);
   }
   return [...drills.values()];
+}
+
+/**
+ * A host without a signing key can record a failure, but not the success that ends it. So its failure counts only under
+ * its own name for the store, and ends with its backup.
+ */
+function untrustedStoreOf({ id, store: name }: StoredCheck, scans: readonly StoreScan[]): string | undefined {
+  const isStoreListed = scans.some(({ store }) => store === name);
+  const isBackupGone = isStoreListed && scans.every(({ manifests }) => !manifests.has(id));
+  return isBackupGone ? undefined : name;
 }
 
 function drilledStoreOf(

@@ -8,6 +8,8 @@ import { encodeManifest } from '../../format/manifest.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import type { Manifest } from '../../format/types.ts';
 import { writeGenerationFact, writeCheck, type FactContext } from '../facts.ts';
+import { drillsOn } from '../../verify/drill-summary.ts';
+import { readStoreIdentity } from '../checks/store-identity.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { signObjects } from './sign-existing.ts';
@@ -106,6 +108,21 @@ describe('with trusted keys', () => {
     const drill = { kind: 'drill', id, store: 'a', outcome: 'ok', drill: { level: 'offline' } } as const;
     await writeCheck(stores, 'prod', drill, facts());
     expect((await found(id)).drills).toEqual([]);
+  });
+
+  test.each([
+    { by: 'no key', signer: undefined, name: 's3', counts: [false, false] },
+    { by: 'no key', signer: undefined, name: 'a', counts: [true, false] },
+    { by: 'another key', signer: untrustedSigner, name: 'a', counts: [true, false] },
+    { by: 'a trusted key', signer: trustedSigner, name: 's3', counts: [true, true] },
+  ])('a failed drill of the store $name, signed by $by, counts with and without its backup: $counts', async ({ signer, name, counts }) => {
+    const source = await readStoreIdentity(stores[0]!, 'prod', signal);
+    await writeCheck([stores[0]!], 'prod', { kind: 'drill', id: old!.id, store: name, source, outcome: 'failed' }, facts(signer));
+    const withBackup = drillsOn(await read(), 'a');
+    for (const { objects } of stores) objects.delete(keyOfManifest(old!));
+    const summaries = [withBackup, drillsOn(await read(), 'a')];
+    expect(summaries.map(({ failed }) => failed !== undefined)).toEqual(counts);
+    expect(summaries.map(({ disregardedMs }) => disregardedMs === undefined)).toEqual(counts);
   });
 
   test('only signed acceptances for the same cluster accept a generation', async () => {

@@ -54,11 +54,15 @@ export function trustedScans(
       return [id, isExcepted ? found : { info, status: 'unreadable', manifest: undefined }];
     });
     const isTrusted = (fact: FoundCheck): boolean =>
-      isCautious(fact) || (fact.check?.cluster === cluster && isSigned(scan, fact.key, trust)) || isAccepted(scan, fact.key);
+      (fact.check?.cluster === cluster && isSigned(scan, fact.key, trust)) || isAccepted(scan, fact.key);
+    const checks = scan.checks.flatMap((fact): FoundCheck[] => {
+      if (isTrusted(fact)) return [fact];
+      return isCautious(fact) ? [{ ...fact, isUntrusted: true }] : [];
+    });
     return {
       ...scan,
       manifests: new Map(manifests),
-      checks: scan.checks.filter(isTrusted),
+      checks,
       acceptances: signedAcceptances(scan, cluster, trust),
       anomalies: [...scan.anomalies, ...anomalies],
     };

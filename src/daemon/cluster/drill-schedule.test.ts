@@ -284,3 +284,11 @@ test('a store that takes over the name of another does not inherit its drills', 
   expect(withKnownDrills(listed, known, 10).sound).toEqual(sound);
   expect(withKnownDrills({ ...listed, address: undefined }, known, 10)).toMatchObject({ address: 'one', sound });
 });
+
+test('a saved failure is forgotten once the stores show that it no longer counts', () => {
+  const failed = { atMs: 5, outcome: 'failed' } as const;
+  const listed = { store: 's3', firstMs: 1, last: undefined, sound: undefined, failed: undefined };
+  const known = new Map([['s3', { ...listed, last: failed, failed }]]);
+  expect(withKnownDrills({ ...listed, disregardedMs: [4] }, known, 10)).toMatchObject({ last: failed, failed });
+  expect(withKnownDrills({ ...listed, disregardedMs: [5] }, known, 10)).toEqual(listed);
+});

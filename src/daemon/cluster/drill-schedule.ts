@@ -187,7 +187,10 @@ function emptyDrillHistory(store: string): DrillSummary {
 export function withKnownDrills(entry: DrillSummary, known: DrillState, nowMs: number): DrillSummary {
   const saved = known.get(entry.store) ?? entry;
   const isOtherStore = saved.address !== undefined && entry.address !== undefined && saved.address !== entry.address;
-  return isOtherStore ? entry : mergeDrillHistories(saved, entry, nowMs);
+  if (isOtherStore) return entry;
+  const unlessDisregarded = (drill: DrillRecord | undefined): DrillRecord | undefined =>
+    drill?.outcome === 'failed' && entry.disregardedMs?.includes(drill.atMs) === true ? undefined : drill;
+  return mergeDrillHistories({ ...saved, last: unlessDisregarded(saved.last), failed: unlessDisregarded(saved.failed) }, entry, nowMs);
 }
 
 /**
