@@ -60,18 +60,21 @@ export function memberNameOf(location: string): string {
 }
 
 /**
- * A long command in two forms, which behave the same in a shell. A screen shows `lines`; JSON and messages have `line`.
+ * A long command in two forms, which behave the same in a shell. A screen shows `pasted`; JSON and messages have `line`.
  * `util/script.ts` builds it.
  */
 export class Block {
   readonly line: string;
   readonly lines: readonly string[];
+  /** `lines` as one whole that also works after `sudo`. Only a block inside another one goes without that. */
+  readonly pasted: readonly string[];
   /** A sentence that says what the command does. */
   readonly purpose: string | undefined;
 
-  constructor(line: string, lines: readonly string[], purpose?: string) {
+  constructor(line: string, lines: readonly string[], pasted = lines, purpose?: string) {
     this.line = line;
     this.lines = lines;
+    this.pasted = pasted;
     this.purpose = purpose;
   }
 
@@ -94,10 +97,14 @@ export function lineOf(command: Command): string {
   return typeof command === 'string' ? command : command.line;
 }
 
-/** Returns the lines for a screen. The purpose is a shell comment, so that it can be pasted along. */
 export function screenLinesOf(command: Command): readonly string[] {
-  if (typeof command === 'string') return command.split('\n');
-  return command.purpose === undefined ? command.lines : [`# ${command.purpose}`, ...command.lines];
+  return typeof command === 'string' ? command.split('\n') : command.pasted;
+}
+
+/** Returns the prose that precedes these commands. A comment among them would take a typed `sudo`, and zsh rejects it. */
+export function purposeOf(commands: readonly Command[]): string | undefined {
+  const sentences = commands.flatMap((command) => (typeof command === 'string' ? [] : (command.purpose ?? [])));
+  return sentences.length === 0 ? undefined : [...new Set(sentences)].join(' ');
 }
 
 export function noteWith(sentence: string, ...commands: readonly Command[]): Note {

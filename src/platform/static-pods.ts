@@ -5,7 +5,7 @@
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import type { Command } from '../step.ts';
 import { command, quote } from '../util/quote.ts';
-import { described, enclosed, group, loop, or, pipe } from '../util/script.ts';
+import { described, enclosed, group, loop, or, pipe, sequence } from '../util/script.ts';
 import { waitForApiServer } from './wait-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
@@ -73,13 +73,16 @@ function endPods(pods: readonly string[], kill: string): Command[] {
     `timeout ${STOP_TIMEOUT_SECONDS} sh -c "while [ -e /proc/$pid ]; do sleep 1; done"`,
     group(['echo "$pid is still running"', 'false']),
   );
+  const endProcesses = sequence([
+    `flags=$(grep -hom1 -Ee "--(${names.join('|')})=[][[:alnum:]:/.,_-]+" ${files})`,
+    enclosed('pids=$(', or(findPids, 'true'), ')'),
+    loop('for pid in $pids', [or('[ ! /proc/$pid/ns/net -ef /proc/self/ns/net ]', `${kill} $pid`, 'true')]),
+    loop('for pid in $pids', [awaitExit]),
+  ]);
   return [
     ...pods.map(holdManifest),
     `${RESTART_KUBELET} && sleep 3`,
-    `flags=$(grep -hom1 -Ee '--(${names.join('|')})=[][[:alnum:]:/.,_-]+' ${files})`,
-    described('Find the processes that have those flags.', enclosed('pids=$(', or(findPids, 'true'), ')')),
-    loop('for pid in $pids', [or('[ ! /proc/$pid/ns/net -ef /proc/self/ns/net ]', `${kill} $pid`, 'true')]),
-    described('Wait until they have exited.', loop('for pid in $pids', [awaitExit])),
+    described('Find the processes by their flags, stop them, and wait until they have exited.', endProcesses),
   ];
 }
 
@@ -87,7 +90,7 @@ function endPods(pods: readonly string[], kill: string): Command[] {
 function holdManifest(pod: string): Command {
   const manifest = manifestPathOf(pod);
   const move = or(`[ ! -e ${quote(manifest)} ]`, command('mv', '--backup=numbered', manifest, heldPathOf(pod)));
-  return described(`Move the manifest of ${binaryOf(pod)} away, so that the kubelet does not restart it.`, move);
+  return described('Move each manifest away, so that the kubelet does not restart its pod.', move);
 }
 
 export function unparkPods(...pods: readonly string[]): Command[] {
@@ -117,7 +120,8 @@ export function startApiServers(pods: readonly string[] = CONTROL_PLANE): Comman
 export function changeHostPath(pod: string, from: string, to: string): string[] {
   const held = heldPathOf(pod);
   const escaped = from.replaceAll(/[#$()*+.?[\\\]^{|}]/gu, String.raw`\$&`);
-  const pattern = String.raw`(\bpath"?: *)["']?${escaped}/?["']?( *([,}\#]|\r?$))`;
+  // A literal single quote would be unreadable inside two levels of quoting.
+  const pattern = String.raw`(\bpath"?: *)["\x27]?${escaped}/?["\x27]?( *([,}\#]|\r?$))`;
   const value = JSON.stringify(to);
   const replacement = value.replaceAll(/[#&\\]/gu, String.raw`\$&`);
   return [command('sed', '-Ei', String.raw`s#${pattern}#\1${replacement}\2#`, held), command('grep', '-nF', value, held)];

@@ -12,10 +12,9 @@ test('a short command stays one line, without a sentence', () => {
   expect(described('Say it.', runBy('sh -ec', [and('true', 'echo yes'), 'echo done']))).toBe("sh -ec 'true && echo yes; echo done'");
 });
 
-test('a long command has one statement on a line under its sentence, and is one line in JSON', () => {
+test('a long command has one statement on a line, and is one line in JSON', () => {
   const script = described('Say it.', runBy('sh -ec', ['n=1', loop('for i in 1 2', [or('false', LONG), 'sleep 1'])]));
   expect(withBlocks(script).split('\n')).toEqual([
-    '# Say it.',
     "sh -ec '",
     '  n=1',
     '  for i in 1 2; do',
@@ -27,6 +26,17 @@ test('a long command has one statement on a line under its sentence, and is one 
   ]);
   const line = `sh -ec 'n=1; for i in 1 2; do false || ${LONG}; sleep 1; done'`;
   expect(JSON.stringify([script, noteWith('try this', script)])).toBe(JSON.stringify([line, `try this\n${line}`]));
+});
+
+test('a block that is not a single command is the script of a shell', () => {
+  expect(withBlocks(sequence(['n=1', LONG])).split('\n')).toEqual(["sh -c '", '  n=1', `  ${LONG}`, "'"]);
+  expect(withBlocks(pipe(LONG, 'cat')).split('\n')).toEqual([`${LONG} |`, '  cat']);
+  expect(withBlocks(pipe(subshell('true'), LONG))).toMatch(/^sh -c '/);
+});
+
+test("a block with the operator's kubectl stays in the operator's shell", () => {
+  expect(withBlocks(sequence([LONG, 'kubectl get pods'])).split('\n')).toEqual(['true && {', `  ${LONG}`, '  kubectl get pods', '}']);
+  expect(withBlocks(sequence([LONG, 'kubectl --kubeconfig /root.conf get pods']))).toMatch(/^sh -c '/);
 });
 
 const USER_TEXTS = ["it's a $HOME", 'a; b && c | d', 'two\n  lines', '\ttab!x', '# "quoted" \\', '/var/lib/etcd'.repeat(5)];

@@ -10,12 +10,19 @@
  *
  * No line of a block but the last completes the command. A shell therefore reads all of it before it runs anything, so
  * ssh or kubectl cannot consume the rest of a paste. Blocks are indented with spaces, because a pasted tab completes.
+ *
+ * A screen shows most blocks as the script of `sh -c`, so that `sudo` applies to all statements. A block can therefore
+ * neither set nor use a variable of the operator's shell.
  */
 import { Block, type Command, lineOf } from '../step.ts';
 import { inQuotes, quote } from './quote.ts';
 
 /** A command of up to this many characters stays on one line. */
 const SHORT_LENGTH = 100;
+const INDENT = '  ';
+const STARTS_WITH_PROGRAM = /^(?!(?:for|while|until|if) )[\w./-]+ /;
+/** Matches a call that relies on the operator's kubeconfig, and perhaps on a function that selects the context. */
+const OPERATORS_KUBECTL = /(?:^|[;&|({] ?|\bdo )kubectl (?!--kubeconfig)/;
 
 /** Runs each command only if the one before it has succeeded. */
 export function and(...commands: readonly Command[]): Command {
@@ -28,14 +35,18 @@ export function or(...commands: readonly Command[]): Command {
 }
 
 export function pipe(...commands: readonly Command[]): Command {
-  return chain('|', commands);
+  const piped = chain('|', commands);
+  const [first = ''] = commands;
+  // After `sudo`, the first command reads the data as root, and ssh keeps the keys of the operator.
+  return piped instanceof Block && isOneCommand(first) ? new Block(piped.line, piped.lines) : piped;
 }
 
 /** Joins commands that only work together, so that they are pasted as one. Its line has no braces: use {@link group} in a chain. */
 export function sequence(commands: readonly Command[]): Command {
   const [only, another] = commands;
   if (only !== undefined && another === undefined) return only;
-  return shortest(statementsLine(commands), ['{', ...bodyOf(commands), '}']);
+  const statements = commands.flatMap((command) => withoutBraces(linesOf(command)));
+  return shortest(statementsLine(commands), ['{', ...indented(statements), '}']);
 }
 
 export function group(commands: readonly Command[]): Command {
@@ -68,28 +79,31 @@ export function enclosed(opening: string, command: Command, closing: string): Co
  * @param runner for example, `sh -ec` or `ssh HOST`
  */
 export function runBy(runner: string, commands: readonly Command[]): Command {
-  const script = inQuotes(['', ...bodyOf(commands), ''].join('\n'));
-  return shortest(`${runner} ${quote(statementsLine(commands))}`, `${runner} ${script}`.split('\n'));
+  const line = `${runner} ${quote(statementsLine(commands))}`;
+  return line.length <= SHORT_LENGTH ? line : new Block(line, scriptLines(runner, commands.flatMap(linesOf)));
 }
 
 /** Puts words before a command, such as `kubectl exec POD --`. */
 export function prefixed(words: string, command: Command): Command {
   if (typeof command === 'string') return `${words} ${command}`;
-  return new Block(`${words} ${command.line}`, command.lines.with(0, `${words} ${command.lines[0]}`), command.purpose);
+  const lines = command.lines.with(0, `${words} ${command.lines[0]}`);
+  return new Block(`${words} ${command.line}`, lines, lines, command.purpose);
 }
 
 export function withInput(command: Command, file: string): Command {
   const redirection = `< ${quote(file)}`;
   if (typeof command === 'string') return `${command} ${redirection}`;
-  return new Block(`${command.line} ${redirection}`, endedWith(command.lines, redirection), command.purpose);
+  return new Block(
+    `${command.line} ${redirection}`,
+    endedWith(command.lines, redirection),
+    endedWith(command.pasted, redirection),
+    command.purpose,
+  );
 }
 
-/**
- * Adds the sentence above a block. It is not shown for a short command, or inside another block.
- * @param purpose fixed text. A line break in a user's text would end the comment
- */
+/** Adds the sentence that says what a block does. It is not shown for a short command, inside another block, or on a brief screen. */
 export function described(purpose: string, command: Command): Command {
-  return typeof command === 'string' ? command : new Block(command.line, command.lines, purpose);
+  return typeof command === 'string' ? command : new Block(command.line, command.lines, command.pasted, purpose);
 }
 
 /** An operator at the end of a line continues the command. */
@@ -106,7 +120,29 @@ function compound(opening: string, body: readonly Command[], closing: string): C
 }
 
 function shortest(line: string, lines: readonly string[]): Command {
-  return line.length <= SHORT_LENGTH ? line : new Block(line, lines);
+  return line.length <= SHORT_LENGTH ? line : new Block(line, lines, asOneCommand(line, lines));
+}
+
+/** `sudo {` or `sudo for` would fail, and the shell would run the following lines one by one. */
+function asOneCommand(line: string, lines: readonly string[]): string[] {
+  const statements = withoutBraces(lines);
+  if (!OPERATORS_KUBECTL.test(line)) return scriptLines('sh -c', statements);
+  // In another shell, kubectl could reach another cluster. So `sudo` gets a command of its own.
+  return ['true && {', ...indented(statements), '}'];
+}
+
+function isOneCommand(command: Command): boolean {
+  return typeof command === 'string' ? STARTS_WITH_PROGRAM.test(command) : command.pasted[0] === command.lines[0];
+}
+
+function scriptLines(runner: string, statements: readonly string[]): string[] {
+  return `${runner} ${inQuotes(['', ...indented(statements), ''].join('\n'))}`.split('\n');
+}
+
+function withoutBraces(lines: readonly string[]): readonly string[] {
+  const inner = lines.slice(1, -1);
+  const isGroup = lines[0] === '{' && lines.at(-1) === '}' && inner.every((line) => line.startsWith(INDENT));
+  return isGroup ? inner.map((line) => line.slice(INDENT.length)) : lines;
 }
 
 function statementsLine(commands: readonly Command[]): string {
@@ -114,7 +150,11 @@ function statementsLine(commands: readonly Command[]): string {
 }
 
 function bodyOf(commands: readonly Command[]): string[] {
-  return commands.flatMap(linesOf).map((line) => `  ${line}`);
+  return indented(commands.flatMap(linesOf));
+}
+
+function indented(lines: readonly string[]): string[] {
+  return lines.map((line) => INDENT + line);
 }
 
 /** Only the YAML of a Job has line breaks of its own, and it may be indented. {@link quote} escapes those of a user's text. */

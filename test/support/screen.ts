@@ -4,13 +4,13 @@ import { wrap } from '../../src/cli/output/text.ts';
 export const SCREEN_ROWS = 25;
 export const SCREEN_COLUMNS = 80;
 
-/** Matches a command with its comment. The further lines of a block are indented more, or close it. */
+/** Matches a command. The further lines of a block are indented more, or close it. */
 function commandPattern(indent: string): RegExp {
-  return new RegExp(String.raw`^(${indent})(?:# .*\n\1)?([^\s#].*(?:\n\1(?: .*|(?:[})']|done\b|else\b|fi\b).*))*)`, 'gm');
+  return new RegExp(String.raw`^(${indent})([^\s#].*(?:\n\1(?: .*|(?:[})']|done\b|else\b|fi\b).*))*)`, 'gm');
 }
 
 /**
- * Returns the commands and settings of a screen. A block is one element, without its comment and its margin.
+ * Returns the commands and settings of a screen. A block is one element, without its margin.
  * @param margin the least indentation of a command. In steps, prose has at most three spaces
  */
 export function commandsIn(text: string, margin = 4): string[] {

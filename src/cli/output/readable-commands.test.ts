@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { bitnamiManifest, plannedInPods, sidecarManifest } from '../../../test/support/kubernetes/statefulsets.ts';
 import { plannedInput, plannedPeers, plannedSource } from '../../../test/support/restore/restore-plans.ts';
-import { Block, type Command } from '../../step.ts';
+import { Block, type Command, screenLinesOf } from '../../step.ts';
 import { rancherReplacement } from '../../member/replace/rancher.ts';
 import { moveDataCommand } from '../../member/replace/step-text.ts';
 import { setAsideClusterCommand, swapCommand } from '../../platform/data-commands.ts';
@@ -55,4 +55,16 @@ test('bash reads a block to its last line before it runs anything', () => {
   const isComplete = (lines: readonly string[]): boolean => spawnSync('bash', ['-n'], { input: lines.join('\n') }).status === 0;
   expect(blocks.size).toBeGreaterThan(20);
   for (const lines of blocks.values()) expect([isComplete(lines.slice(0, -1)), isComplete(lines)], lines.join('\n')).toEqual([false, true]);
+});
+
+test('each block starts with a command that sudo can run, and has no comment line', () => {
+  const commands = [...PLANS.flatMap(({ steps }) => steps.flatMap((step) => step.commands)), ...OTHER_COMMANDS];
+  const firstWords = new Set(commands.filter((each) => each instanceof Block).map((block) => screenLinesOf(block)[0]!.split(' ')[0]));
+  expect([...firstWords].filter((word) => !['sh', 'true', 'ssh', 'tar', 'timeout', 'printf', 'etcd-warden'].includes(word!))).toEqual([]);
+  expect(render([PLANS.map(planText), indentedCommands(OTHER_COMMANDS, 4)], Infinity)).not.toMatch(/^ *# /m);
+});
+
+test('no block of a StatefulSet plan runs kubectl in another shell, which would lack the function that selects the context', () => {
+  const texts = [sidecarManifest(), bitnamiManifest()].map((each) => render(planText(planRestore(plannedInPods(each))), Infinity));
+  for (const text of texts) expect(text).not.toMatch(/^ *sh -c '$/m);
 });

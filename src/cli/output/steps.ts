@@ -1,5 +1,5 @@
 /** Prints steps. Commands are never wrapped, so that they can be copied. */
-import { type Command, locationSuffix, memberNameOf, type Note, screenLinesOf, type Step } from '../../step.ts';
+import { type Command, locationSuffix, memberNameOf, type Note, purposeOf, screenLinesOf, type Step } from '../../step.ts';
 import { indented, render, type Text, verbatim } from './text.ts';
 
 const INDENT = 3;
@@ -90,10 +90,7 @@ function trimmed(text: Text): Text {
 function groupText(group: readonly Step[], number: number): Text {
   const first = group[0]!;
   if (group.length === 1 && isShort(first))
-    return [
-      hanging(`${number}. ${first.title}${locationSuffix(first)}`, INDENT),
-      first.commands.length > 0 && indentedCommands(first.commands, INDENT + 2),
-    ];
+    return [hanging(`${number}. ${first.title}${locationSuffix(first)}`, INDENT), commandsUnderTitle(first.commands)];
   const shared = notesOf(first).filter((note) => group.every((step) => notesOf(step).includes(note)));
   const lastExpectedOutput = group.at(-1)!.answer;
   return [
@@ -136,7 +133,12 @@ export function noteText(note: Note): Text {
 /** Commands are four columns from the margin, like a Markdown code block. */
 export function commandsText(commands: readonly Command[]): Text {
   const lines = commands.flatMap(screenLinesOf).map((line) => ` ${line}`);
-  return lines.length > 0 && ['', verbatim(lines.join('\n'))];
+  return lines.length > 0 && [purposeOf(commands), '', verbatim(lines.join('\n'))];
+}
+
+function commandsUnderTitle(commands: readonly Command[]): Text {
+  const purpose = purposeOf(commands);
+  return [purpose !== undefined && indented(purpose, INDENT), commands.length > 0 && indentedCommands(commands, INDENT + 2)];
 }
 
 export function indentedCommands(commands: readonly Command[], spaces: number): Text {

@@ -122,8 +122,10 @@ describe('the result of a restore', () => {
     const steps = remainingSteps(planRestore(inputOf(situation)), ['m1']);
     const commands = steps.filter(({ name }) => name !== 'clean-up' && name !== 'configure').flatMap((step) => step.commands);
     const shown = screen.split('\n').map((line) => line.trim());
-    const lines = commands.flatMap((command) => (typeof command === 'string' ? command : command.lines));
-    for (const line of lines) expect(shown.join('\n')).toContain(line.trim());
+    const lines = commands
+      .flatMap((command) => (typeof command === 'string' ? command : command.lines))
+      .filter((line) => !/^[{}]$/.test(line));
+    for (const line of lines) expect(shown.join('\n').replaceAll(`'\\''`, `'`)).toContain(line.trim());
     expect(screen).not.toContain('--name=m2');
   });
 

@@ -1,4 +1,4 @@
-import { memberNameOf, type Note, screenLinesOf, type Step, wherePrefix } from '../../step.ts';
+import { memberNameOf, type Note, purposeOf, screenLinesOf, type Step, wherePrefix } from '../../step.ts';
 import { commands, html, prose, type Html } from './html.ts';
 import { capitalize } from '../../util/capitalize.ts';
 
@@ -11,11 +11,13 @@ export function stepList(steps: readonly Step[]): Html | undefined {
 
 function stepItem({ title, why, where, commands: own, answer, notes = [] }: Step): Html {
   const lines = own.flatMap(screenLinesOf);
+  const purpose = purposeOf(own);
   // A leading member name stays in lower case.
   const reason = where !== undefined && why?.startsWith(`${memberNameOf(where)} `) === true ? why : capitalize(why ?? '');
   return html`<li>
     ${prose(capitalize(title))}${where !== undefined && html` <span class="where">${wherePrefix(where)}<bdi>${where}</bdi></span>`}
-    ${why !== undefined && html`<p class="why">${prose(reason)}</p>`} ${notes.map(noteItem)} ${lines.length > 0 && commands(lines)}
+    ${why !== undefined && html`<p class="why">${prose(reason)}</p>`} ${notes.map(noteItem)}
+    ${purpose !== undefined && html`<p class="why">${prose(purpose)}</p>`} ${lines.length > 0 && commands(lines)}
     ${answer !== undefined && html`<p class="why">Expected output: ${prose(answer)}</p>`}
   </li>`;
 }

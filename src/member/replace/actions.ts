@@ -120,11 +120,11 @@ async function stop(step: Extract<Step, { kind: 'stop' }>, name: string, run: St
       [
         `${step.startedAsNewCluster === true ? newClusterWarning : ''}on the host of ${name}: stop etcd and make sure that nothing restarts it${data}. For example:`,
         '',
-        '  # a systemd unit',
+        'for a systemd unit:',
         indentedLines(serviceCommands('systemd', 'etcd').stop),
-        '  # or a static pod',
+        'or for a static pod:',
         indentedLines(serviceCommands('kubeadm', 'etcd').stop),
-        '  # then',
+        'then:',
         indentedLines(moveDataCommand(dataPaths ?? { dataDir: USUAL_DATA_DIR }, stampOf(run.now()))),
       ].join('\n'),
     );

@@ -533,10 +533,7 @@ describe('stopping and starting', () => {
     expect(stepOf(plan, 'stop-etcd').commands).toEqual([
       '[ ! -e /etc/kubernetes/manifests/etcd.yaml ] || mv --backup=numbered /etc/kubernetes/manifests/etcd.yaml /etc/kubernetes/etcd.yaml.held-by-etcd-warden',
       'systemctl restart kubelet && sleep 3',
-      expect.stringContaining('listen-peer-urls'),
-      expect.stringContaining('/cmdline'),
-      expect.stringContaining('kill $pid'),
-      expect.stringContaining('timeout 180'),
+      expect.stringMatching(/listen-peer-urls.*\/cmdline.*kill \$pid.*timeout 180/),
     ]);
     expect(stepOf(plan, 'stop-clients').title).toBe('stop the API servers');
     expect(stepOf(plan, 'check').commands[0]).toContain('--cacert /etc/kubernetes/pki/etcd/ca.crt');

@@ -8,7 +8,7 @@ import { render } from '../../../src/cli/output/text.ts';
 import { swapCommand } from '../../../src/platform/data-commands.ts';
 import { ssh } from '../../../src/restore/plan/shell.ts';
 import { command, quote } from '../../../src/util/quote.ts';
-import { and, pipe, sequence } from '../../../src/util/script.ts';
+import { and, described, loop, pipe, sequence, subshell } from '../../../src/util/script.ts';
 import { paste } from '../../support/paste.ts';
 import { startProcess, until } from '../../support/processes.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
@@ -30,6 +30,21 @@ function prepareRollback(name: string): { root: string; swap: Command; readData:
   const swap = swapCommand({ data: join(root, 'new'), isMemberDirectory: false, old: join(root, 'old'), wal: undefined });
   return { root, swap, readData: () => readFileSync(join(root, 'new/member/snap/db'), 'utf8') };
 }
+
+test.each([false, true])('after a command like sudo, all of a block runs under that command (bracketed paste: %s)', async (isBracketed) => {
+  const say = `printenv AS | grep -v ${'x'.repeat(100)}`;
+  const blocks = [sequence([say, say]), and(say, say), loop('for i in 1 2', [say]), subshell(and(say, say))];
+  for (const block of blocks) {
+    const typed = `env AS=root ${onScreen(described('Say it.', block))}`;
+    expect(await paste(typed, { isBracketed })).toEqual({ code: 0, output: 'root\nroot\n' });
+  }
+});
+
+test('after a command like sudo, a block with kubectl runs whole in this shell', async () => {
+  const block = loop('for n in 1 2', [`: ${'x'.repeat(100)}`, 'kubectl $n']);
+  const typed = `kubectl() { echo "call $1"; }; PATH=/nonexistent; /usr/bin/env PATH=/usr/bin:/bin ${onScreen(block)}`;
+  expect(await paste(typed)).toEqual({ code: 0, output: 'call 1\ncall 2\n' });
+});
 
 describe.each(FORMS)('as $form', ({ pasted }) => {
   test.each(['etcd', `it's "a" $HOME; !! !x`, 'a\ttab and\n  two lines'])(
@@ -58,7 +73,7 @@ describe.each(FORMS)('as $form', ({ pasted }) => {
   });
 
   test('a command that reads the terminal does not consume the statements after it', async () => {
-    const statements = sequence(['read -r -t 0.2 typed', `: ${'x'.repeat(100)}`, 'echo "read: $typed"']);
+    const statements = sequence(['typed=$(timeout --foreground 0.2 head -n 1)', `: ${'x'.repeat(100)}`, 'echo "read: $typed"']);
     expect(await pasted(statements)).toEqual({ code: 0, output: 'read: \n' });
   });
 
