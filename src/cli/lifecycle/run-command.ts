@@ -43,12 +43,20 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
     if (definition.changesEtcd?.(request.args, request.options) === true)
       await (await import('./target.ts')).reportTarget(request, config.loaded, reporter, stop.signal);
     reporter.reportWaiting();
+    await warnOfNewStores(config.loaded, reporter, stop.signal);
     const result = await definition.run(invocationOf(request, config, reporter, stop.signal));
     return reporter.reportResult(result);
   } catch (error) {
     return reporter.reportFailure(await withFileHint(causeOf(error, stop.signal), request));
   } finally {
     stop.remove();
+  }
+}
+
+async function warnOfNewStores({ config, newStoreWarnings = [] }: LoadedConfig, reporter: Reporter, signal: AbortSignal): Promise<void> {
+  for (const { store, message } of newStoreWarnings) {
+    const { probeIsEmpty } = await import('../../store/emptiness.ts');
+    if (await probeIsEmpty(config, store, signal)) reporter.warn(message);
   }
 }
 

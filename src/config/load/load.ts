@@ -27,7 +27,7 @@ import { unexpandedValuesOf, withUnexpanded } from './unexpanded.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
 import { permissionHint } from '../../util/permission.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
-import { checkStoreSlips } from './store-slips.ts';
+import { checkStoreSlips, type NewStoreWarning } from './store-slips.ts';
 
 export interface LoadInput {
   /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */
@@ -68,6 +68,7 @@ export interface LoadedConfig {
   /** Identifies the content of the configuration file. */
   readonly fileDigest?: string;
   readonly warnings: readonly string[];
+  readonly newStoreWarnings?: readonly NewStoreWarning[];
   /** Whether a file, a flag or the environment sets endpoints, TLS or a user. */
   readonly hasConnection: boolean;
   readonly local?: LoadInput['local'];
@@ -152,7 +153,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
   };
 
   crossCheck(loading, file, config, cluster);
-  checkStoreSlips(loading, input.createsStores === true ? destinationsOf(selection) : []);
+  const newStoreWarnings = checkStoreSlips(loading, input.createsStores === true ? destinationsOf(selection) : []);
   if (loading.problems.length > 0) throw configErrorOf(loading, file);
 
   return {
@@ -161,6 +162,7 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
     origins: Object.fromEntries(loading.entries.map((entry) => [entry.path, entry.origin])),
     ...(content !== undefined && { fileDigest: fileDigestOf(content) }),
     warnings: warningsOf(loading),
+    ...(newStoreWarnings.length > 0 && { newStoreWarnings }),
     hasConnection: file !== undefined || hasConnectionOptions(loading),
     ...(input.local !== undefined && { local: input.local }),
     selected: { cluster: cluster?.name, from: selection.from, to: selection.to },

@@ -67,8 +67,13 @@ describe('a new store', () => {
     expect(() => loadConfig(inputOf({}, { text: CONFIG.replace('/nas', '"bob:secret@nas:/srv"') }))).toThrow('"bob:********@nas:/srv"');
   });
 
-  test.each(['/srv/etcd-1.db', 's3://etcd/a.db.gz', '/srv/20270301'])('%s gets a warning that nothing is pruned', (to) => {
+  test.each(['/srv/etcd-1.db', '/srv/20270301'])('%s gets a warning that nothing is pruned', (to) => {
     expect(warningsOf(inputOf({ to }))).toContain('nothing is pruned');
+  });
+
+  test.each(['s3://etcd/a.db.gz', 'gs://etcd/2027-03-01'])('%s gets that warning only once the store is known to be empty', (to) => {
+    expect(warningsOf(inputOf({ to }))).not.toContain('nothing is pruned');
+    expect(loadConfig(inputOf({ to })).newStoreWarnings).toMatchObject([{ message: expect.stringContaining('nothing is pruned') }]);
   });
 });
 

@@ -17,14 +17,25 @@ interface LoadContext {
 
 const FILE_EXTENSION = /[^/]\.(?:db|snap|snapshot|bak|gz|tgz|tar|zip|zst|xz|bz2|age)$/i;
 
+/** A warning that applies only if the store is still empty, which takes a request to find out. */
+export interface NewStoreWarning {
+  readonly store: string;
+  readonly message: string;
+}
+
 /** @param written the names of the stores that the command creates if they are missing */
-export function checkStoreSlips(loading: LoadContext, written: readonly string[]): void {
-  const locations = new Set(written.flatMap((name) => [`stores.${name}.path`, `stores.${name}.prefix`]));
+export function checkStoreSlips(loading: LoadContext, written: readonly string[]): NewStoreWarning[] {
+  const ofBuckets: NewStoreWarning[] = [];
   for (const entry of loading.entries) {
-    const isWritten = locations.has(entry.path);
-    if (entry.option.format === 'folder') checkMisreading(loading, entry, isWritten);
-    if (isWritten && entry.origin.kind !== 'file') checkChangingName(loading, entry);
+    const store = written.find((name) => entry.path === `stores.${name}.path` || entry.path === `stores.${name}.prefix`);
+    if (entry.option.format === 'folder') checkMisreading(loading, entry, store !== undefined);
+    if (store === undefined || entry.origin.kind === 'file') continue;
+    const message = findChangingName(loading, entry);
+    if (message === undefined) continue;
+    if (entry.option.path === 'path') loading.warnings.push(message);
+    else ofBuckets.push({ store, message });
   }
+  return ofBuckets;
 }
 
 function checkMisreading({ files, problems, warnings }: LoadContext, { path, given, value, origin }: Entry, isWritten: boolean): void {
@@ -45,17 +56,15 @@ function checkMisreading({ files, problems, warnings }: LoadContext, { path, giv
 }
 
 /** A cron line for `etcdctl snapshot save` names a new file each time. */
-function checkChangingName({ prunes, files, now, warnings }: LoadContext, { option, value, origin }: Entry): void {
-  if (typeof value !== 'string') return;
+function findChangingName({ prunes, files, now }: LoadContext, { option, value, origin }: Entry): string | undefined {
+  if (typeof value !== 'string') return undefined;
   const isFileName = FILE_EXTENSION.test(value);
   const isDated = prunes && hasCurrentDate(value, now);
-  if (!isFileName && !isDated) return;
+  if (!isFileName && !isDated) return undefined;
   const isDirectory = option.path === 'path';
-  if (isDirectory && files.stat(value) !== undefined) return;
+  if (isDirectory && files.stat(value) !== undefined) return undefined;
   const kind = isDirectory ? 'directory' : 'prefix';
-  warnings.push(
-    `${describeOrigin(origin)}: ${showMisread(value)} ${isFileName ? 'looks like a file name' : "contains today's date"}, but a store is a ${kind} for many backups. Each new name makes a new store, so nothing is pruned: give the same ${kind} every time`,
-  );
+  return `${describeOrigin(origin)}: ${showMisread(value)} ${isFileName ? 'looks like a file name' : "contains today's date"}, but a store is a ${kind} for many backups. Each new name makes a new store, so nothing is pruned: give the same ${kind} every time`;
 }
 
 /** The local date may be a day before or after that of UTC. */
