@@ -6,13 +6,16 @@ import type { ClusterConfig } from '../config/types.ts';
 
 const IGNORED = `${DEFAULT_FILE} is ignored with --to, --from or --endpoints`;
 
+/** A second etcd on this host often has one of these names too: without --cluster, and from `init` or the examples. */
+const COMMON_NAMES: ReadonlySet<string> = new Set([UNNAMED_CLUSTER, 'main']);
+
 /** For a command that stores new backups. */
-export async function findUnprotectedBackupWarning(loaded: LoadedConfig, input: LoadInput): Promise<string | undefined> {
+export async function findUnprotectedBackupWarning(command: string, loaded: LoadedConfig, input: LoadInput): Promise<string | undefined> {
   const [used] = Object.values(loaded.config.clusters);
   if (loaded.config.file !== undefined || used === undefined || used.backup.stores.length === 0) return undefined;
   for (const configured of Object.values(loadDefaultFile(input)?.clusters ?? {})) {
     const lost = lostProtectionsOf(configured, used);
-    if (lost.length === 0 || !(await isSameCluster(configured, used, loaded, input))) continue;
+    if (lost.length === 0 || !(await isSameCluster(command, configured, used, loaded, input))) continue;
     const [states, flags] = [lost.map(({ state }) => state).join(' and '), lost.map(({ flag }) => flag).join(' and ')];
     return `new backups are ${states}, unlike those of the cluster ${configured.name}, because ${IGNORED}: use --config ${DEFAULT_FILE}, or add ${flags}`;
   }
@@ -28,25 +31,45 @@ function lostProtectionsOf(configured: ClusterConfig, used: ClusterConfig): { st
   ];
 }
 
-async function isSameCluster(configured: ClusterConfig, used: ClusterConfig, loaded: LoadedConfig, input: LoadInput): Promise<boolean> {
-  if (used.name === configured.name && used.name !== UNNAMED_CLUSTER) return true;
-  if (findHostCluster(loaded, input)?.name === configured.name) return true;
-  // Without endpoints and a name, the command means the cluster of this host.
-  if (!loaded.hasConnection && used.name === UNNAMED_CLUSTER) return true;
-  if (!used.hasGivenEndpoints) return false;
+async function isSameCluster(
+  command: string,
+  configured: ClusterConfig,
+  used: ClusterConfig,
+  loaded: LoadedConfig,
+  input: LoadInput,
+): Promise<boolean> {
+  if (isEvidently(configured, used.name, loaded, input)) return true;
+  // A snapshot file may be of any etcd.
+  if (command === 'import') return false;
+  // Without endpoints and a name, a recovery means the cluster of this host.
+  const meansHostCluster = used.name === UNNAMED_CLUSTER ? !loaded.hasConnection : used.name === configured.name;
+  if (command === 'recover' && meansHostCluster) return true;
   const { haveSharedEndpoint } = await import('../platform/instances/shared-endpoint.ts');
   return haveSharedEndpoint(configured.endpoints, used.endpoints);
 }
 
+/** Whether the command uses a store of the configured cluster, or a name that only that cluster would have. */
+function isEvidently(configured: ClusterConfig, name: string, loaded: LoadedConfig, input: LoadInput): boolean {
+  if (name === configured.name && !COMMON_NAMES.has(name)) return true;
+  return findHostCluster(loaded, input)?.name === configured.name;
+}
+
 /**
- * For a command that restores a backup.
+ * For a command that restores or exports a backup. Scripts export unattended, so that warning needs more evidence.
  * @param cluster the name in the store. Backups that were taken without the file have none, and may be of any cluster.
  */
-export function findUncheckedSignatureWarning({ config }: LoadedConfig, cluster: string, input: LoadInput): string | undefined {
+export function findUncheckedSignatureWarning(
+  command: string,
+  loaded: LoadedConfig,
+  cluster: string,
+  input: LoadInput,
+): string | undefined {
+  const { config } = loaded;
   const checksSignatures = ({ signing }: ClusterConfig): boolean => signing.trusted.length > 0;
   if (config.file !== undefined || Object.values(config.clusters).some(checksSignatures)) return undefined;
   const checking = Object.values(loadDefaultFile(input)?.clusters ?? {}).filter(checksSignatures);
   const configured = checking.find(({ name }) => cluster === name || cluster === UNNAMED_CLUSTER);
   if (configured === undefined) return undefined;
+  if (command === 'export' && !isEvidently(configured, cluster, loaded, input)) return undefined;
   return `signatures are not checked, although the cluster ${configured.name} has signing.trusted, because ${IGNORED}: use --config ${DEFAULT_FILE}, or add --signing-trusted`;
 }

@@ -3,7 +3,6 @@ import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
-import { readPreference } from '../../config/load/preferred-file.ts';
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
 import { printNote } from '../output/terminal.ts';
@@ -12,6 +11,7 @@ import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts
 import { checkOutputPaths } from './output-paths.ts';
 import { loadNamedStores } from '../../config/load/host-store-names.ts';
 import { findUncheckedSignatureWarning, findUnprotectedBackupWarning } from '../../installed/lost-protection.ts';
+import { choosePreference } from '../../installed/preferred-access.ts';
 import { emptyValueWarningsOf } from './empty-values.ts';
 
 export interface CommandConfig {
@@ -34,17 +34,18 @@ const STORE_NEW_BACKUPS: ReadonlySet<string> = new Set(['backup', 'run', 'import
  * @throws ConfigError
  */
 export async function loadCommandConfig(given: CommandRequest): Promise<CommandConfig> {
-  const preference = readPreference(loadInputOf(given));
+  const preference = await choosePreference(loadInputOf(given));
   const request = { ...given, options: { ...given.options, ...preference.overrides } };
   const input = loadInputOf(request);
   const named = loadNamedStores(input);
   const configured = named.loaded ?? loadConfig(input);
   const local = await detectEtcd(request, configured);
   const connected = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
-  const takesBackups = request.isDaemon || request.definition.name === 'backup';
+  const { name } = request.definition;
+  const takesBackups = request.isDaemon || name === 'backup';
   const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
   const loaded = await followService(onHost, input, request);
-  const unprotected = STORE_NEW_BACKUPS.has(request.definition.name) ? await findUnprotectedBackupWarning(loaded, input) : undefined;
+  const unprotected = STORE_NEW_BACKUPS.has(name) ? await findUnprotectedBackupWarning(name, loaded, input) : undefined;
   // A reload and the suggested commands must use the file too, whatever their directory and environment.
   const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };
   return {
@@ -60,7 +61,7 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
     local,
     options: withConfigFlag(options, loaded.config.file),
     loadWithStores: () => loadWithStores({ ...request, options }, loaded),
-    findSignatureWarning: (cluster) => findUncheckedSignatureWarning(loaded, cluster, input),
+    findSignatureWarning: (cluster) => findUncheckedSignatureWarning(name, loaded, cluster, input),
   };
 }
 

@@ -3,6 +3,7 @@ import { basename, dirname } from 'node:path';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findCredentialPath, UNIT_CREDENTIALS } from '../../config/load/secret.ts';
 import { envNameOfFlag } from '../../config/options/option.ts';
+import { FROM_ENVIRONMENT } from '../../config/store-secrets.ts';
 import type { ClusterConfig, Secret } from '../../config/types.ts';
 import { peerStoresOf } from '../../restore/flows/peer-stores.ts';
 import type { PeerSource } from '../../restore/plan/types.ts';
@@ -10,7 +11,7 @@ import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepa
 import { orUndefined } from '../../util/fallback.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from './plan-input.ts';
-import { FROM_ENVIRONMENT, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
+import { type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
 
 interface PlanCall {
   readonly invocation: RestoreInvocation;

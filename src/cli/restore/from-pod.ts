@@ -1,4 +1,5 @@
 /** Adapts a plan that is printed in a pod to the hosts where it runs. They have neither the pod's configuration nor its Secrets. */
+import { FROM_ENVIRONMENT } from '../../config/store-secrets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
@@ -6,7 +7,7 @@ import { KEYS_DIR } from '../../restore/plan/commands.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
-import { backupsReadBy, FROM_ENVIRONMENT, readPortableSource } from './portable-flags.ts';
+import { backupsReadBy, readPortableSource } from './portable-flags.ts';
 
 export async function adaptToHosts(
   input: PlanInput,

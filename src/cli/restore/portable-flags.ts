@@ -4,24 +4,12 @@
  */
 import { azureEndpoint } from '../../config/formats/store-address.ts';
 import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
-import { OPTIONS } from '../../config/options/table.ts';
-import type { ClusterConfig, Secret, StoreConfig } from '../../config/types.ts';
+import { type NamedSecret, secretsOf } from '../../config/store-secrets.ts';
+import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import { storeFlags } from '../../doctor/rolling/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
 import type { RestoreInvocation } from './flags.ts';
-
-/** The credentials that the SDKs read from the environment, by store type and credential name. */
-export const FROM_ENVIRONMENT: Readonly<Record<StoreConfig['type'], Readonly<Record<string, string>>>> = {
-  local: {},
-  s3: { 's3-access-key-id': 'AWS_ACCESS_KEY_ID', 's3-secret-access-key': 'AWS_SECRET_ACCESS_KEY' },
-  gs: { 'gs-credentials': 'GOOGLE_APPLICATION_CREDENTIALS' },
-  azure: {
-    'azure-account-key': 'AZURE_STORAGE_KEY',
-    'azure-sas-token': 'AZURE_STORAGE_SAS_TOKEN',
-    'azure-connection-string': 'AZURE_STORAGE_CONNECTION_STRING',
-  },
-};
 
 /** These flags depend on the network, so other places get them only from the command line. */
 export const TRANSFER_FLAGS = OBJECT_STORE_TYPES.flatMap((type) =>
@@ -33,7 +21,7 @@ export interface PortableSource {
   readonly flags: readonly string[];
   readonly stores: readonly StoreConfig[];
   /** The secrets that the configuration provides, with their credential names and the flags for their files. */
-  readonly secrets: readonly { readonly credential: string; readonly flag: string; readonly secret: Secret }[];
+  readonly secrets: readonly NamedSecret[];
   /** Whether a store logs in with Azure Workload Identity. */
   readonly azureIdentity: boolean;
 }
@@ -99,12 +87,4 @@ async function resolveStore(store: StoreConfig): Promise<StoreConfig> {
 
 function connectionOf(store: StoreConfig): string {
   return [...storeFlags([store]).slice(2), ...secretsOf(store).map(({ secret }) => secret.origin)].join(' ');
-}
-
-function secretsOf(store: StoreConfig): PortableSource['secrets'] {
-  const values = new Map<string, unknown>(Object.entries(store));
-  return OPTIONS[store.type].flatMap(({ format, path, flag }) => {
-    const secret = values.get(path) as Secret | undefined;
-    return format !== 'secret' || secret === undefined || flag === undefined ? [] : [{ credential: flag, flag: `--${flag}-file`, secret }];
-  });
 }

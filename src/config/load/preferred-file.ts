@@ -6,7 +6,7 @@ import { orUndefined } from '../../util/fallback.ts';
 import { parseStoreAddress } from '../formats/store-address.ts';
 import { flagOptions } from '../options/flags.ts';
 import { envNameOfFlag } from '../options/option.ts';
-import type { ClusterConfig, Config } from '../types.ts';
+import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import { PREFER_CONFIG, PREFER_STORES } from './default-file.ts';
 import { realFiles } from './file-access.ts';
 import type { Flags } from './given-values.ts';
@@ -18,6 +18,12 @@ export interface Preference {
   /** These override the given flags. A flag that the file replaces is undefined. */
   readonly overrides: Flags;
   readonly warnings: readonly string[];
+  /** Set if the file is used. Its `buckets` are those that the flags name. */
+  readonly file?: { readonly path: string; readonly buckets: readonly StoreConfig[] };
+}
+
+export function preferFlags(path: string, reason: string): Preference {
+  return { overrides: {}, warnings: [`using the flags instead of ${path}: ${reason}`] };
 }
 
 /** Uses either the file or the flags. A mixture could send the file's credentials to an address in a flag. */
@@ -25,7 +31,7 @@ export function readPreference(input: LoadInput): Preference {
   const { flags = {}, env = process.env, files = realFiles } = input;
   const path = env[PREFER_CONFIG] ?? '';
   if (path === '' || flags['config'] !== undefined || files.stat(path) === undefined) return { overrides: {}, warnings: [] };
-  const keepFlags = (reason: string): Preference => ({ overrides: {}, warnings: [`using the flags instead of ${path}: ${reason}`] });
+  const keepFlags = (reason: string): Preference => preferFlags(path, reason);
 
   const replaced = [...flagOptions('store').map(({ key }) => key), 'identityFile', 'signingTrusted'];
   const selected = env[PREFER_STORES]?.split(',');
@@ -35,36 +41,37 @@ export function readPreference(input: LoadInput): Preference {
     const clusters = Object.values(config.clusters).filter(({ name }) => chosen.cluster === undefined || name === chosen.cluster);
     const [cluster, another] = clusters;
     if (cluster === undefined || another !== undefined) return keepFlags('it does not identify the cluster');
-    const difference = storeDifferenceOf(flags, config, cluster) ?? findIdentityDifference(input, cluster);
+    const addresses = valuesOf(flags['from']).filter((text) => !isDirectory(text));
+    const buckets = addresses.flatMap((address) => bucketAt(address, flags, config, cluster) ?? []);
+    if (buckets.length < addresses.length) return keepFlags('it has other stores');
+    if (buckets.length > 0 && !trustsSameKeys(flags, cluster)) return keepFlags('it trusts other signing keys');
+    const difference = findIdentityDifference(input, cluster);
     if (difference !== undefined) return keepFlags(difference);
     // A plan copies parts of the change log into a directory.
     const directories = valuesOf(flags['from']).filter(isDirectory);
     const from = directories.length === 0 ? selected : [...directories, ...cluster.backup.stores];
-    return { overrides: { ...overrides, from }, warnings: [] };
+    return { overrides: { ...overrides, from }, warnings: [], file: { path, buckets } };
   } catch (error) {
     if (error instanceof ConfigError) return keepFlags(error.message.replaceAll(/\s+/g, ' '));
     throw error;
   }
 }
 
-/** @returns why the file may lead to other backups than the flags, or trust other ones */
-function storeDifferenceOf(flags: Flags, { stores }: Config, { backup, changes, signing }: ClusterConfig): string | undefined {
-  const addresses = valuesOf(flags['from']).filter((text) => !isDirectory(text));
-  if (addresses.length === 0) return undefined;
-  for (const text of addresses) {
-    const address = parseStoreAddress(text, '/');
-    // Two servers may have a bucket of the same name.
-    const isConfigured = [...backup.stores, ...changes.stores].some((name) => {
-      const store = address.kind === 'bad' ? undefined : storeAt(address, { [name]: stores[name]! });
-      if (store === undefined || store.type === 'local') return false;
-      const endpoint = flags[`${store.type}Endpoint`];
-      // Without an endpoint in the file, the flag has that of the profile or the environment.
-      return store.endpoint === undefined || store.endpoint === endpoint || (store.type === 'azure' && endpoint === undefined);
-    });
-    if (!isConfigured) return 'it has other stores';
-  }
-  const trusted = valuesOf(flags['signingTrusted']);
-  return trusted.toSorted().join() === signing.trusted.toSorted().join() ? undefined : 'it trusts other signing keys';
+/** Returns the cluster's store with this address, unless the file names another server for it. */
+function bucketAt(text: string, flags: Flags, { stores }: Config, { backup, changes }: ClusterConfig): StoreConfig | undefined {
+  const address = parseStoreAddress(text, '/');
+  if (address.kind === 'bad') return undefined;
+  const candidates = [...backup.stores, ...changes.stores].flatMap((name) => storeAt(address, { [name]: stores[name]! }) ?? []);
+  return candidates.find((store) => {
+    if (store.type === 'local') return false;
+    const endpoint = flags[`${store.type}Endpoint`];
+    // Without an endpoint in the file, the flag has that of the profile or the environment.
+    return store.endpoint === undefined || store.endpoint === endpoint || (store.type === 'azure' && endpoint === undefined);
+  });
+}
+
+function trustsSameKeys(flags: Flags, { signing }: ClusterConfig): boolean {
+  return valuesOf(flags['signingTrusted']).toSorted().join() === signing.trusted.toSorted().join();
 }
 
 /** A host may only encrypt, and get the identity just for this restore. */

@@ -1,0 +1,71 @@
+/**
+ * Checks that this host's file reaches a bucket as the flags of a plan do. The file alone does not show that: a profile
+ * or the environment may provide the endpoint and the keys.
+ */
+import { realFiles } from '../config/load/file-access.ts';
+import { loadConfig, type LoadInput } from '../config/load/load.ts';
+import { type Preference, preferFlags, readPreference } from '../config/load/preferred-file.ts';
+import { storeAddressOf } from '../config/store-locations.ts';
+import { FROM_ENVIRONMENT, secretsOf } from '../config/store-secrets.ts';
+import type { StoreConfig } from '../config/types.ts';
+import { orUndefined } from '../util/fallback.ts';
+
+export async function choosePreference(input: LoadInput): Promise<Preference> {
+  const preference = readPreference(input);
+  const { file } = preference;
+  if (file === undefined || file.buckets.length === 0) return preference;
+  // The flags may name key files that this host lacks. Its own file is then the only way.
+  const printedStores = Object.values(orUndefined(() => loadConfig(input).config.stores) ?? {});
+  for (const own of file.buckets) {
+    const printed = printedStores.find((store) => storeAddressOf(store) === storeAddressOf(own));
+    const difference = printed && (await findDifference(own, printed, input));
+    if (difference !== undefined) return preferFlags(file.path, difference);
+  }
+  return preference;
+}
+
+async function findDifference(own: StoreConfig, printed: StoreConfig, input: LoadInput): Promise<string | undefined> {
+  const { env = process.env } = input;
+  const printedEndpoint = await readEndpoint(printed, env);
+  const isOtherServer = printedEndpoint !== undefined && printedEndpoint !== (await readEndpoint(own, env));
+  if (isOtherServer) return `on this host, it leads to another endpoint for ${storeAddressOf(own)}`;
+  const given = readGivenKeys(printed, input);
+  const namesOtherKeys = given.length > 0 && readConfiguredKeys(own).some((key) => key === undefined || !given.includes(key));
+  return namesOtherKeys ? `it names other keys for ${storeAddressOf(own)}` : undefined;
+}
+
+/** @returns an empty string for the provider's own endpoint, and undefined if the settings are incomplete */
+async function readEndpoint(store: StoreConfig, env: NodeJS.ProcessEnv): Promise<string | undefined> {
+  if (store.type === 'local') return undefined;
+  if (store.type === 'azure') {
+    const { resolveAccess } = await import('../store/azure/credentials.ts');
+    return orUndefined(() => normalized(resolveAccess(store, env).endpoint));
+  }
+  if (store.type === 'gs' || store.endpoint !== undefined) return normalized(store.endpoint);
+  const { readSharedSettings } = await import('../store/s3/shared-settings.ts');
+  return normalized((await readSharedSettings(store.profile, env)).endpoint);
+}
+
+function normalized(endpoint = ''): string {
+  return (URL.parse(endpoint)?.href ?? endpoint).replace(/\/+$/, '');
+}
+
+/** Returns the keys that the flags name, or else those that are exported. */
+function readGivenKeys(printed: StoreConfig, { env = process.env, files = realFiles }: LoadInput): string[] {
+  const named = readConfiguredKeys(printed);
+  if (named.length > 0) return named.filter((key) => key !== undefined);
+  const values = Object.values(FROM_ENVIRONMENT[printed.type]).flatMap((variable) => env[variable] || []);
+  // Google's environment variable is the path of the key.
+  const keys = printed.type === 'gs' ? values.flatMap((path) => orUndefined(() => files.read(path)) ?? []) : values;
+  return keys.map(comparable);
+}
+
+/** An unreadable key is undefined. */
+function readConfiguredKeys(store: StoreConfig): (string | undefined)[] {
+  const logins = secretsOf(store).filter(({ credential }) => credential in FROM_ENVIRONMENT[store.type]);
+  return logins.map(({ secret }) => orUndefined(() => comparable(secret.read())));
+}
+
+function comparable(key: string): string {
+  return key.replaceAll(/\s/g, '');
+}
