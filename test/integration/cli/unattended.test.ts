@@ -1,0 +1,150 @@
+// @programs etcd-3.6 versitygw
+/** Cron mails whatever a command writes to standard error, so a warning for a correct call comes every night. */
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { DEFAULT_FILE } from '../../../src/config/load/default-file.ts';
+import { realFiles } from '../../../src/config/load/file-access.ts';
+import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
+
+interface Call {
+  readonly line: string;
+  /** The file that shows this line. */
+  readonly shownIn?: string;
+  /** What a host without a configuration adds to a line that relies on one. */
+  readonly withoutFile?: string;
+  /** The warning that is due on every run, on a host whose configuration encrypts and signs. */
+  readonly withFile?: RegExp;
+  /** The warning that is due on the first run. */
+  readonly atFirst?: RegExp;
+}
+
+const RETENTION = '--keep-within 2d --keep-daily 7 --keep-weekly 5 --keep-monthly 12';
+const OWN_STORE = '--to /srv/own --cluster prod';
+const LOST_PROTECTION = /new backups are not encrypted and not signed/;
+
+/** A call may read what an earlier one has stored. */
+const CALLS: readonly Call[] = [
+  { line: 'backup --prune', shownIn: 'systemd/etcd-warden-backup.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
+  { line: 'run --once', shownIn: 'systemd/etcd-warden-once.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
+  { line: 'backup --metrics-file /var/lib/node_exporter/textfile/etcd-warden.prom', shownIn: 'docs/messages.md', withoutFile: OWN_STORE },
+  { line: 'list --cluster prod --json', shownIn: 'docs/cli.md', withoutFile: '--from /srv/own' },
+  { line: 'drill', shownIn: 'docs/drill.md', withoutFile: '--from /srv/own --drill-shared-disk' },
+  { line: 'maintain --endpoints 127.0.0.1:2379', shownIn: 'docs/cli.md' },
+  { line: `run --once --to /srv/backups ${RETENTION}`, shownIn: 'docs/cli.md', withFile: LOST_PROTECTION },
+  { line: `run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd ${RETENTION}`, shownIn: 'docs/once.md', withFile: LOST_PROTECTION },
+  {
+    line: 'backup --to /var/backups/etcd --heartbeat-url-file /etc/credstore/etcd-warden.heartbeat-url',
+    shownIn: 'docs/messages.md',
+    withFile: LOST_PROTECTION,
+  },
+  { line: 'backup --endpoints SECOND --to /srv/second' },
+  { line: 'backup --endpoints SECOND --to /srv/named --cluster main' },
+  { line: 'export latest /srv/second-RUN.db --from /srv/second' },
+  { line: 'import /srv/second-1.db --to /srv/archive' },
+  { line: 'backup --endpoints SECOND --to s3://bucket/HOST/etcd.bak --prune --keep-last 1', atFirst: /looks like a file name/ },
+];
+
+const ROOT = join(import.meta.dirname, '../../..');
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+
+let own: Cluster;
+let second: Cluster;
+let gateway: Gateway;
+let receiver: Awaited<ReturnType<typeof startReceiver>>;
+
+beforeAll(async () => {
+  const startEtcd = (): Promise<Cluster> => startCluster({ minor: '3.6', members: 1 });
+  [own, second, gateway, receiver] = await Promise.all([startEtcd(), startEtcd(), startGateway(), startReceiver()]);
+  await Promise.all([gateway.createBucket('bucket'), own.etcdctl(['put', 'a', 'b']), second.etcdctl(['put', 'a', 'b'])]);
+});
+afterAll(() => Promise.all([own?.stop(), second?.stop(), gateway?.stop(), receiver?.close()]));
+
+test('the table has the timers, and the examples of the manual for timers and scripts', () => {
+  const timers = globSync('systemd/etcd-warden-*.service', { cwd: ROOT }).map(
+    (unit) => /^ExecStart=etcd-warden (.*)/m.exec(read(unit))![1],
+  );
+  const examples = read('docs/cli.md').matchAll(/# .*\b(?:timer|cron|scripts)\b.*\n +etcd-warden (.*)/g);
+  const lines = [...timers, ...Array.from(examples, ([, line]) => line)];
+  expect(CALLS.map(({ line }) => line)).toEqual(expect.arrayContaining(lines));
+  for (const { line, shownIn } of CALLS) if (shownIn !== undefined) expect(read(shownIn)).toContain(`etcd-warden ${line}`);
+});
+
+describe.each([{ host: 'with' }, { host: 'without' }])('correct unattended calls stay silent $host a configuration', ({ host }) => {
+  const hasFile = host === 'with';
+  let directory: string;
+
+  function writeSecret(name: string, text: string): string {
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+    return join(directory, name);
+  }
+
+  beforeAll(async () => {
+    directory = temporaryDirectory('unattended');
+    writeSecret('etcd-warden.heartbeat-url', receiver.url);
+    if (!hasFile) return;
+    const identity = await generateIdentity();
+    const prod = {
+      endpoints: own.endpoints,
+      retention: { keepLast: 5 },
+      drill: { sharedDisk: true },
+      encryption: { recipients: [await identityToRecipient(identity)], identityFile: writeSecret('identity', identity) },
+      signing: { keyFile: writeSecret('signing-key', OPENSSH_KEY), trusted: [OPENSSH_PUBLIC] },
+    };
+    writeSecret('config.yaml', JSON.stringify({ clusters: { prod }, stores: { disk: { type: 'local', path: join(directory, 'own') } } }));
+  });
+
+  function argsOf({ line, withoutFile }: Call, run: number): string[] {
+    const whole = hasFile || withoutFile === undefined ? line : `${line} ${withoutFile}`;
+    const args = whole
+      .replaceAll(/ \/\S*\//g, ` ${directory}/`)
+      .replace('127.0.0.1:2379', own.endpoints[0]!)
+      .replace('SECOND', second.endpoints[0]!)
+      .replace('HOST', host)
+      .replace('RUN', String(run))
+      .split(' ');
+    if (!line.includes('s3://')) return args;
+    const keys = [
+      '--s3-access-key-id-file',
+      writeSecret('id', gateway.accessKey),
+      '--s3-secret-access-key-file',
+      writeSecret('secret', gateway.secretKey),
+    ];
+    return [...args, '--s3-endpoint', gateway.endpoint, ...keys];
+  }
+
+  /** @returns the warnings, notes and errors of the command and of its log */
+  async function runCall(call: Call, run: number): Promise<string[]> {
+    const { stat, read: readFile } = realFiles;
+    const onThisHost = (path: string): string => (path === DEFAULT_FILE ? join(directory, 'config.yaml') : path);
+    const log: string[] = [];
+    const spies = [
+      vi.spyOn(realFiles, 'stat').mockImplementation((path) => stat(onThisHost(path))),
+      vi.spyOn(realFiles, 'read').mockImplementation((path) => readFile(onThisHost(path))),
+      vi.spyOn(process.stderr, 'write').mockImplementation((text) => log.push(String(text)) > 0),
+    ];
+    const restore = (): void => spies.forEach((spy) => spy.mockRestore());
+    onTestFinished(restore);
+    // The environment variable stands for the default port, which a test cannot use.
+    const endpoints = call.line.includes('--endpoints') ? {} : { ETCDCTL_ENDPOINTS: own.endpoints[0]! };
+    const { code, stdout, stderr } = await runInProcess(argsOf(call, run), {
+      env: { STATE_DIRECTORY: join(directory, 'state'), ...endpoints },
+    });
+    restore();
+    expect(code, stdout + stderr).toBe(0);
+    return [...stderr.split('\n'), ...log].filter((line) => /^(?:warning|note|error):|"level":"(?:warn|error)"/.test(line));
+  }
+
+  test.each(CALLS)('$line', async (call) => {
+    const first = await runCall(call, 1);
+    if (call.atFirst !== undefined) expect(first.join('\n')).toMatch(call.atFirst);
+    const expected = hasFile && call.withFile !== undefined ? [expect.stringMatching(call.withFile)] : [];
+    expect(await runCall(call, 2)).toEqual(expected);
+  });
+});
