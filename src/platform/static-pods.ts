@@ -5,7 +5,7 @@
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import type { Command } from '../step.ts';
 import { command, quote } from '../util/quote.ts';
-import { described, enclosed, group, loop, or, pipe, sequence } from '../util/script.ts';
+import { and, described, enclosed, group, loop, or, pipe, sequence } from '../util/script.ts';
 import { waitForApiServer } from './wait-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
@@ -77,7 +77,7 @@ function endPods(pods: readonly string[], kill: string): Command[] {
     `flags=$(grep -hom1 -Ee "--(${names.join('|')})=[][[:alnum:]:/.,_-]+" ${files})`,
     enclosed('pids=$(', or(findPids, 'true'), ')'),
     loop('for pid in $pids', [or('[ ! /proc/$pid/ns/net -ef /proc/self/ns/net ]', `${kill} $pid`, 'true')]),
-    loop('for pid in $pids', [awaitExit]),
+    and('[ -n "$flags" ]', loop('for pid in $pids', [awaitExit])),
   ]);
   return [
     ...pods.map(holdManifest),
