@@ -3,13 +3,14 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { DEFAULT_FILE } from '../../../src/config/load/default-file.ts';
 import { realFiles } from '../../../src/config/load/file-access.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
-import { runInProcess } from '../../support/run-in-process.ts';
+import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
+import { runWarden, type WardenResult } from '../../support/run-warden.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -53,6 +54,30 @@ const CALLS: readonly Call[] = [
 
 const ROOT = join(import.meta.dirname, '../../..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+
+type Environment = Readonly<Record<string, string>>;
+
+/** @param file takes the place of the default configuration file */
+async function runHere(args: readonly string[], env: Environment, file: string): Promise<CliResult> {
+  const original = { ...realFiles };
+  const redirected = (path: string): string => (path === DEFAULT_FILE ? file : path);
+  using _stat = vi.spyOn(realFiles, 'stat').mockImplementation((path) => original.stat(redirected(path)));
+  using _read = vi.spyOn(realFiles, 'read').mockImplementation((path) => original.read(redirected(path)));
+  return await runInProcess(args, { env });
+}
+
+function runAsProcess(args: readonly string[], env: Environment, file: string): Promise<WardenResult> {
+  const hook = `${file}.cjs`;
+  writeFileSync(
+    hook,
+    `const fs = require('node:fs');
+    for (const name of ['statSync', 'openSync']) {
+      const call = fs[name];
+      fs[name] = (path, ...rest) => call(path === '${DEFAULT_FILE}' ? ${JSON.stringify(file)} : path, ...rest);
+    }`,
+  );
+  return runWarden(args, { env: { ...env, NODE_OPTIONS: `--require ${JSON.stringify(hook)}` } });
+}
 
 let own: Cluster;
 let second: Cluster;
@@ -121,24 +146,14 @@ describe.each([{ host: 'with' }, { host: 'without' }])('correct unattended calls
 
   /** @returns the warnings, notes and errors of the command and of its log */
   async function runCall(call: Call, run: number): Promise<string[]> {
-    const { stat, read: readFile } = realFiles;
-    const onThisHost = (path: string): string => (path === DEFAULT_FILE ? join(directory, 'config.yaml') : path);
-    const log: string[] = [];
-    const spies = [
-      vi.spyOn(realFiles, 'stat').mockImplementation((path) => stat(onThisHost(path))),
-      vi.spyOn(realFiles, 'read').mockImplementation((path) => readFile(onThisHost(path))),
-      vi.spyOn(process.stderr, 'write').mockImplementation((text) => log.push(String(text)) > 0),
-    ];
-    const restore = (): void => spies.forEach((spy) => spy.mockRestore());
-    onTestFinished(restore);
     // The environment variable stands for the default port, which a test cannot use.
     const endpoints = call.line.includes('--endpoints') ? {} : { ETCDCTL_ENDPOINTS: own.endpoints[0]! };
-    const { code, stdout, stderr } = await runInProcess(argsOf(call, run), {
-      env: { STATE_DIRECTORY: join(directory, 'state'), ...endpoints },
-    });
-    restore();
+    const env = { STATE_DIRECTORY: join(directory, 'state'), ...endpoints };
+    // The jobs of `run` are processes, which start fast only from the bundle.
+    const start = call.line.startsWith('run ') ? runAsProcess : runHere;
+    const { code, stdout, stderr } = await start(argsOf(call, run), env, join(directory, 'config.yaml'));
     expect(code, stdout + stderr).toBe(0);
-    return [...stderr.split('\n'), ...log].filter((line) => /^(?:warning|note|error):|"level":"(?:warn|error)"/.test(line));
+    return stderr.split('\n').filter((line) => /^(?:warning|note|error):|"level":"(?:warn|error)"/.test(line));
   }
 
   test.each(CALLS)('$line', async (call) => {
