@@ -42,6 +42,7 @@ import {
   type Proof,
 } from './types.ts';
 import { NO_QUORUM_WARNING } from './no-quorum.ts';
+import { RESTORE_LOST_WARNING } from './restore-lost.ts';
 
 export const MANIFEST_MAX_BYTES = 8192;
 
@@ -271,7 +272,8 @@ function truncateWarnings(warnings: Manifest['warnings'], count: number): Manife
   const left = warnings.length - count;
   if (left <= 0) return warnings;
   const message = `the log of this backup has ${left} more ${plural(left, 'warning')}`;
-  // Retention reads this warning, so it is dropped last.
-  const ranked = warnings.toSorted((a, b) => Number(b.code === NO_QUORUM_WARNING) - Number(a.code === NO_QUORUM_WARNING));
+  // Retention and the choice of `latest` read these warnings, so they are dropped last.
+  const isMark = (code: string): boolean => code === NO_QUORUM_WARNING || code === RESTORE_LOST_WARNING;
+  const ranked = warnings.toSorted((a, b) => Number(isMark(b.code)) - Number(isMark(a.code)));
   return [...ranked.slice(0, count), { code: 'more-warnings', message }];
 }

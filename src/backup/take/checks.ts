@@ -3,12 +3,15 @@
  * snapshot. What is found here becomes a warning, or marks the backup as suspect.
  */
 import { randomBytes } from 'node:crypto';
+import { type GenerationAssignment, withoutAcceptance } from '../../catalog/generations/assignment.ts';
 import { earlierGenerationIds } from '../../catalog/generations/states.ts';
 import { type LastRecorded, readLastRecorded } from '../../changes/last-recorded.ts';
 import { asError } from '../../errors.ts';
 import { isMajorityDown } from '../../etcd/cluster/presence.ts';
 import { hex } from '../../etcd/ids.ts';
+import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
 import { findSharedDeviceWarning } from '../../platform/shared-device.ts';
+import { command } from '../../util/quote.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { reviewKeptKeys } from '../inventory/kept-keys.ts';
 import { newerReleaseWarning } from '../inventory/limits.ts';
@@ -16,6 +19,7 @@ import { HistoryCheck } from './snapshot/history-check.ts';
 import type { CheckedSnapshot } from './manifest.ts';
 import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
 import { BackupProof, type BackupVerdict } from './snapshot/proof.ts';
+import { findRestoreLoss } from './snapshot/restore-check.ts';
 import { type SideChoice, withUnseenDivergence } from './snapshot/side-choice.ts';
 import { findV2Data } from './snapshot/v2-data.ts';
 import type { SnapshotRun } from './backup-run.ts';
@@ -88,9 +92,25 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   await warnOfRestoreLimits(run, received);
   const verdict = await finishProof(run, checks, streamed);
 
-  const { assignment, history } = historyCheck;
+  const assignment = await checkRestoredData(run, historyCheck.assignment, streamed, { isIntact, isEmpty });
+  const { history } = historyCheck;
   const follows = earlierGenerationIds(run.catalog, assignment.generationId);
   return { streamed, assignment, follows, isEmpty, history, verdict, files: storedFiles, kubernetes };
+}
+
+/** @returns the assignment, without the acceptance by a restore whose data is lost */
+async function checkRestoredData(
+  { catalog, request, warn, context }: SnapshotRun,
+  assignment: GenerationAssignment,
+  { attempt: { db, head }, candidate }: StreamedSnapshot,
+  content: Record<'isIntact' | 'isEmpty', boolean>,
+): Promise<GenerationAssignment> {
+  const snapshot = { db, revision: head.revision, clusterId: hex(candidate.status.clusterId), ...content };
+  const evidence = await findRestoreLoss(catalog, assignment, snapshot, context.signal);
+  if (evidence === undefined) return assignment;
+  const doctor = command('etcd-warden', 'doctor', '--cluster', catalog.cluster);
+  warn(RESTORE_LOST_WARNING, `THE RESTORED DATA IS GONE from this cluster: ${evidence}. \`${doctor}\` shows how to get it back`);
+  return assignment.announced ? withoutAcceptance(assignment, request) : assignment;
 }
 
 async function warnOfSharedDevice({ cluster, view, warnings, context }: SnapshotRun, directory: string): Promise<void> {

@@ -102,7 +102,7 @@ export function refineAssignment(
   return { ...assignment, relation: 'unknown', accepts: request.acceptCluster ? reason : undefined, uncertainty };
 }
 
-/** For a cluster whose data was replaced after an operator had accepted it. Its backup is still taken. */
+/** For a cluster whose data was replaced after an operator had accepted or restored it. Its backup is still taken. */
 export function withoutAcceptance(assignment: GenerationAssignment, { acceptCluster }: HistoryRequest): GenerationAssignment {
   const opens = `${assignment.opens}, but its data has been replaced since`;
   return { ...assignment, opens, announced: false, accepts: acceptCluster ? opens : undefined };

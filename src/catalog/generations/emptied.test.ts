@@ -1,11 +1,14 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../../test/support/backups/backups.ts';
-import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_ONE, GENERATION_TWO, type ManifestFields, sampleRestore } from '../../../test/support/backups/manifests.ts';
+import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { requireLatestWithData } from './emptied.ts';
 import { mismatchOf } from './mismatch.ts';
+import { pendingRestoredDataOf } from './restored-data.ts';
 
 const { signal } = new AbortController();
 
@@ -57,4 +60,61 @@ test('a cluster that has kept its revisions is compared first, because its lease
     remedy: advice,
   });
   await expect(find('latest')).rejects.toMatchObject({ code: 'refused', hint: advice });
+});
+
+describe('after a restore', () => {
+  const clusterId = 'b0c4e1f2a3d4c5b6';
+  const time = '2026-11-22T12:00:00.000Z';
+  const warnings = [{ code: RESTORE_LOST_WARNING, message: 'gone' }];
+
+  function restoredStore(command: 'restore' | 'recover') {
+    const store = memoryStore('local');
+    const source = seedBackup([store], { revision: '41' });
+    seedBackup([store], { time: '2026-11-22T11:00:00.000Z', revision: '50' });
+    const origin = { backup: source.id, cluster: 'prod', lineage: GENERATION_ONE, databaseSha256: 'b'.repeat(64) };
+    const restore = sampleRestore({ clusterId, source: origin });
+    const recovered = { kind: 'backup', revision: '41', backup: source.id };
+    const succession = sampleSuccession({ predecessor: source.clusterId, successor: clusterId, time, source: recovered, revision: '41' });
+    if (command === 'recover') seedAcceptance([store], { kind: 'succession', clusterId, time, succession });
+    seedAcceptance([store], { kind: 'restore', clusterId, time, ...(command === 'restore' && { restore }) });
+    const backUp = (hour: number, fields: ManifestFields) =>
+      seedBackup([store], { time: `2026-11-22T${hour}:00:00.000Z`, lineage: GENERATION_TWO, clusterId, ...fields });
+    return { store, source, restore, backUp, read: () => readCatalog([store], 'prod', { signal }) };
+  }
+
+  test.each(['restore', 'recover'] as const)(
+    'a generation without the data of its %s stays emptied however many keys it gets, and leads back to the same backup',
+    async (command) => {
+      const { store, source, backUp, read } = restoredStore(command);
+      expect(pendingRestoredDataOf(await read(), clusterId)).toMatchObject({ sourceId: source.id, sourceRevision: 41n });
+      backUp(13, { revision: '5', warnings });
+      backUp(14, { revision: '5000', keyCount: 5000 });
+      const catalog = await read();
+      expect(catalog.backups.map(({ emptiedAfter }) => emptiedAfter)).toEqual([undefined, undefined, source.id, source.id]);
+      expect(catalog.generations.at(-1)?.state).toBe('unaccepted');
+
+      seedAcceptance([store], { clusterId, time: '2026-11-22T15:00:00.000Z' });
+      expect((await read()).backups.at(-1)?.emptiedAfter).toBeUndefined();
+    },
+  );
+
+  test('a second restore right after the emptied backup does not accept it', async () => {
+    const { store, restore, backUp, read } = restoredStore('restore');
+    backUp(13, { revision: '5', warnings });
+    seedAcceptance([store], { kind: 'restore', clusterId, time: '2026-11-22T13:01:00.000Z', restore });
+    expect((await read()).generations.at(-1)?.state).toBe('unaccepted');
+  });
+
+  test('key counts decide nothing', async () => {
+    const { backUp, read } = restoredStore('restore');
+    backUp(13, { keyCount: 1, empty: true });
+    expect((await read()).backups.at(-1)?.emptiedAfter).toBeUndefined();
+  });
+
+  test('of two restores with one token, either may have been started', async () => {
+    const { store, restore, read } = restoredStore('restore');
+    const later = { ...restore, revision: '2000000041' };
+    seedAcceptance([store], { kind: 'restore', clusterId, time: '2026-11-22T12:30:00.000Z', restore: later });
+    expect(pendingRestoredDataOf(await read(), clusterId)?.revision).toBe(BigInt(restore.revision));
+  });
 });

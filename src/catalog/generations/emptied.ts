@@ -3,11 +3,14 @@
  * but restoring it brings nothing back.
  */
 import { refused } from '../../errors.ts';
+import { hasLostRestoredData } from '../../format/restore-lost.ts';
 import type { Manifest } from '../../format/types.ts';
 import { count } from '../../util/plural.ts';
 import { countsFor, newestFor } from '../choice/selectors.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
 import { type EmptiedCluster, howToResolveEmptied } from './emptied-advice.ts';
+import type { GenerationFact } from './facts.ts';
+import { generationsWithLostRestore, restoredDataOf } from './restored-data.ts';
 
 /** Clients refill an empty cluster in part: a Kubernetes API server creates hundreds of objects when it starts. */
 const MAX_REFILLED_SHARE = 0.9;
@@ -17,15 +20,31 @@ const MAX_REFILLED_SHARE = 0.9;
  * @param backups oldest first
  * @param confirmed the generations that are known to be the right cluster, however few keys they have
  */
-export function withEmptiedMarked(backups: readonly Backup[], confirmed: ReadonlySet<string>): Backup[] {
+export function withEmptiedMarked(backups: readonly Backup[], confirmed: ReadonlySet<string>, facts: readonly GenerationFact[]): Backup[] {
   const withData: Backup[] = [];
-  return backups.map((backup) => {
+  const lostRestoreIds = generationsWithLostRestore(backups);
+  const emptiedIds = new Set<string>();
+
+  /** The operator may have had a reason to restore an older backup, so the way back is the same one. */
+  function restoredSourceOf({ manifest }: Backup): Backup | undefined {
+    const sourceId = restoredDataOf(facts, manifest.clusterId).at(-1)?.sourceId;
+    return backups.find(({ id }) => id === sourceId && !emptiedIds.has(id));
+  }
+
+  function lastGoodBefore(backup: Backup): Backup | undefined {
     const { generationId } = backup;
+    if (confirmed.has(generationId)) return undefined;
+    const before = withData.findLast((each) => each.generationId !== generationId);
+    if (lostRestoreIds.has(generationId)) return restoredSourceOf(backup) ?? before;
+    return before !== undefined && hasLostData(backup.manifest, before.manifest) ? before : undefined;
+  }
+
+  return backups.map((backup) => {
     if (isImported(backup)) return backup;
-    const before = confirmed.has(generationId) ? undefined : withData.findLast((backup) => backup.generationId !== generationId);
-    if (before !== undefined && hasLostData(backup.manifest, before.manifest)) return { ...backup, emptiedAfter: before.id };
-    if (countsFor('data-loss', backup)) withData.push(backup);
-    return { ...backup, emptiedAfter: undefined };
+    const emptiedAfter = lastGoodBefore(backup)?.id;
+    if (emptiedAfter !== undefined) emptiedIds.add(backup.id);
+    else if (countsFor('data-loss', backup)) withData.push(backup);
+    return { ...backup, emptiedAfter };
   });
 }
 
@@ -67,12 +86,16 @@ export function isEmptyAfterData({ backups }: Pick<Catalog, 'backups'>, { manife
 }
 
 export function emptiedClusterOf({ cluster, emptied, lastWithData }: DataLoss): EmptiedCluster {
-  const mayBeExpiredLeases = emptied.manifest.empty !== true && !hasRestartedRevisions(emptied.manifest, lastWithData.manifest);
+  const { manifest } = emptied;
+  const hasStartedEmpty =
+    manifest.empty === true || hasLostRestoredData(manifest) || hasRestartedRevisions(manifest, lastWithData.manifest);
+  const mayBeExpiredLeases = !hasStartedEmpty;
   return { cluster, emptiedId: emptied.id, lastGoodId: lastWithData.id, mayBeExpiredLeases };
 }
 
 export function describeDataLoss({ emptied, lastWithData }: DataLoss): string {
-  return `backup ${describeKeys(emptied)}, but the earlier backup ${describeKeys(lastWithData)}`;
+  const keys = `backup ${describeKeys(emptied)}, but the earlier backup ${describeKeys(lastWithData)}`;
+  return hasLostRestoredData(emptied.manifest) ? `the cluster started without the restored data, and ${keys}` : keys;
 }
 
 function describeKeys({ id, manifest: { time, keyCount, empty } }: Backup): string {

@@ -84,5 +84,5 @@ function withMarks(ordered: readonly Backup[], facts: readonly GenerationFact[])
   const withSuperseded = ordered.map((backup) => ({ ...backup, supersededBy: supersederOf(backup, graph) }));
   const withClones = withClonesMarked(withSuperseded, facts);
   const withLagging = withLaggingMarked(withClones);
-  return withEmptiedMarked(withLagging, confirmedIdsOf(ordered, facts));
+  return withEmptiedMarked(withLagging, confirmedIdsOf(ordered, facts), facts);
 }

@@ -1,4 +1,5 @@
 /** Between a restore and the next backup, the newest backup is still emptied, but a second restore would lose writes. */
+import { hasLostRestoredData } from '../../format/restore-lost.ts';
 import type { RestoreRecord, Succession } from '../../format/types.ts';
 import { command } from '../../util/quote.ts';
 import type { Catalog } from '../types.ts';
@@ -13,7 +14,10 @@ export function restoredMismatchOf(catalog: Catalog, { clusterId, revision }: Ob
   const record = pendingRecordOf(catalog, clusterId);
   if (loss === undefined || record === undefined) return undefined;
 
-  const isEmptiedCluster = clusterId === loss.emptied.manifest.clusterId;
+  const { manifest } = loss.emptied;
+  // A restore that is repeated with a given token has the same cluster ID again.
+  const isRepeatedRestore = hasLostRestoredData(manifest) && BigInt(manifest.revision) < BigInt(record.revision);
+  const isEmptiedCluster = clusterId === manifest.clusterId && !isRepeatedRestore;
   const source = catalog.backups.find(({ id }) => id === record.source.backup);
   const hasGoodSource = source !== undefined && source.emptiedAfter === undefined;
   // A member that loses its disk again starts empty with the token of the restore, and so with its cluster ID.

@@ -3,7 +3,8 @@
  * them, and each answers its own question about a generation:
  *
  * - *confirmed*: is it known to be the right cluster? Yes, if it is the first generation, or if an operator, a restore or
- *   a recovery has named it. Its backups are then never marked as emptied, however few keys they have.
+ *   a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
+ *   recovery does not confirm a generation that started without its data.
  * - *accepted*: is it part of the cluster's history? Yes, if it is confirmed or started before one that is, unless it is a
  *   clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
  * - *decided*: has it replaced the earlier generations? Yes, if it is confirmed by something other than a restore. All
@@ -29,6 +30,7 @@ import { type Backup, type Catalog, isImported } from '../types.ts';
 import { announcedStartOf, announcementsIn, firstBackupsOf, isRestore } from './announcements.ts';
 import { cloneIdsOf, withPromotedLast } from './clones.ts';
 import { factsOfKind, type GenerationFact } from './facts.ts';
+import { generationsWithLostRestore } from './restored-data.ts';
 import { successionsOf } from './successions.ts';
 import type { Generation, GenerationState } from './types.ts';
 
@@ -82,7 +84,9 @@ export function confirmedIdsOf(backups: readonly First[], facts: readonly Genera
   // No clock decides here, because the ID of a successor is never reused.
   const successors = successionsOf({ facts }).map(({ successor }) => firsts.find(({ manifest }) => manifest.clusterId === successor));
   const announced = announcementsIn(facts).map((announcement) => announcedStartOf(announcement, firsts));
-  const named = [oldest, ...successors, ...announced, ...factsOfKind(facts, 'acceptance')];
+  const lostIds = generationsWithLostRestore(backups);
+  const restored = [...successors, ...announced].filter((first) => first !== undefined && !lostIds.has(first.generationId));
+  const named = [oldest, ...restored, ...factsOfKind(facts, 'acceptance')];
   return new Set(named.flatMap((each) => each?.generationId ?? []));
 }
 

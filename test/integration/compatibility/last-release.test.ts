@@ -12,7 +12,7 @@ import { variants } from '../../../tools/programs.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
+import { type PlainEtcd, startEmptyLike, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { buildCommit, LAST_RELEASE, RELEASE_1_6 } from '../../support/releases.ts';
@@ -194,6 +194,27 @@ test.concurrent('earlier releases read the backup of data that was replaced afte
   await host.run('last', 'verify', '--all');
   context.expect(await host.run('1.6.0', 'list')).toMatchObject({ generations: [{}, { accepted: true }], oddities: [] });
   context.expect(await host.agreedView()).toMatchObject({ generations: [{}, { accepted: false }] });
+});
+
+test.concurrent('the last release reads the backup of a cluster that has lost its restored data, and the state of a partial one', async (context) => {
+  const host = new Host(context, encryptedAndSigned);
+  const original = await host.startEtcd('original');
+  await original.fill(20);
+  await host.backUp('last');
+  await original.stop();
+  const flags = ['--name', 'default', '--initial-cluster', 'default=http://127.0.0.1:1'];
+  await host.run('today', 'restore', '--latest', '--data-dir', join(host.directory, 'restored'), ...flags, '--yes');
+  const empty = await startEmptyLike('3.6', join(host.directory, 'restored'));
+  context.onTestFinished(() => empty.stop());
+  writeFileSync(join(host.directory, 'broken'), 'not a directory');
+  const stores = { disk: { type: 'local', path: host.store }, broken: { type: 'local', path: join(host.directory, 'broken') } };
+  host.use(empty.endpoint, { stores });
+  context.expect((await host.attempt('today', 'backup')).stdout).toContain('restored-data-lost');
+
+  host.use(empty.endpoint);
+  await host.run('last', 'verify', '--all');
+  await host.backUp('last');
+  context.expect(await host.run('today', 'list')).toMatchObject({ generations: [{}, { accepted: false }], oddities: [] });
 });
 
 test.concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {

@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { decodeRestoreRecord } from '../../../src/format/restore-record.ts';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { freePorts, run, startProcess, until, type Running } from '../processes.ts';
 import { connect } from './rpc.ts';
@@ -43,4 +45,16 @@ export async function startPlainEtcd(minor: EtcdMinor, dataDir: string, flags: r
     rpc.close();
   };
   return { endpoint, etcdctl, fill, signal: (name) => running.kill(name), stop: () => running.stop() };
+}
+
+/** Starts the only member of a restore without its data, as after the loss of its disk. It has the restored cluster's ID. */
+export function startEmptyLike(minor: EtcdMinor, restoredDir: string): Promise<PlainEtcd> {
+  const { token, members } = decodeRestoreRecord(readFileSync(`${restoredDir}.restore.json`));
+  const { name, peerUrls } = members[0]!;
+  return startPlainEtcd(minor, `${restoredDir}-lost`, [
+    `--name=${name}`,
+    `--initial-cluster=${name}=${peerUrls[0]}`,
+    `--initial-advertise-peer-urls=${peerUrls[0]}`,
+    `--initial-cluster-token=${token}`,
+  ]);
 }

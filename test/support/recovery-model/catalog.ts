@@ -68,7 +68,7 @@ export class ModelCatalog<Data extends Stored> {
     for (const [index, { id }] of listed.entries()) this.#dataById.set(id, stored[index]!);
 
     const facts = Array.from(new Set(stored.filter(isAccepted).map(generationIdOf)), (lineage) => storedFact({ lineage }));
-    const backups = withEmptiedMarked(listed, confirmedIdsOf(listed, facts));
+    const backups = withEmptiedMarked(listed, confirmedIdsOf(listed, facts), facts);
     this.#catalog = catalogOf(backups, facts);
     this.#accepted = this.#dataById.get(newestAcceptedBackup(this.#catalog)?.id);
   }

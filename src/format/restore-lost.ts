@@ -1,0 +1,11 @@
+/**
+ * Marks the backups of a cluster that has the ID of a restore, but not its data. It is a warning instead of a field,
+ * because earlier releases keep every warning when they copy a manifest.
+ */
+import type { Manifest } from './types.ts';
+
+export const RESTORE_LOST_WARNING = 'restored-data-lost';
+
+export function hasLostRestoredData({ warnings }: Pick<Manifest, 'warnings'>): boolean {
+  return warnings.some(({ code }) => code === RESTORE_LOST_WARNING);
+}
