@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { keyOfData, seedBackup } from '../../../test/support/backups/backups.ts';
+import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import { render } from '../output/text.ts';
@@ -17,4 +18,17 @@ test.each([
   const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
   const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
   expect(render(protectionText(protectionOf(catalog), catalog, options), Infinity)).toContain(expected);
+});
+
+test('a newest backup that a restore would not take is labelled', async () => {
+  const store = memoryStore('local');
+  const textOf = async (): Promise<string> => {
+    const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
+    const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
+    return render(protectionText(protectionOf(catalog), catalog, options), Infinity);
+  };
+  seedBackup([store]);
+  expect(await textOf()).not.toContain('restore --latest');
+  const { id } = seedBackup([store], { time: '2026-11-22T11:00:00.000Z', lineage: GENERATION_TWO, empty: true });
+  expect(await textOf()).toMatch(new RegExp(`newest verified backup: ${id}.*\n +not used by a restore: .*would refuse`));
 });

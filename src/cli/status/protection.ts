@@ -3,6 +3,7 @@ import { backupsFor, newestFor } from '../../catalog/choice/selectors.ts';
 import { absenceText } from '../../catalog/find.ts';
 import type { Mismatch } from '../../catalog/generations/mismatch.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
+import { otherRestoreChoiceOf } from '../../catalog/restore-latest.ts';
 import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { memberText } from '../../util/names.ts';
 import { count } from '../../util/plural.ts';
@@ -37,6 +38,7 @@ export function protectionOf(catalog: Catalog, view?: ClusterView) {
       revision: latest.manifest.revision,
       state: latest.state,
       stores: latest.copies.filter(({ verified }) => verified).map(({ store }) => store),
+      restoreLatest: otherRestoreChoiceOf(catalog, latest),
     },
     since: good[0] && timeOf(good[0]),
     backups: backups.length,
@@ -96,6 +98,7 @@ export function protectionText(
         ? colored('red', unprotectedText(catalog))
         : [
             `newest verified backup: ${latest.id}, ${ago(latest)}${late}, revision ${latest.revision}, on ${latest.stores.join(', ')}`,
+            latest.restoreLatest && `  not used by a restore: ${latest.restoreLatest.message}`,
             proved === undefined
               ? 'newest proved backup: none was compared with the cluster'
               : `newest proved backup: ${proved.id}, ${ago(proved)}, matches ${proved.members.map(memberText).join(', ')}`,

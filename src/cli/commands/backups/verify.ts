@@ -1,6 +1,7 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
-import { latestToVerify } from '../../../catalog/choice/selectors.ts';
+import { backupsFor, latestToVerify, newestFor } from '../../../catalog/choice/selectors.ts';
 import { findBackup, nothingFound, periodOf, idOfManifest } from '../../../catalog/find.ts';
+import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';
 import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
 import { clusterText } from '../../../util/names.ts';
@@ -93,6 +94,10 @@ async function verifyBackups(
     const request = { level: level ?? 'proved', identities, verified: lines, includesKnownDamage: true };
     const changes = isSingleBackup ? [] : await verifyChangeLog(stores, catalog, request, context);
     const withBases = [...lines, ...changes.flatMap(({ bases }) => bases)];
+    const isLatest = !isSingleBackup && options.all !== true;
+    const restoreLatest = isLatest
+      ? await findOtherRestoreChoice(catalog, withBases, () => loadCatalog(stores, cluster, context))
+      : undefined;
     const unreachable = catalog.unreachable.map(({ store, error }) => ({ store, message: error.message }));
     const unsigned = catalog.anomalies.filter(
       ({ kind, key, store }) => kind === 'not-signed' && lines.some((line) => line.store === store && line.id === idOfManifest(key)),
@@ -107,6 +112,7 @@ async function verifyBackups(
         ({ store, key, detail }) =>
           `${idOfManifest(key)} was not checked on store ${store}, because its manifest cannot be used: ${detail}`,
       ),
+      ...restoreChoiceNotes(restoreLatest, withBases),
     ];
     return {
       exitCode: exitCodeOf(withBases, changes, level) || Number(unreachable.length + unread.length > 0),
@@ -114,6 +120,7 @@ async function verifyBackups(
         cluster,
         results: lines,
         ...(changes.length === 0 ? {} : { changes }),
+        ...(restoreLatest === undefined ? {} : { restoreLatest }),
         ...(unreachable.length === 0 ? {} : { unreachable }),
         ...(unread.length === 0
           ? {}
@@ -122,6 +129,28 @@ async function verifyBackups(
       text: [table(COLUMNS, withBases), changeLogText(changes), labelled('note', notes)],
     };
   });
+}
+
+/** Lists the stores again only if the results may have changed what a restore takes. */
+async function findOtherRestoreChoice(
+  listed: Catalog,
+  lines: readonly VerifyLine[],
+  listAgain: () => Promise<Catalog>,
+): Promise<OtherRestoreChoice | undefined> {
+  const restorableIds = new Set(backupsFor('restorable', listed.backups).map(({ id }) => id));
+  const isUnchanged = lines.every(({ id, outcome }) => outcome !== 'failed' && restorableIds.has(id));
+  // A listing that fails now must not cost the results.
+  const catalog = isUnchanged ? listed : await listAgain().catch(() => undefined);
+  const checked = catalog?.backups.filter((backup) => lines.some(({ id }) => id === backup.id));
+  const newest = newestFor('verify', checked ?? []);
+  return catalog && newest && otherRestoreChoiceOf(catalog, newest);
+}
+
+function restoreChoiceNotes(choice: OtherRestoreChoice | undefined, lines: readonly VerifyLine[]): string[] {
+  if (choice === undefined) return [];
+  const { id, message } = choice;
+  if (id === undefined || lines.some((line) => line.id === id)) return [message];
+  return [`${message}. To verify that backup: \`${command('etcd-warden', 'verify', id)}\``];
 }
 
 /** Selects per store, because the newest backup can differ between stores. */

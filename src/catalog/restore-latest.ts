@@ -1,0 +1,27 @@
+/** Tells where the newest backup of `verify` or `status` is not the one that `restore --latest` takes. Pure. */
+import { newestFor } from './choice/selectors.ts';
+import { defectOf } from './eligible.ts';
+import { dataLossOf } from './generations/emptied.ts';
+import type { Backup, Catalog } from './types.ts';
+
+export interface OtherRestoreChoice {
+  /** The backup that `restore --latest` takes. Undefined if it refuses. */
+  readonly id: string | undefined;
+  readonly message: string;
+}
+
+/** @returns undefined if `restore --latest` takes this backup */
+export function otherRestoreChoiceOf(catalog: Pick<Catalog, 'backups' | 'cluster'>, backup: Backup): OtherRestoreChoice | undefined {
+  const loss = dataLossOf(catalog, newestFor('data-loss', catalog.backups));
+  if (loss !== undefined) {
+    const message = `\`restore --latest\` would refuse, because ${loss.emptied.id} is emptied: it lacks the data of ${loss.lastWithData.id}`;
+    return { id: undefined, message };
+  }
+
+  const chosen = newestFor('restore', catalog.backups);
+  if (chosen?.id === backup.id) return undefined;
+  const reason = defectOf(backup) ?? 'it is older';
+  if (chosen === undefined)
+    return { id: undefined, message: `\`restore --latest\` would refuse. It does not take ${backup.id}: ${reason}` };
+  return { id: chosen.id, message: `\`restore --latest\` would take ${chosen.id}, and not ${backup.id}: ${reason}` };
+}
