@@ -50,6 +50,16 @@ describe('the recovery window', () => {
     expect(window).toMatchObject({ last: { generationId: GENERATION_ONE, revision: 340n }, gaps: [] });
   });
 
+  test('leaves out a lagging backup, which --at does not use as a base', () => {
+    const catalog = catalogWith([
+      { hour: 1, revision: 100 },
+      { hour: 2, revision: 50 },
+    ]);
+    const backups = catalog.backups.map((each) => (each.manifest.revision === '50' ? { ...each, behind: 'earlier' } : each));
+    expect(recoveryWindow({ ...catalog, backups }, [segment(1, 41, 100), segment(3, 101, 120)])?.first.revision).toBe(100n);
+    expect(recoveryWindow({ ...catalog, backups }, [segment(1, 41, 90)])).toBeUndefined();
+  });
+
   test('does not start before its oldest backup, even if the cluster was idle until then', () => {
     const window = recoveryWindow(catalogWith([{ hour: 9, revision: 50 }]), [segment(1, 41, 50), segment(10, 51, 60)])!;
     expect(window.first.timeMs).toBe(START + 9 * HOUR);

@@ -90,7 +90,7 @@ interface RestorableRange {
 }
 
 function restorableRangesOf(generationId: string, backups: readonly Backup[], segments: readonly ListedSegment[]): RestorableRange[] {
-  const bases = backupsFor('restorable', backups).map(({ manifest }) => ({
+  const bases = backupsFor('restore', backups).map(({ manifest }) => ({
     revision: BigInt(manifest.revision),
     first: firstRevision(manifest),
   }));

@@ -24,7 +24,7 @@ interface PurposeDefinition {
 export const PURPOSES = {
   // What a command means by "latest".
   restore: {
-    use: '`restore` and `recover` without an ID, and drills',
+    use: '`restore` and `recover` without an ID, drills, and the base backups of the recovery window',
     why: 'They replace data, so only an operator may choose a backup with a mark.',
     marks: { imported: NO, clone: NO, superseded: NO, suspect: NO, emptied: NO, lagging: NO, damaged: NO, unverified: NO },
   },
@@ -137,7 +137,7 @@ export const PURPOSES = {
 
   // What a change log or a raft log can continue.
   'point-in-time': {
-    use: 'the generation that a time belongs to, and the recovery window',
+    use: 'the generation that a time belongs to, and the times of the recovery window',
     why: 'The time marks of a backup count even if its data cannot be used.',
     marks: { imported: NO, clone: NO, superseded: NO, suspect: YES, emptied: NO, lagging: YES, damaged: YES, unverified: YES },
   },
