@@ -55,6 +55,12 @@ describe('a row of `list`', () => {
     expect(cell('VERIFIED', { copies: [] })).toBe('no');
   });
 
+  test('shows a store that got its copy later, once that is complete', () => {
+    const intended = [good, { ...good, store: 's3' }];
+    expect(cell('STORES', { copies: [...intended, { ...good, store: 'added' }] })).toBe('local s3 added');
+    expect(cell('STORES', { copies: [...intended, { ...good, store: 'added', manifest: 'missing' }] })).toBe('local s3');
+  });
+
   test('shows for each intended store whether it has the copy', () => {
     expect(cell('STORES', {})).toBe('local s3');
     expect(cell('STORES', { copies: [good] })).toBe('local s3(missing)');

@@ -3,6 +3,7 @@ import type { Generation } from '../../catalog/generations/types.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
 import { emptiedMismatchOf, type Mismatch } from '../../catalog/generations/mismatch.ts';
+import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import { describeDataLoss, newestDataLossOf } from '../../catalog/generations/emptied.ts';
 import type { TimeUncertainty } from '../../catalog/history/time-uncertainty.ts';
@@ -71,12 +72,15 @@ function labelOf({ manifest, held }: Backup): string {
   return [manifest.label, held === undefined ? '' : `held${held === '' ? '' : `: ${held}`}`].filter(Boolean).join('; ');
 }
 
-/** Lists all intended stores. A copy counts as missing only if its store was read. */
+/** Lists all intended stores, and those that got a copy later. A copy counts as missing only if its store was read. */
 function storesOf(row: BackupRow): string {
   const { manifest, copies, unasked } = row.backup;
   const otherNames = copies.map(({ store }) => store).filter((store) => !manifest.stores.includes(store));
   const mayBeRenamed = unasked.length > 0 && otherNames.length > 0;
-  if (!mayBeRenamed) return manifest.stores.map((store) => storeText(store, row)).join(' ');
+  if (!mayBeRenamed) {
+    const added = otherNames.filter((store) => hasCompleteCopy(row.backup, store));
+    return [...manifest.stores, ...added].map((store) => storeText(store, row)).join(' ');
+  }
 
   // `--from ADDRESS` gives a store another name than the manifest has, so only the number of unread stores is known.
   const queried = [...manifest.stores.filter((store) => !unasked.includes(store)), ...otherNames];

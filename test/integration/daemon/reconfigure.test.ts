@@ -92,6 +92,7 @@ test('each change of the guide works as typed, keeps the held backup, and leaves
 
   await follow({ ...file, clusters: { default: cluster }, stateDir: join(root, 'state') });
   await follow({ stores: { ...file.stores, offsite } });
+  expect(await shell('etcd-warden list')).toMatch(/complete +disk offsite/);
   expect(await follow({ stores: { nas: directory('backups'), offsite } })).toMatch(held);
   await follow();
   await follow({ stores: { nas: directory('moved'), offsite } });
