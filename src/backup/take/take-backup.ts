@@ -13,6 +13,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { newId } from '../../format/ids.ts';
 import type { Store } from '../../store/types.ts';
 import { clearRefusals, saveRefusal } from '../cleanup/refusals.ts';
+import { recordFailedCopies } from '../failed-copies.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { skippedResult } from './manifest.ts';
 import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
@@ -113,6 +114,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
     const backup = { manifest, signer, key: target.key, snapshot, files, manifestSentTo };
     const published = await publishBackup(run, backup, space);
     await clearRefusals(run.catalog, run.context);
+    await recordFailedCopies(published.result, run.context);
 
     await buildKeyIndex(run, manifest, streamed.attempt, published.result.stores);
     const catalog = space.mayHaveRemovedBackups ? undefined : catalogForRetention(run, backup, published);

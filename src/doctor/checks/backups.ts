@@ -2,8 +2,11 @@
  * Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The
  * daemon assesses its backups itself (daemon/status/cluster-findings.ts).
  */
+import { hostname } from 'node:os';
+import { readFailedCopies } from '../../backup/failed-copies.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { readLastListing } from '../../backup/inventory/last-listing.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import type { StoreConfig } from '../../config/types.ts';
 import { formatAgo, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
@@ -11,6 +14,7 @@ import { asError } from '../../errors.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
+import { evaluateDueCopies } from '../backups/due-copies.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
 import { assessBackups } from '../assessment/backups.ts';
 import { gatherBackupFacts } from '../backups/gather.ts';
@@ -83,6 +87,7 @@ async function checkBackups(
       ),
   );
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
+  const dueCopies = await findDueCopies(checkContext, catalog, facts, assessment.findings);
   const missingRole = await checkRootRole(checkContext);
   const unmanaged = await findUnmanagedData(stores, catalog, context, view && hex(view.clusterId));
   // The newest backup warns of the same store, but this host has just checked it.
@@ -97,10 +102,30 @@ async function checkBackups(
       ...writeTests.flatMap(({ note }) => note ?? []),
       ...settings.notes,
     ].join('; '),
-    findings: [...leftBehind, ...missingRole, ...assessed, ...writeTests.flatMap(({ finding }) => finding ?? []), ...settings.findings],
+    findings: [
+      ...leftBehind,
+      ...missingRole,
+      ...assessed,
+      ...dueCopies,
+      ...writeTests.flatMap(({ finding }) => finding ?? []),
+      ...settings.findings,
+    ],
     gaps: [...settings.gaps, ...writeTests.flatMap(({ gap }) => gap ?? [])],
   });
   return { ...report, notes: unmanaged.map(({ message }) => message) };
+}
+
+/** Leaves out the stores whose missing copies are reported already. */
+async function findDueCopies(
+  { cluster, context }: CheckContext,
+  catalog: Catalog,
+  facts: BackupFacts,
+  reported: readonly Finding[],
+): Promise<Finding[]> {
+  const failedCopies = await readFailedCopies(context.config.stateDir, catalog.cluster);
+  const onHost = { policy: cluster.retention, timeoutMs: cluster.backup.timeoutMs, host: hostname(), failedCopies };
+  const findings = evaluateDueCopies({ ...facts, ...onHost, catalog }, context.now().getTime());
+  return findings.filter(({ code, subject }) => !reported.some((each) => each.code === code && each.subject === subject));
 }
 
 /** Backups may well exist, but the next one cannot be stored anywhere. */

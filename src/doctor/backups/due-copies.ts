@@ -1,0 +1,61 @@
+/**
+ * Finds the stores that lack the newest backup, for a manual `doctor`. Its write test passes for root even if the service
+ * cannot write, and the daemon reports a store only after `backup.maxAge`. Pure.
+ */
+import type { FailedCopies } from '../../backup/failed-copies.ts';
+import { pendingCopiesFor } from '../../backup/transfer/missing.ts';
+import { hasCompleteCopy, isIntendedFor } from '../../catalog/copies.ts';
+import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
+import type { RetentionConfig } from '../../config/types.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
+import type { Finding } from '../types.ts';
+import type { BackupFacts } from './facts.ts';
+
+export interface DueCopyFacts extends Pick<BackupFacts, 'cluster' | 'newest' | 'inventory'> {
+  readonly catalog: Catalog;
+  readonly policy: RetentionConfig;
+  /** `backup.timeout`: no backup is written for longer. */
+  readonly timeoutMs: number;
+  readonly host: string;
+  readonly failedCopies: FailedCopies | undefined;
+}
+
+export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[] {
+  const { catalog, inventory, policy, failedCopies } = facts;
+  const newest = catalog.backups.find(({ id }) => id === facts.newest?.id);
+  if (newest === undefined || inventory === undefined) return [];
+  const failures = failedCopies?.id === newest.id ? failedCopies.stores : [];
+  const previous = catalog.backups.find(({ id }) => id === newest.manifest.parent);
+  const listed = inventory.stores.filter(({ error }) => error === undefined);
+
+  return listed.flatMap(({ store }) => {
+    const isDue = lacksCopy(newest, store) && pendingCopiesFor(catalog, store, policy).includes(newest);
+    if (!isDue) return [];
+    const failure = failures.find((each) => each.store === store);
+    if (failure !== undefined) return findingOf(store, `${newest.id}: ${failure.message}`, facts);
+
+    // Each host may have its own directory under this name, and fills it with its next run.
+    const mayBeOtherDirectory = inventory.directories?.includes(store) === true && newest.manifest.host !== facts.host;
+    if (mayBeOtherDirectory) return [];
+    const lacksPrevious = previous !== undefined && lacksCopy(previous, store) && !isRetiredOn(catalog, store, previous.id);
+    if (lacksPrevious) return findingOf(store, `${newest.id}, and the one before it`, facts);
+    const mayStillBeWritten = nowMs - newest.timeMs <= facts.timeoutMs;
+    return mayStillBeWritten ? [] : findingOf(store, newest.id, facts);
+  });
+}
+
+/** A damaged copy and a missing base backup have their own findings. */
+function lacksCopy(backup: Backup, store: string): boolean {
+  return isIntendedFor(backup, store) && !hasCompleteCopy(backup, store);
+}
+
+function findingOf(store: string, what: string, { cluster }: DueCopyFacts): Finding {
+  const copy = command('etcd-warden', 'copy', '--missing', ...optionalFlag('--cluster', cluster));
+  return {
+    code: 'copies-missing',
+    subject: store,
+    measured: `store ${store} lacks the newest backup ${what}`,
+    remedy: `Test the store with \`etcd-warden config check --connect\`, and read its warnings: the service may lack access that you have. After the fix, run \`${copy}\`.`,
+  };
+}
