@@ -318,7 +318,8 @@ describe('the daemon', () => {
   });
 
   test('keeps the old configuration if the new one has errors, and logs them all', async () => {
-    const { clock, jobs, campaigns, reload, lines, url } = await start();
+    const { clock, jobs, campaigns, reload, lines, url, notices } = await start();
+    const statusLine = (): string | undefined => notices.findLast((line) => line.startsWith('STATUS='));
     await reload(() => {
       throw Object.assign(new WardenError('config-invalid', '2 errors in the configuration'), {
         problems: [{ path: 'clusters.x' }, { path: 'stores.y' }],
@@ -330,7 +331,9 @@ describe('the daemon', () => {
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 1$/m);
     await clock.advance(MINUTE);
     expect(jobs.backups()).toHaveLength(1);
+    expect(statusLine()).toMatch(/^STATUS=protected; prod: .*; the last reload was refused: 2 errors in the configuration$/);
     await reload(() => daemonConfig(directory));
+    expect(statusLine()).not.toContain('refused');
     expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^etcd_warden_config_reload_failed 0$/m);
   });
 

@@ -44,7 +44,15 @@ import { readQuotaFromMetrics, type ReadQuota } from './cluster/quota-cache.ts';
 import { openStatusClient, type OpenStatusClient } from './cluster/quota/size-probe.ts';
 import { createDiskProbe, createJobExecutor, type HangTrackers } from './jobs/executor.ts';
 import { Scheduler } from './scheduler.ts';
-import { reloadingNow, reportStatus, statusLine, type SystemdStatus, systemdNotifier, type SystemdNotifier } from './systemd.ts';
+import {
+  reloadingNow,
+  reportStatus,
+  statusLine,
+  type SystemdStatus,
+  systemdNotifier,
+  type SystemdNotifier,
+  withRefusedReload,
+} from './systemd.ts';
 import { jobJson, statusJson } from './status/api-json.ts';
 import { observeWithClient, type Observe } from './cluster/observer.ts';
 import { type Assess, assessWithClient } from './cluster/succession-monitor.ts';
@@ -129,6 +137,8 @@ class Daemon {
   #config: Config;
   #loadedMs: number;
   #reloading: Promise<void> = Promise.resolve();
+  /** Why the last reload was refused. */
+  #refusal: string | undefined;
 
   /** @param exit called when the daemon must be restarted to continue */
   constructor(options: DaemonOptions, exit: (error: WardenError) => void) {
@@ -305,14 +315,16 @@ class Daemon {
       this.#notifications.configure(config.notify);
       this.#loadedMs = this.#ports.clock.now();
       await this.#apply(config);
+      this.#refusal = undefined;
       this.#logger.info({ clusters: Object.keys(config.clusters) }, 'the configuration was reloaded');
     } catch (thrown) {
       this.#metrics.set('etcd_warden_config_reload_failed', {}, 1);
       const error = asError(thrown);
+      this.#refusal = error.message;
       const problems = 'problems' in error ? error.problems : undefined;
       this.#logger.error({ error, problems }, 'the new configuration is refused; the old one stays in effect');
     }
-    if (!this.#options.signal.aborted) await notifier.send('READY=1');
+    if (!this.#options.signal.aborted) await notifier.send('READY=1', statusLine(this.#systemdStatus().text));
   }
 
   /**
@@ -390,7 +402,8 @@ class Daemon {
     if (!isHealthy)
       this.#logger.error({ sinceTickMs }, 'the daemon is making no progress, so it has stopped notifying the systemd watchdog');
     const statuses = this.#statuses();
-    return { isHealthy, text: statusText(statuses, this.#ready(), this.#ports.clock.now()), isTransient: statuses.some(isListing) };
+    const text = withRefusedReload(statusText(statuses, this.#ready(), this.#ports.clock.now()), this.#refusal);
+    return { isHealthy, text, isTransient: statuses.some(isListing) };
   }
 
   #probeSource(): ProbeSource {

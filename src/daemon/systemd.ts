@@ -38,9 +38,21 @@ export function reloadingNow(): readonly string[] {
   return ['RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`];
 }
 
-/** Must be one line. `systemctl status` shows no more than 200 characters. */
+/** `systemctl status` shows no more. */
+const MAX_STATUS_LENGTH = 200;
+
+/** Must be one line. */
 export function statusLine(text: string): string {
-  return `STATUS=${text.replace(/\s+/g, ' ').slice(0, 200)}`;
+  return `STATUS=${text.replace(/\s+/g, ' ').slice(0, MAX_STATUS_LENGTH)}`;
+}
+
+/**
+ * `systemctl reload` only sends a signal, so it succeeds even if the daemon refuses the file. The status of many clusters
+ * is cut to leave room for that.
+ */
+export function withRefusedReload(text: string, refusal: string | undefined): string {
+  if (refusal === undefined) return text;
+  return `${text.slice(0, MAX_STATUS_LENGTH / 2)}; the last reload was refused: ${refusal}`;
 }
 
 export interface SystemdStatus {
