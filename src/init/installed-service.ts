@@ -45,8 +45,13 @@ export async function readStartAdvice(file: string | undefined, env: NodeJS.Proc
 
 /** Returns the unit that systemd starts at boot to work with this configuration file. The daemon takes precedence. */
 export async function readEnabledUnit(file: string | undefined, root = '/'): Promise<EnabledUnit | undefined> {
-  if (file === undefined || !(await runsAsService(file, root))) return undefined;
-  return (await listEnabledUnits(root))[0];
+  return (await listEnabledUnitsFor(file, root))[0];
+}
+
+/** Like {@link readEnabledUnit}, but returns all of them. */
+export async function listEnabledUnitsFor(file: string | undefined, root = '/'): Promise<EnabledUnit[]> {
+  if (file === undefined || !(await runsAsService(file, root))) return [];
+  return listEnabledUnits(root);
 }
 
 /** Returns the services that start at boot, or whose timer does. */

@@ -1,6 +1,6 @@
 /** Finds the installed systemd services that work with a configuration file. */
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { DAEMON_UNIT, listEnabledServices } from '../init/installed-service.ts';
+import { DAEMON_UNIT, type EnabledUnit, listEnabledServices, listEnabledUnitsFor } from '../init/installed-service.ts';
 import { readUnitEnvironment, type UnitEnvironment } from '../init/unit-environment.ts';
 import { readUnitFiles } from '../platform/instances/unit-files.ts';
 import { type Properties, showUnits } from '../platform/start/tools.ts';
@@ -45,6 +45,22 @@ export async function listUnitsInUse(file: string, signal: AbortSignal): Promise
     if (unit.isEnabled || loaded.some(isRunning)) inUse.push(unit);
   }
   return inUse;
+}
+
+/** Returns the enabled unit that takes the backups. Of two timers, a running one takes precedence. */
+export async function readSchedulingUnit(
+  file: string | undefined,
+  signal: AbortSignal,
+): Promise<{ readonly enabledUnit: EnabledUnit | undefined; readonly isStopped: boolean }> {
+  const enabled = await listEnabledUnitsFor(file);
+  const [first] = enabled;
+  if (first?.kind !== 'timer') return { enabledUnit: first, isStopped: false };
+  const names = enabled.map(({ name }) => name);
+  const loaded = await showUnits(names, signal);
+  // A unit that systemctl does not report may well be running.
+  const stopped = new Set(loaded.filter((unit) => !isRunning(unit)).flatMap((unit) => unit('Id')));
+  const running = enabled.find(({ name }) => !stopped.has(name));
+  return { enabledUnit: running ?? first, isStopped: running === undefined };
 }
 
 export function isRunning(unit: Properties): boolean {

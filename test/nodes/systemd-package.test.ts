@@ -92,6 +92,14 @@ test('after a reload, the same process runs a scheduled drill of the encrypted b
   expect(await mainPid()).toBe(pid);
 });
 
+test('the status line of the unit names a refused reload, until the next one succeeds', async () => {
+  const statusText = `systemctl show --value -p StatusText ${UNIT}`;
+  await host.sh(`echo 'unknownOption: 1' >>${CONFIG}; systemctl reload ${UNIT}`);
+  await untilSucceeds(host, `${statusText} | grep '^protected; .*the last reload was refused: .*unknownOption'`);
+  await host.sh(`cp ${HOME}/config.yaml ${CONFIG}; systemctl reload ${UNIT}`);
+  await untilSucceeds(host, `${statusText} | grep -v refused`);
+});
+
 test('the service gets a renewed certificate', async () => {
   const pid = await mainPid();
   await etcd.renewCertificate(host);
@@ -127,13 +135,23 @@ test('the service stops cleanly, and commands of root still have its certificate
 test('the timer takes a backup', async () => {
   const before = await listBackups(host);
   await host.write('/run/systemd/system/etcd-warden-backup.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
-  await host.sh('systemctl daemon-reload; systemctl enable --now etcd-warden-backup.timer');
+  await host.sh('systemctl daemon-reload; systemctl disable etcd-warden; systemctl enable --now etcd-warden-backup.timer');
   await untilSucceeds(host, 'journalctl -u etcd-warden-backup | grep Finished');
   expect((await listBackups(host)).filter((id) => !before.includes(id))).not.toEqual([]);
 });
 
+test('after a removal and a new installation, status says that the timer is stopped, and its command starts it', async () => {
+  expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
+  await host.sh(`dpkg --remove etcd-warden; dpkg --install ${PACKAGE}`);
+  expect(await host.property('etcd-warden-backup.timer', 'ActiveState')).toBe('inactive');
+  const status = await host.sh('etcd-warden status');
+  expect(status).toContain('THE TIMER IS STOPPED');
+  await host.sh(/systemctl start [\w.-]+/.exec(status)![0]);
+  expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
+});
+
 test('a reinstallation restarts the daemon, and a purge keeps the backups and their key', async () => {
-  await host.sh(`systemctl start ${UNIT}`);
+  await host.sh(`systemctl enable --now ${UNIT}`);
   const pid = await mainPid();
   await host.sh(['dpkg', '--install', PACKAGE]);
   await untilRestarted(pid);

@@ -1,5 +1,6 @@
 // @programs debian-root ip etcd-3.6 versitygw
 /** What the sandbox of the units hides from a backup, and how root learns of a failure in it. */
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { configurationText, encryptedValue, testKey } from '../support/kubernetes/encrypted-values.ts';
 import { startEtcd } from '../support/nodes/systemd/etcd.ts';
@@ -32,6 +33,13 @@ async function addApiServer(host: SystemdHost, path: string): Promise<string[]> 
   const flags = ['--etcd-servers=http://127.0.0.1:2379', `--encryption-provider-config=${path}`];
   await host.start(['bash', '-c', 'exec -a kube-apiserver perl -e sleep -- "$@"', 'bash', ...flags], '/var/log/api.log');
   return flags;
+}
+
+/** Returns the indented blocks of a section of the manual. */
+function blocksOf(page: string, heading: string): string[] {
+  const [, rest = ''] = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8').split(`${heading}\n`);
+  const [section = ''] = rest.split('\n#');
+  return section.match(/(?:^ {4}.*\n)+/gm) ?? [];
 }
 
 function loseKey(host: SystemdHost): Promise<void> {
@@ -146,6 +154,30 @@ test("root's status and doctor report that the service fails, although root's ow
   await setDropIn('etcd-warden-backup', '');
   await runUnit(host);
   expect(await host.sh('etcd-warden status --json')).not.toContain('backup-failed');
+});
+
+test('doctor warns of an added directory that the service cannot write, and the guides fix that for the daemon and a timer', async () => {
+  const host = await addHost('added');
+  await initAndStart(host, []);
+  await host.sh(`mkdir /srv/offsite; sed -i 's|^stores:|&\\n  offsite: { type: local, path: /srv/offsite }|' /etc/etcd-warden/config.yaml`);
+  expect(await host.sh('etcd-warden config check --connect 2>&1')).toMatch(/warning.*offsite/s);
+  await runUnit(host);
+  const doctor = 'etcd-warden doctor --json || true';
+  expect(await host.sh(doctor)).toContain('store offsite lacks the newest backup');
+
+  const [prepare = ''] = blocksOf('reconfigure.md', '## Add a store');
+  const override = '/etc/systemd/system/etcd-warden.service.d/override.conf';
+  const edit = `printf '[Service]\\nReadWritePaths=/srv/offsite\\n' >${override}; systemctl daemon-reload`;
+  await host.sh(prepare.replace(/systemctl edit .*/, edit));
+  await untilSucceeds(host, 'ls /srv/offsite/main/*.json');
+  expect(await host.sh('etcd-warden config check --connect 2>&1')).not.toMatch(/warning.*offsite/);
+  await untilSucceeds(host, '! (etcd-warden doctor --json || true) | grep copies-missing');
+
+  await host.write('/run/systemd/system/etcd-warden-once.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
+  for (const block of blocksOf('once.md', '### Switch from the daemon')) await host.sh(block);
+  await untilSucceeds(host, "journalctl -u etcd-warden-once | grep -E 'Finished|Failed'");
+  expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*offsite.*Finished/s);
+  expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
 });
 
 test('a dynamic user that has neither a home directory nor an entry in the user database reaches a bucket', async () => {

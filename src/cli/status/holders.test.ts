@@ -34,6 +34,12 @@ test.each([
   expect(text.includes('start the service')).toBe(isMissing);
 });
 
+test('status says that an enabled timer is stopped, and how to start it', () => {
+  const nobody = { elected: undefined, lock: undefined, error: undefined };
+  const setup = { startAdvice: '', enabledUnit: { kind: 'timer', name: 'etcd-warden-once.timer' }, isStopped: true } as const;
+  expect(JSON.stringify(workText(nobody, setup, 'recent'))).toMatch(/TIMER IS STOPPED.*`systemctl start etcd-warden-once.timer`/);
+});
+
 test('a stuck lock is named as such, and is no backup in progress', () => {
   const lock = { ...at('11:59:00.000', backupLockPurpose('main')), stuckWith: 'no lease' };
   expect(since(undefined, lock)).toBeUndefined();

@@ -32,6 +32,8 @@ export interface DaemonSetup {
   /** How to start the daemon. */
   readonly startAdvice: string;
   readonly enabledUnit: EnabledUnit | undefined;
+  /** That unit is a timer which starts only at the next boot, as after a reinstallation of the package. */
+  readonly isStopped?: boolean;
 }
 
 type BackupState = 'recent' | 'lacking' | 'off';
@@ -49,7 +51,9 @@ function lockText(holder: string, stuckWith: string | undefined): string {
   return `cluster lock is stuck: its key has ${stuckWith} (its value: ${holder}). Defragmentations and member changes are refused until \`lock\` under the key prefix is deleted`;
 }
 
-function noDaemonText({ startAdvice, enabledUnit }: DaemonSetup, backups: BackupState): string {
+function noDaemonText({ startAdvice, enabledUnit, isStopped = false }: DaemonSetup, backups: BackupState): string {
+  if (enabledUnit?.kind === 'timer' && isStopped)
+    return `none, and THE TIMER IS STOPPED: ${enabledUnit.name} is enabled, but starts no run until the next boot. Run \`${command('systemctl', 'start', enabledUnit.name)}\``;
   if (enabledUnit?.kind === 'timer')
     return `none; this host uses a timer instead. \`${command('systemctl', 'list-timers', enabledUnit.name)}\` shows its next run`;
   if (backups === 'off')

@@ -4,7 +4,8 @@ import { assessCluster, type Assessment } from '../../doctor/assessment/assess.t
 import { backupFaults, clusterFaults, type Fault } from '../../doctor/assessment/faults.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { WardenError } from '../../errors.ts';
-import { readEnabledUnit, readStartAdvice } from '../../init/installed-service.ts';
+import { readStartAdvice } from '../../init/installed-service.ts';
+import { readSchedulingUnit } from '../../installed/units.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { CommandResult } from '../command.ts';
 import { chosenCluster } from '../selection.ts';
@@ -27,7 +28,7 @@ export async function status(invocation: StatusInvocation): Promise<CommandResul
     faults: [...etcdFaults(assessment, facts), ...storeFaults(assessment, facts)],
     advice: await findAdvice(assessment, facts, context),
     largestWriter: await findLargestWriter(assessment, facts, context),
-    daemon: await describeDaemon(loaded, facts),
+    daemon: await describeDaemon(loaded, facts, context.signal),
     hasWatched: hasWatched(loaded),
   };
   return { exitCode: report.faults.length === 0 ? 0 : 1, json: statusJson(report), text: statusText(report) };
@@ -65,12 +66,16 @@ async function findLargestWriter(
   return reportLargestWriter({ cluster, view: etcd.view, name, fromLiveKeys }, context);
 }
 
-async function describeDaemon(loaded: LoadedConfig, { cluster, etcd, work, nowMs }: StatusFacts): Promise<StatusReport['daemon']> {
+async function describeDaemon(
+  loaded: LoadedConfig,
+  { cluster, etcd, work, nowMs }: StatusFacts,
+  signal: AbortSignal,
+): Promise<StatusReport['daemon']> {
   const inEtcd = { elected: work?.elected, hasAlarm: etcd.kind === 'probed' && etcd.view.alarms.length > 0 };
   const schedule = await readScheduleView(loaded, cluster, inEtcd, new Date(nowMs));
   if (schedule === undefined) return undefined;
   const { file } = loaded.config;
-  return { schedule, startAdvice: await readStartAdvice(file), enabledUnit: await readEnabledUnit(file) };
+  return { schedule, startAdvice: await readStartAdvice(file), ...(await readSchedulingUnit(file, signal)) };
 }
 
 function isOnlyWatched({ config: { clusters, watched }, selected: { cluster } }: LoadedConfig): boolean {
