@@ -5,7 +5,7 @@ import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import { HOUR_MS } from '../../util/units.ts';
-import { evaluateDueCopies } from './due-copies.ts';
+import { evaluateDueCopies, withDueCopies } from './due-copies.ts';
 
 interface Situation {
   /** For each backup, whether the store `nas` has it. */
@@ -52,4 +52,11 @@ test.each<[string, Situation]>([
   ['another host took it, and may have its own directory', { onNas: [false, false], takenOn: 'there' }],
 ])('doctor does not warn if %s', async (_, situation) => {
   expect(await measure(situation)).toEqual([]);
+});
+
+test('a store that is far behind has one finding, with the cause and its remedy', () => {
+  const old = { code: 'copies-missing', subject: 'nas', measured: 'old' } as const;
+  const due = { ...old, measured: 'read-only', remedy: 'Test it.' };
+  const other = { ...due, subject: 's3' };
+  expect(withDueCopies([old], [due, other])).toEqual([{ ...due, measured: 'old; read-only' }, other]);
 });

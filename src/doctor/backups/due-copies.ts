@@ -45,6 +45,16 @@ export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[]
   });
 }
 
+/** A store that is far behind has a finding already. It gets the cause, and the remedy that also tests the service. */
+export function withDueCopies(assessed: readonly Finding[], dueCopies: readonly Finding[]): Finding[] {
+  const isSame = (a: Finding, b: Finding): boolean => a.code === b.code && a.subject === b.subject;
+  const merged = assessed.map((finding) => {
+    const due = dueCopies.find((each) => isSame(each, finding));
+    return due === undefined ? finding : { ...due, measured: `${finding.measured}; ${due.measured}` };
+  });
+  return [...merged, ...dueCopies.filter((due) => !assessed.some((finding) => isSame(finding, due)))];
+}
+
 /** A damaged copy and a missing base backup have their own findings. */
 function lacksCopy(backup: Backup, store: string): boolean {
   return isIntendedFor(backup, store) && !hasCompleteCopy(backup, store);
