@@ -306,7 +306,8 @@ describe('what --json prints', () => {
   });
 
   test('config, healthcheck and failures', async () => {
-    await call('config check', ['config', 'check', '--maintenance-window', '0 3 * * *', ...from()], 0);
+    await call('config check', ['config', 'check', ...from()], 0);
+    await call('config check', ['config', 'check', '--to', directory, '--maintenance-window', '0 3 * * *'], 0);
     await call('config check', ['config', 'check', '--connect', ...from()], 0);
     await call('config print', ['config', 'print', ...from()], 0);
     await call('config docs', ['config', 'docs'], 0);
