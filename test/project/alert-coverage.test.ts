@@ -42,8 +42,15 @@ function canBeExported(metric: string, matchers: string): boolean {
     if (!definition.labels.includes(label)) return false;
     if (operator !== '=' || value === '') return true;
     if (metric === 'etcd_warden_finding' && label === 'code') return CODES_WITH_ALERT.includes(value) && isFoundByDaemon(value);
-    return definition.values?.split(/[^\w-]+/).includes(value) === true;
+    return labelValuesOf(definition).includes(value);
   });
+}
+
+/** The table lists the values, or names the page that does. */
+function labelValuesOf({ values = '' }: MetricDefinition): string[] {
+  const pages = values.match(/docs\/[\w-]+\.md/g) ?? [];
+  const quoted = pages.flatMap((page) => readFileSync(join(ROOT, page), 'utf8').match(/(?<=`)[\w-]+(?=`)/g) ?? []);
+  return [...values.split(/[^\w-]+/), ...quoted];
 }
 
 describe('a process can export every series', () => {
