@@ -359,7 +359,7 @@ export const BACKUP_FINDINGS = {
       foundBy: 'doctor',
       needs: ['quorum', 'its-store'],
       standby: false,
-      notify: 'if-lasting',
+      notify: 'soon',
       alert: 'active-daemon',
     },
   },
