@@ -17,7 +17,7 @@ const texts = new Map(
 
 /** Every Debian system has these binaries, and every checkout has git. */
 const ALWAYS_INSTALLED =
-  'bash chcon chroot cp dpkg dpkg-deb flock fsfreeze git ionice ldd losetup mkfifo nsenter script sh sha256sum sleep stat tar timeout unshare';
+  'bash chcon chroot cp dpkg dpkg-deb flock fsfreeze git ionice ldd losetup mkfifo mount nsenter script sh sha256sum sleep stat tar timeout umount unshare';
 /** Its test also needs root and a file system with attribute flags, so it is listed as skipped on many hosts. */
 const OPTIONAL = 'chattr';
 

@@ -39,7 +39,8 @@ export function evaluateAlerts(rules: string, hours: readonly ScrapedHour[], dir
     })),
   };
   const alerts = hours.map((): Signal[] => []);
-  for (const { labels, value } of queryRules(rules, test, directory)) alerts[value]!.push({ kind: 'alert', name: labels['alertname']!, detail: '' });
+  for (const { labels, value } of queryRules(rules, test, directory))
+    alerts[value]!.push({ kind: 'alert', name: labels['alertname']!, detail: '' });
   return alerts;
 }
 
