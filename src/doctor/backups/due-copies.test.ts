@@ -5,7 +5,7 @@ import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { inventoryOf } from '../../backup/inventory/inventory.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import { HOUR_MS } from '../../util/units.ts';
-import { evaluateDueCopies, withDueCopies } from './due-copies.ts';
+import { evaluateDueCopies, withDueCopies, withoutRunningUploads } from './due-copies.ts';
 
 interface Situation {
   /** For each backup, whether the store `nas` has it. */
@@ -18,7 +18,7 @@ interface Situation {
   readonly ageMs?: number;
 }
 
-async function measure({ onNas, failed, intended = ['disk', 'nas'], takenOn = 'here', isDirectory = true, ageMs = 1000 }: Situation) {
+async function factsOf({ onNas, failed, intended = ['disk', 'nas'], takenOn = 'here', isDirectory = true, ageMs = 1000 }: Situation) {
   const [disk, nas] = [memoryStore('disk'), memoryStore('nas')];
   const ids: string[] = [];
   for (const [index, isOnNas] of onNas.entries()) {
@@ -31,7 +31,12 @@ async function measure({ onNas, failed, intended = ['disk', 'nas'], takenOn = 'h
   const inventory = { ...inventoryOf(catalog, ['disk', 'nas'], { policy, now: new Date(nowMs) }), directories: isDirectory ? ['nas'] : [] };
   const failedCopies = failed === undefined ? undefined : { id: ids[failed]!, stores: [{ store: 'nas', message: 'read-only' }] };
   const facts = { catalog, inventory, newest: inventory.newest, policy, timeoutMs: 6 * HOUR_MS, host: 'here', failedCopies };
-  return evaluateDueCopies(facts, nowMs).map(({ measured }) => measured.replace(ids.at(-1)!, 'ID'));
+  return { facts, nowMs };
+}
+
+async function measure(situation: Situation): Promise<string[]> {
+  const { facts, nowMs } = await factsOf(situation);
+  return evaluateDueCopies(facts, nowMs).map(({ measured }) => measured.replace(facts.newest!.id, 'ID'));
 }
 
 test.each<[string, Situation, string]>([
@@ -59,4 +64,16 @@ test('a store that is far behind has one finding, with the cause and its remedy'
   const due = { ...old, measured: 'read-only', remedy: 'Test it.' };
   const other = { ...due, subject: 's3' };
   expect(withDueCopies([old], [due, other])).toEqual([{ ...due, measured: 'old; read-only' }, other]);
+});
+
+test.each<[string, boolean, Situation]>([
+  ['its first copy may still be written', false, { onNas: [false] }],
+  ['its first upload has failed', true, { onNas: [false], failed: 0 }],
+  ['no upload lasts that long', true, { onNas: [false], ageMs: 7 * HOUR_MS }],
+  ['it lacks another copy too', true, { onNas: [false, false] }],
+  ['only another host knows how the upload has ended', true, { onNas: [false], takenOn: 'there' }],
+])('a store without a backup, if %s, is far behind: %s', async (_, isReported, situation) => {
+  const { facts, nowMs } = await factsOf(situation);
+  const assessed = [{ code: 'copies-missing', subject: 'nas', measured: 'it has no verified backup' }] as const;
+  expect(withoutRunningUploads(assessed, facts, nowMs)).toEqual(isReported ? assessed : []);
 });

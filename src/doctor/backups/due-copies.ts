@@ -22,10 +22,10 @@ export interface DueCopyFacts extends Pick<BackupFacts, 'cluster' | 'newest' | '
 }
 
 export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[] {
-  const { catalog, inventory, policy, failedCopies } = facts;
+  const { catalog, inventory, policy } = facts;
   const newest = catalog.backups.find(({ id }) => id === facts.newest?.id);
   if (newest === undefined || inventory === undefined) return [];
-  const failures = failedCopies?.id === newest.id ? failedCopies.stores : [];
+  const failures = failuresOf(newest, facts);
   const previous = catalog.backups.find(({ id }) => id === newest.manifest.parent);
   const listed = inventory.stores.filter(({ error }) => error === undefined);
 
@@ -40,9 +40,21 @@ export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[]
     if (mayBeOtherDirectory) return [];
     const lacksPrevious = previous !== undefined && lacksCopy(previous, store) && !isRetiredOn(catalog, store, previous.id);
     if (lacksPrevious) return findingOf(store, `${newest.id}, and the one before it`, facts);
-    const mayStillBeWritten = nowMs - newest.timeMs <= facts.timeoutMs;
-    return mayStillBeWritten ? [] : findingOf(store, newest.id, facts);
+    return mayStillBeWritten(newest, facts, nowMs) ? [] : findingOf(store, newest.id, facts);
   });
+}
+
+/**
+ * A store without a recent backup, such as a new one, counts as far behind while its upload still runs. Only the host
+ * that took the backup knows whether that upload has failed.
+ */
+export function withoutRunningUploads(assessed: readonly Finding[], facts: DueCopyFacts, nowMs: number): readonly Finding[] {
+  const newest = facts.catalog.backups.find(({ id }) => id === facts.newest?.id);
+  if (newest?.manifest.host !== facts.host || !mayStillBeWritten(newest, facts, nowMs)) return assessed;
+  const failed = new Set(failuresOf(newest, facts).map(({ store }) => store));
+  const waiting = facts.inventory?.stores.filter(({ store, missing }) => missing === 1 && lacksCopy(newest, store) && !failed.has(store));
+  const isWaiting = ({ subject }: Finding): boolean => waiting?.some(({ store }) => store === subject) === true;
+  return assessed.filter((finding) => finding.code !== 'copies-missing' || !isWaiting(finding));
 }
 
 /** A store that is far behind has a finding already. It gets the cause, and the remedy that also tests the service. */
@@ -53,6 +65,14 @@ export function withDueCopies(assessed: readonly Finding[], dueCopies: readonly 
     return due === undefined ? finding : { ...due, measured: `${finding.measured}; ${due.measured}` };
   });
   return [...merged, ...dueCopies.filter((due) => !assessed.some((finding) => isSame(finding, due)))];
+}
+
+function failuresOf({ id }: Backup, { failedCopies }: DueCopyFacts): FailedCopies['stores'] {
+  return failedCopies?.id === id ? failedCopies.stores : [];
+}
+
+function mayStillBeWritten({ timeMs }: Backup, { timeoutMs }: DueCopyFacts, nowMs: number): boolean {
+  return nowMs - timeMs <= timeoutMs;
 }
 
 /** A damaged copy and a missing base backup have their own findings. */

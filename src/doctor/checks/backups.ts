@@ -14,7 +14,7 @@ import { asError } from '../../errors.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
-import { evaluateDueCopies, withDueCopies } from '../backups/due-copies.ts';
+import { type DueCopyFacts, evaluateDueCopies, withDueCopies, withoutRunningUploads } from '../backups/due-copies.ts';
 import { failureText, type BackupFacts } from '../backups/facts.ts';
 import { assessBackups } from '../assessment/backups.ts';
 import { gatherBackupFacts } from '../backups/gather.ts';
@@ -87,7 +87,7 @@ async function checkBackups(
       ),
   );
   const leftBehind = await findWritesLeftBehind(checkContext, { stores, catalog, changes }, 'full');
-  const dueCopies = await findDueCopies(checkContext, catalog, facts);
+  const copyFacts = await readCopyFacts(checkContext, catalog, facts);
   const missingRole = await checkRootRole(checkContext);
   const unmanaged = await findUnmanagedData(stores, catalog, context, view && hex(view.clusterId));
   // The newest backup warns of the same store, but this host has just checked it.
@@ -105,7 +105,7 @@ async function checkBackups(
     findings: [
       ...leftBehind,
       ...missingRole,
-      ...withDueCopies(assessed, dueCopies),
+      ...withDueCopies(withoutRunningUploads(assessed, copyFacts, nowMs), evaluateDueCopies(copyFacts, nowMs)),
       ...writeTests.flatMap(({ finding }) => finding ?? []),
       ...settings.findings,
     ],
@@ -114,10 +114,10 @@ async function checkBackups(
   return { ...report, notes: unmanaged.map(({ message }) => message) };
 }
 
-async function findDueCopies({ cluster, context }: CheckContext, catalog: Catalog, facts: BackupFacts): Promise<Finding[]> {
+async function readCopyFacts({ cluster, context }: CheckContext, catalog: Catalog, facts: BackupFacts): Promise<DueCopyFacts> {
   const failedCopies = await readFailedCopies(context.config.stateDir, catalog.cluster);
   const onHost = { policy: cluster.retention, timeoutMs: cluster.backup.timeoutMs, host: hostname(), failedCopies };
-  return evaluateDueCopies({ ...facts, ...onHost, catalog }, context.now().getTime());
+  return { ...facts, ...onHost, catalog };
 }
 
 /** Backups may well exist, but the next one cannot be stored anywhere. */
