@@ -1,4 +1,7 @@
-import { expect, test } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { temporaryDirectory } from '../../test/support/watchdog.ts';
 import { PREFER_CONFIG } from '../config/load/default-file.ts';
 import type { Environment, Flags } from '../config/load/given-values.ts';
 import { choosePreference } from './preferred-access.ts';
@@ -14,6 +17,16 @@ const TO_AZURE = { from: ['azure://backups'], azureAccount: 'first' };
 
 const withKeys = (path: string): string => `${S3}, endpoint: '${SERVER}', accessKeyIdFile: ${path}, secretAccessKeyFile: ${path}`;
 const keyFlags = (path: string): Flags => ({ ...PRINTED, s3AccessKeyIdFile: path, s3SecretAccessKeyFile: path });
+const withProfile = (name: string): string => `${S3}, endpoint: '${SERVER}', profile: ${name}`;
+const profileOf = (key: string): string => `[${key}]\naws_access_key_id = ${key}\naws_secret_access_key = ${key}\n`;
+
+beforeEach(() => {
+  const path = join(temporaryDirectory('profiles'), 'credentials');
+  writeFileSync(path, `${profileOf('good')}${profileOf('revoked')}[role]\nrole_arn = backups\ncredential_source = Environment\n`);
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', path);
+  vi.stubEnv('AWS_CONFIG_FILE', `${path}.absent`);
+});
+afterEach(() => void vi.unstubAllEnvs());
 
 test.each<[string, string | undefined, string, Flags, Environment]>([
   ['has no endpoint', 'another endpoint', S3, PRINTED, {}],
@@ -26,6 +39,12 @@ test.each<[string, string | undefined, string, Flags, Environment]>([
   ['names other keys than the exported ones', 'other keys', withKeys('/revoked'), PRINTED, EXPORTED],
   ['names other keys than the flags', 'other keys', withKeys('/revoked'), keyFlags('/good'), {}],
   ['names the exported keys', undefined, withKeys('/good'), PRINTED, EXPORTED],
+  ['names a profile with other keys than the exported ones', 'other keys', withProfile('revoked'), PRINTED, EXPORTED],
+  ['names a profile that this host lacks', 'other keys', withProfile('absent'), PRINTED, EXPORTED],
+  ['names a profile with the exported keys', undefined, withProfile('good'), PRINTED, EXPORTED],
+  ['names a profile with a role', undefined, withProfile('role'), PRINTED, EXPORTED],
+  ['names a profile with the only keys', undefined, withProfile('revoked'), PRINTED, {}],
+  ['names the profile of the flags', undefined, withProfile('revoked'), { ...PRINTED, s3Profile: 'revoked' }, EXPORTED],
   ['has the only keys', undefined, withKeys('/revoked'), PRINTED, {}],
   ['has keys, while those of the flags are missing', undefined, withKeys('/revoked'), keyFlags('/missing'), EXPORTED],
 ])('a peer whose file %s uses the flags because of: %s', async (_, reason, store, flags, env) => {

@@ -29,8 +29,9 @@ async function findDifference(own: StoreConfig, printed: StoreConfig, input: Loa
   const printedEndpoint = await readEndpoint(printed, env);
   const isOtherServer = printedEndpoint !== undefined && printedEndpoint !== (await readEndpoint(own, env));
   if (isOtherServer) return `on this host, it leads to another endpoint for ${storeAddressOf(own)}`;
-  const given = readGivenKeys(printed, input);
-  const namesOtherKeys = given.length > 0 && readConfiguredKeys(own).some((key) => key === undefined || !given.includes(key));
+  const given = await readGivenKeys(printed, input);
+  const configured = await readConfiguredKeys(own, env);
+  const namesOtherKeys = given.length > 0 && configured.some((key) => key === undefined || !given.includes(key));
   return namesOtherKeys ? `it names other keys for ${storeAddressOf(own)}` : undefined;
 }
 
@@ -51,8 +52,8 @@ function normalized(endpoint = ''): string {
 }
 
 /** Returns the keys that the flags name, or else those that are exported. */
-function readGivenKeys(printed: StoreConfig, { env = process.env, files = realFiles }: LoadInput): string[] {
-  const named = readConfiguredKeys(printed);
+async function readGivenKeys(printed: StoreConfig, { env = process.env, files = realFiles }: LoadInput): Promise<string[]> {
+  const named = await readConfiguredKeys(printed, env);
   if (named.length > 0) return named.filter((key) => key !== undefined);
   const values = Object.values(FROM_ENVIRONMENT[printed.type]).flatMap((variable) => env[variable] || []);
   // Google's environment variable is the path of the key.
@@ -61,9 +62,18 @@ function readGivenKeys(printed: StoreConfig, { env = process.env, files = realFi
 }
 
 /** An unreadable key is undefined. */
-function readConfiguredKeys(store: StoreConfig): (string | undefined)[] {
+async function readConfiguredKeys(store: StoreConfig, env: NodeJS.ProcessEnv): Promise<(string | undefined)[]> {
   const logins = secretsOf(store).filter(({ credential }) => credential in FROM_ENVIRONMENT[store.type]);
+  if (logins.length === 0 && store.type === 's3' && store.profile !== undefined) return readProfileKeys(store.profile, env);
   return logins.map(({ secret }) => orUndefined(() => comparable(secret.read())));
+}
+
+/** A named profile takes precedence over exported keys, even if it does not exist. One with a role or a session has no keys. */
+async function readProfileKeys(profile: string, env: NodeJS.ProcessEnv): Promise<(string | undefined)[]> {
+  const { readSharedSettings } = await import('../store/s3/shared-settings.ts');
+  const { section } = await readSharedSettings(profile, env);
+  if (section === undefined) return [undefined];
+  return ['aws_access_key_id', 'aws_secret_access_key'].flatMap((name) => section[name] ?? []).map(comparable);
 }
 
 function comparable(key: string): string {
