@@ -99,7 +99,7 @@ export const MAINTENANCE_OPTIONS = [
     path: 'maintenance.minGain',
     format: 'size',
     default: '32MiB',
-    doc: 'Defragment only if it would reclaim at least this much space, whichever threshold is crossed. It does not apply to NOSPACE recovery, or if the defragmentation takes a member above 95 % of its quota out of danger.',
+    doc: 'Near the quota, defragment only if it would reclaim at least this much space. Elsewhere, `maintenance.minFree` is the minimum. It does not apply to NOSPACE recovery, or if the defragmentation takes a member above 95 % of its quota out of danger.',
     flag: 'min-gain',
   },
   {

@@ -240,6 +240,11 @@ describe('crossed thresholds', () => {
     ]);
   });
 
+  test('need minGain only near the quota', () => {
+    const found = crossedThresholds([member('m1', 20, 5), member('m2', 850, 835)], [], { ...POLICY, minFree: 4 * MIB });
+    expect(found).toMatchObject([{ what: 'too-free', member: 'm1' }]);
+  });
+
   test('ignore members without a gain, and learners', () => {
     expect(
       crossedThresholds(

@@ -10,6 +10,7 @@ import {
   ALMOST_FULL,
   isAboutToRaiseNoSpace,
   freeBytes,
+  gainsEnoughNearQuota,
   isNearQuota,
   isRelievedByDefrag,
   isFragmented,
@@ -110,7 +111,7 @@ function needByThresholds(member: MemberState, { policy, state }: View): string 
     const message = `${text}; ${quotaShareText(policy)}, but no defragmentation gets it below that, so the next one is due at ${safeLimitText(policy)}`;
     return refusedCheck('not-needed', message, { member: name });
   }
-  if (free >= policy.minGain || isRelievedByDefrag(sizes, policy)) return text;
+  if (!near || gainsEnoughNearQuota(sizes, policy)) return text;
   const message = `${text}, but defragmentation would free only ${formatBytes(free)}; maintenance.minGain is ${formatBytes(policy.minGain)}`;
   return refusedCheck('nothing-to-gain', message, {
     member: name,

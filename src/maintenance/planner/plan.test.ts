@@ -82,15 +82,14 @@ describe('routine defragmentation', () => {
     }
   });
 
-  test('does nothing for less than minGain', () => {
+  test('needs minGain only near the quota', () => {
     const policy: Policy = { ...POLICY, minFree: 1, minGain: 100 * MIB };
-    const result = plan(clusterOf(3, { each: () => ({ dbSize: 150 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE);
-    expect(result.action).toBeUndefined();
-    expect(result.refusals[0]).toMatchObject({ rule: 'nothing-to-gain' });
-    expect(result.refusals[0]?.hint).toBeUndefined();
-    expect(actionText(plan(clusterOf(3, { each: () => ({ dbSize: 160 * MIB, dbSizeInUse: 60 * MIB }) }), policy, ROUTINE))).toBe(
-      'defrag 2a',
-    );
+    const planFor = (file: number, inUse: number) =>
+      plan(clusterOf(3, { each: () => ({ dbSize: file * MIB, dbSizeInUse: inUse * MIB }) }), policy, ROUTINE);
+    expect(actionText(planFor(150, 60))).toBe('defrag 2a');
+    expect(planFor(1700, 1601).action).toBeUndefined();
+    expect(reasonsOf(planFor(1700, 1601))).toContainEqual(expect.objectContaining({ rule: 'nothing-to-gain' }));
+    expect(actionText(planFor(1700, 1600))).toBe('defrag 2a');
   });
 
   test('starts with the most fragmented follower, and ends with the leader after a leadership transfer', () => {

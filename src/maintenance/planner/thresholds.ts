@@ -49,6 +49,11 @@ export function isRelievedByDefrag(sizes: Sizes, policy: QuotaLimit): boolean {
   return quotaShareOf(sizes) > ALMOST_FULL && !wouldFill(sizes.dbSizeInUse, sizes, safeLimitOf(policy));
 }
 
+/** Near the quota, a gain below `minGain` is worthwhile only if it prevents NOSPACE. Elsewhere, `minFree` sets the minimum. */
+export function gainsEnoughNearQuota(sizes: Sizes, policy: Pick<Policy, 'quotaShare' | 'minGain'>): boolean {
+  return freeBytes(sizes) >= policy.minGain || isRelievedByDefrag(sizes, policy);
+}
+
 /**
  * Whether the next write raises NOSPACE and defragmentation prevents that. A member that was down during recovery can
  * return in this state.
@@ -134,9 +139,10 @@ export function crossedThresholds(
   for (const member of [...members].sort(byId)) {
     const { name, dbSize, voter } = member;
     const free = freeBytes(member);
-    // etcd does not defragment learners, and a gain below minGain is worthwhile only if it prevents NOSPACE.
-    if (!voter || (free < policy.minGain && !isRelievedByDefrag(member, policy))) continue;
+    // etcd does not defragment learners.
+    if (!voter) continue;
     if (isNearQuota(member, policy)) {
+      if (!gainsEnoughNearQuota(member, policy)) continue;
       const message = `${memberText(name)} uses ${shareText(quotaShareOf(member))} of its quota, and defragmentation would free ${formatBytes(free)}`;
       found.push({ what: 'near-quota', member: name, message });
     } else if (isFragmented(member, policy)) {
