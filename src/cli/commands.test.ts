@@ -80,7 +80,7 @@ describe('the commands', () => {
     expect(accepted.filter((flags) => !shown.has(flags))).toEqual([]);
   });
 
-  test('name no configuration key that has a flag', () => {
+  test('name no configuration key that has a flag, except for the zone of the window', () => {
     const keys = Object.values(OPTIONS).flatMap((all) => all.flatMap(({ path, flag }) => (flag && /[.A-Z]/.test(path) ? path : [])));
     const texts = definitions.flatMap(({ name, description, examples, exitCodes = {} }) => [
       description,
@@ -88,7 +88,9 @@ describe('the commands', () => {
       ...Object.values(exitCodes),
       ...optionsOf(name).map((flag) => flag.description),
     ]);
-    expect(texts.filter((text) => text.match(/\w+(?:\.\w+)*/g)!.some((word) => keys.includes(word)))).toEqual([]);
+    const naming = texts.filter((text) => text.match(/\w+(?:\.\w+)*/g)!.some((word) => keys.includes(word)));
+    // Nobody looks for the zone of maintenance under `backup`.
+    expect([...new Set(naming)]).toEqual([expect.stringMatching(/^start of a maintenance window.*--time-zone \(backup\.timeZone\)/)]);
   });
 
   test('that use stores show how to reach S3, and --to only if they write backups', () => {

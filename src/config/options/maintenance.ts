@@ -22,6 +22,7 @@ export const MAINTENANCE_OPTIONS = [
     format: 'window',
     default: 'off',
     doc: 'Start of a maintenance window, in `backup.timeZone` (UTC by default). If set, the daemon defragments only in this window, unless a member is near its quota. In the window, `maintenance.maxFreeze` does not apply.',
+    help: 'Start of a maintenance window, in the zone of --time-zone (backup.timeZone), which is UTC by default. If set, members are defragmented only in this window, unless they are near their quota. In the window, `maintenance.maxFreeze` does not apply',
     example: "'0 3 * * *'",
     flag: 'maintenance-window',
   },
