@@ -52,7 +52,12 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
     if (route === undefined) return problem(404, 'not-found', `no such path; the paths are ${[...routes.keys()].join(', ')}`);
     return PROBE_METHODS.includes(request.method) ? route(request) : notAllowed(PROBE_METHODS.join(', '));
   };
-  return (request) => (request.method === 'OPTIONS' ? statusOnly(get(request)) : get(request));
+  return (request) => {
+    if (request.method !== 'OPTIONS') return get(request);
+    // HAProxy's check without a path asks for `/`, and sends no Host header. It gets no page, so there is nothing to withhold.
+    const isBareCheck = request.path === '/' && request.headers.host === undefined;
+    return statusOnly(isBareCheck ? LIVE : get(request));
+  };
 }
 
 /** Drops the body, and the headers that describe it. */

@@ -88,6 +88,14 @@ describe('probes', () => {
     }
   });
 
+  test("HAProxy's check without a path or a Host header reports liveness, and the status page still needs that header", async () => {
+    const { port } = await start();
+    ready = { ready: false, reasons: [{ cluster: 'prod', code: 'too-old', message: 'the newest is 9 h old' }], clusters: {} };
+    expect(await raw(port, 'OPTIONS / HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1.1 200 [^]*\r\n\r\n$/);
+    expect(await raw(port, 'OPTIONS /readyz HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1.1 503 /);
+    expect(await raw(port, 'GET / HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1.1 421 /);
+  });
+
   test('HEAD reports the same length as GET', async () => {
     const { port } = await start();
     for (const path of ['/metrics', '/healthz', '/readyz', '/nothing']) {
