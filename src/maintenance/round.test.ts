@@ -675,6 +675,19 @@ describe.concurrent('NOSPACE recovery', () => {
     expect((await runRound(fake.round())).failure?.code).toBe(code);
   });
 
+  test.each([
+    ['the alarm returns', { onDisarm: async () => {} }],
+    ['the put is rejected', { onPut: async () => Promise.reject(new WardenError('no-space', 'refused')) }],
+  ])('if %s, the hint doubts a quota that only the configuration gives', async (_, fault) => {
+    const hintWith = async (source: 'status' | 'configured'): Promise<string | undefined> => {
+      const each = { dbSize: 50 * MIB, dbSizeInUse: 100_000, quota: { bytes: 100 * MIB, source } };
+      const fake = Object.assign(noSpaceCluster({ each: () => each }), fault);
+      return (await runRound(fake.round())).failure?.hint;
+    };
+    expect(await hintWith('configured')).toContain("maintenance.quota is 100 MiB: check that etcd's --quota-backend-bytes is not smaller");
+    expect(await hintWith('status')).not.toContain('maintenance.quota');
+  });
+
   test('disarms the alarm of a removed member by its ID, without a test write', async () => {
     const fake = noSpaceCluster({ alarms: [{ type: 'NOSPACE', memberId: 'dead' }] });
     fake.state = { ...fake.state, members: fake.state.members.map((member) => ({ ...member, dbSize: 100_000 })) };

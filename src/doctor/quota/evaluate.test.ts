@@ -54,6 +54,13 @@ describe('a cluster is healthy', () => {
   });
 });
 
+test('the advice to raise a quota names maintenance.quota if that option gives it', () => {
+  const remedyWith = (source: 'status' | 'configured') =>
+    first(facts(1990, 1980, { contents: contents(0) }, { quota: { bytes: 2 * GIB, source } })).remedy;
+  expect(remedyWith('configured')).toMatch(/raise the quota from 2\.00 GiB to 4\.00 GiB; change maintenance\.quota too$/);
+  expect(remedyWith('status')).toMatch(/raise the quota from 2\.00 GiB to 4\.00 GiB$/);
+});
+
 describe('a quotaShare of 50 %', () => {
   const policy = { ...POLICY, quotaShare: 0.5 };
 

@@ -83,6 +83,16 @@ describe.each(minorsUnderTest())('etcd %s', (minor) => {
     expect(warnings).toContainEqual({ code: 'unproved', message: expect.stringContaining('HashKV could block writes on any member') });
   });
 
+  test('a metrics URL that does not work is noted only if the probe needed it', async () => {
+    const url = `${cluster.endpoints[0]!}/missing`;
+    const notesThrough = async (endpoints: readonly string[]) =>
+      (await probeCluster(cluster.access({ endpoints, metrics: { url } }))).notes;
+    expect(await notesThrough(cluster.endpoints.slice(0, 1))).toEqual([
+      `maintenance.metricsUrl (${url}) does not work for the members that respond: ${url} responded with 404 Not Found`,
+    ]);
+    expect(await notesThrough(cluster.endpoints)).toEqual([]);
+  });
+
   test('a grpc-proxy next to the members changes nothing', async () => {
     const view = await probeCluster(cluster.access({ endpoints: [proxy.endpoint, ...cluster.endpoints] }), { reads: true });
     expect(view.members.map(({ endpoint }) => endpoint ?? '').toSorted()).toEqual(cluster.endpoints.toSorted());

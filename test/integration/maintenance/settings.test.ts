@@ -2,6 +2,9 @@
 /** What the commands say and do with maintenance settings, on an etcd that reports its quota only in its metrics. */
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { checkQuotas } from '../../../src/restore/check/quota.ts';
+import type { RestoredCheck, RestoredMember } from '../../../src/restore/check/types.ts';
+import { clusterConfig } from '../../support/daemon-fakes.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { exhaustByHistory } from '../../support/maintenance/maintenance.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
@@ -47,6 +50,18 @@ test('a metrics URL without a path works, and one that does not work is reported
     expect((await run(...args, '--metrics-url', `${metrics}/missing`)).text).toContain(
       `maintenance.metricsUrl (${metrics}/missing) does not work for m1: ${metrics}/missing responded with 404`,
     );
+});
+
+test('the check of a restore says that it could not read the quota, and keeps its outcome', async () => {
+  const members = [{ name: 'm1', endpoint: cluster.endpoints[0] }] as RestoredMember[];
+  const compared: RestoredCheck = { outcome: 'restored', members, reasons: [], notes: [] };
+  const check = () => checkQuotas(compared, cluster.access(), clusterConfig().maintenance.metrics, new AbortController().signal);
+  expect(await check()).toEqual(compared);
+  cluster.proxyOf(cluster.members[0]!).closeMetrics();
+  expect(await check()).toEqual({
+    ...compared,
+    notes: [expect.stringMatching(/^the quota of m1 was not checked, because only its metrics report it: \S/)],
+  });
 });
 
 test("the next opening of the window is printed with its zone, and in the host's time", async () => {
