@@ -2,8 +2,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
+import type { ClusterConfig } from '../config/types.ts';
+import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
-import { writeEarlyFailureMetrics } from './backup-metrics.ts';
+import { writeEarlyFailureMetrics, writeRunMetrics } from './backup-metrics.ts';
 
 const PROBLEMS = [
   'etcd_warden_backup_suspect{cluster="prod"} 1',
@@ -39,4 +41,19 @@ test('a taken lock is no failure, and does not end one', async () => {
   expect(lines).toContain('etcd_warden_backup_consecutive_failures{cluster="prod"} 0');
   expect(lines).not.toContain(BACKUP_FAILED);
   expect(await linesAfter([BACKUP_FAILED], locked)).toContain(BACKUP_FAILED);
+});
+
+test('a run without backups keeps what the failed backups in its file have left', async () => {
+  const previous = [
+    'etcd_warden_backup_max_age_seconds{cluster="prod"} 8100',
+    'etcd_warden_backup_consecutive_failures{cluster="prod"} 3',
+    'etcd_warden_backup_files_missing{cluster="prod"} 2',
+  ];
+  const path = join(directory, 'warden.prom');
+  writeFileSync(path, previous.join('\n'));
+  const cluster = { name: 'prod', backup: { isAgeKnown: true, maxAgeMs: 1000 } } as ClusterConfig;
+  const problems = { failures: [], findings: [], isUnchecked: () => false };
+  const run = { exitCode: 0, backup: undefined, maxAgeMs: undefined, problems };
+  await writeRunMetrics(path, cluster, run, { now: () => new Date() } as JobContext);
+  expect(readFileSync(path, 'utf8').split('\n')).toEqual(expect.arrayContaining(previous));
 });

@@ -22,6 +22,8 @@ const MAX_AGE = 'etcd_warden_backup_max_age_seconds';
 const FAILURES = 'etcd_warden_backup_consecutive_failures';
 /** These keep their value until a backup sets it. */
 const LASTING_GAUGES = [PROVED, 'etcd_warden_disk_full', 'etcd_warden_backup_suspect', 'etcd_warden_members_disagree'] as const;
+/** These describe the last attempt, so a run without backups keeps them too. */
+const ATTEMPT_GAUGES = [FAILURES, 'etcd_warden_backup_files_missing'] as const;
 const MAX_FILE_LENGTH = 1024 * 1024;
 
 export interface RunOutcome {
@@ -79,7 +81,7 @@ async function writeMetrics(path: string, subject: Subject, run: RunOutcome, now
   metrics.set('etcd_warden_leader', { cluster }, 1);
   metrics.set('etcd_warden_run_exit_code', { cluster }, run.exitCode);
   // A run without backups may share its file with one that takes them.
-  const hasBackups = run.backup !== undefined || previous.some(({ metric }) => metric === SUCCESS);
+  const hasBackups = run.backup !== undefined || previous.some(({ metric }) => metric === MAX_AGE);
   if (hasBackups) recordBackups(metrics, subject, run, previous, nowMs);
   recordProblems(metrics, cluster, run.problems, previous);
 
@@ -104,7 +106,8 @@ function recordBackups(metrics: Metrics, subject: Subject, run: RunOutcome, prev
   const known = settings.isAgeKnown && backup !== undefined ? undefined : previousValueOf(MAX_AGE);
   metrics.set(MAX_AGE, { cluster }, maxAgeMs === undefined ? (known ?? settings.maxAgeMs / 1000) : maxAgeMs / 1000);
   for (const { metric, store, value } of previous) if (metric === SUCCESS) metrics.set(SUCCESS, { cluster, store }, value);
-  for (const metric of LASTING_GAUGES) {
+  const kept = backup === undefined ? [...LASTING_GAUGES, ...ATTEMPT_GAUGES] : LASTING_GAUGES;
+  for (const metric of kept) {
     const value = previousValueOf(metric);
     if (value !== undefined) metrics.set(metric, { cluster }, value);
   }

@@ -5,7 +5,7 @@ import { type ErrorCode, WardenError } from '../../errors.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import type { JobKind } from '../jobs/registry.ts';
 import { JobResults } from './job-results.ts';
-import type { FailedPart, PartName } from './parts.ts';
+import type { FailedPart, Part, PartName } from './parts.ts';
 import { problemsOfBackup, problemsOfSingleRun, type RunProblems } from './run-problems.ts';
 
 const STORED = { outcome: 'complete', warnings: [] } as unknown as BackupResult;
@@ -15,7 +15,7 @@ function failed(part: PartName, code: ErrorCode, outcome: FailedPart['outcome'] 
 }
 
 async function problemsOf(
-  parts: FailedPart[],
+  parts: Part[],
   errors: Partial<Record<JobKind, ErrorCode>> = {},
   assessed: FindingCode[] = [],
 ): Promise<RunProblems> {
@@ -43,6 +43,12 @@ test('every failed part is exported, but one that found the lock taken keeps its
   const problems = await problemsOf(parts, { backup: 'unreachable', maintain: 'locked' });
   expect(problems.failures).toEqual(['backup-failed', 'copies-missing']);
   expect(['maintenance-refused', 'retention-failed'].map(problems.isUnchecked)).toEqual([true, false]);
+});
+
+test('a run without backups ends only the problems of its maintenance', async () => {
+  const { isUnchecked } = await problemsOf([{ part: 'backup', outcome: 'off', messages: [] }]);
+  const ofBackups = ['backup-failed', 'copies-missing', 'verification-failed', 'retention-failed', 'writes-left-behind', 'backups-lost'];
+  expect([...ofBackups, 'maintenance-failed', 'member-disk-low'].filter(isUnchecked)).toEqual(ofBackups);
 });
 
 test('no finding turns a failed part or one probe of etcd into a page', async () => {

@@ -5,7 +5,7 @@ import { pruneShortcomingsOf } from '../../backup/shortcomings.ts';
 import type { BackupAndPruning } from '../../backup/without-daemon.ts';
 import { OtherClusterError } from '../../catalog/generations/refusal.ts';
 import { errorDetails } from '../../errors.ts';
-import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { codesWhere, FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import type { JobKind } from '../jobs/registry.ts';
 import type { JobResults } from './job-results.ts';
 import { hasFailed, type FailedPart, type Part, type PartName } from './parts.ts';
@@ -37,6 +37,9 @@ const PART_JOBS: Readonly<Record<PartName, readonly JobKind[]>> = {
 /** The failures and the age of the newest backup cover these. As findings, some would turn the warning about a part into a page. */
 const COVERED_CODES: ReadonlySet<FindingCode> = new Set([...Object.values(PART_CODES).flat(), 'no-backup', 'too-old', 'backups-unknown']);
 
+/** A run without backups cannot check these, but may share its file with one that takes them. */
+const BACKUP_CODES: ReadonlySet<string> = new Set(codesWhere(({ scope }) => scope === 'backups' || scope === 'upkeep'));
+
 /** Returns the code that notifications and metrics have for a failed part. */
 export function failureCodeOf({ part, outcome }: FailedPart): FindingCode {
   return outcome === 'refused' ? 'maintenance-refused' : PART_CODES[part][0];
@@ -62,10 +65,11 @@ export function problemsOfSingleRun({ parts, jobs, assessed, ofDisks, isUnchecke
   const { lockedOut = [], failed = [] } = Object.groupBy(parts.filter(hasFailed), (part) => (isLockedOut(part) ? 'lockedOut' : 'failed'));
   const postponed = new Set<string>(lockedOut.flatMap(({ part }) => PART_CODES[part]));
   const ofBackups = assessed.filter((code) => FINDINGS[code].behavior.scope === 'backups' && !COVERED_CODES.has(code));
+  const takesNoBackups = parts.some(({ part, outcome }) => part === 'backup' && outcome === 'off');
   return {
     failures: failed.flatMap((part) => failuresOf(part, backup)),
     findings: [...ofBackups, ...ofDisks, ...findingsOfBackup(backup)],
-    isUnchecked: (code) => postponed.has(code) || isUnchecked(code),
+    isUnchecked: (code) => postponed.has(code) || (takesNoBackups && BACKUP_CODES.has(code)) || isUnchecked(code),
   };
 }
 
