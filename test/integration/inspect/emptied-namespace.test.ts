@@ -175,6 +175,16 @@ test('a custom resource counts from its deletion timestamp, even if its definiti
   expect(await followAll(asked)).toEqual([['app'], ['app', 'owned', 'web']]);
 });
 
+test('the second command restores the record of a Helm release from before its uninstall', async () => {
+  await putConfigMap('release', { labels: { owner: 'helm', status: 'deployed' } });
+  const { revision } = await cluster.members[0]!.status();
+  await putConfigMap('release', { labels: { owner: 'helm', status: 'uninstalling' } });
+  await remove(configMap('app'), configMap('release'));
+  await deleteNamespace();
+  await warden.backup();
+  expect((await ask()).stderr).toContain(`before that: \`etcd-warden get latest -n shop --revision ${revision} `);
+});
+
 test('a finished request is named instead of printed, unless it is asked for', async () => {
   const names = { plural: 'releases', kind: 'Release' };
   const spec = { group: 'example.org', scope: 'Namespaced', names, versions: [{ name: 'v1', storage: true }] };
