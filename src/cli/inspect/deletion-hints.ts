@@ -73,8 +73,9 @@ export class DeletionHints {
   /**
    * Returns what there is to say about the last deletion of a namespace, and about its present state.
    * @param isExport the command has found its objects, and passes them on instead of showing the plain view
+   * @param showsRecreated false if the caller ignores a `recreated` lead, which saves the search for its contents
    */
-  async findNamespace({ registry, name }: NamespaceName, { isExport = false } = {}): Promise<Lead[]> {
+  async findNamespace({ registry, name }: NamespaceName, { isExport = false, showsRecreated = true } = {}): Promise<Lead[]> {
     const key = Buffer.from(`${registry}/namespaces/${name}`);
     const { opened, newest, deletion, present } = await this.#findFate(key, { isNamespace: true, isExport });
     const prefixFlag = optionalFlag('--etcd-prefix', this.#invocation.options.etcdPrefix);
@@ -89,7 +90,8 @@ export class DeletionHints {
       const describe = command('kubectl', 'describe', 'namespace', name);
       const wait = newest?.kind === 'terminating' ? `. That fails while it is Terminating: \`${describe}\` shows what holds it` : '';
       const query = { registry, namespace: name, keyring: this.#keyring, deletion, revision: point.revision };
-      const earlier = await this.#findContents(query, pipeAt);
+      const isShown = showsRecreated || newest?.kind !== 'intact';
+      const earlier = isShown ? await this.#findContents(query, pipeAt) : { fact: '', advice: '' };
       leads.push({
         kind: newest?.kind === 'intact' ? 'recreated' : 'deleted',
         fact: `the deletion of namespace ${name} began ${this.#whenText(deletion)}${earlier.fact}${sequel}`,

@@ -113,7 +113,8 @@ async function missingKeyError(
   const mayBePrefix = entry === undefined && opened.indexed && key.toString().endsWith('/');
   const lead = (mayBePrefix ? await hints.findPrefix(key) : undefined) ?? (await hints.findKey(key));
   // The object cannot be created without its namespace.
-  const [ofNamespace] = namespace === undefined || lead === undefined ? [] : await hints.findNamespace(namespace);
+  const [ofNamespace] =
+    namespace === undefined || lead === undefined ? [] : await hints.findNamespace(namespace, { showsRecreated: false });
   if (ofNamespace?.kind === 'deleted') hints.print(ofNamespace);
   return hints.explain(error, lead);
 }
@@ -131,7 +132,7 @@ async function noteNamespace(invocation: GetInvocation, located: LocatedKey, dat
   if (namespace === undefined) return;
   const isPlainView = !invocation.json && firstGiven(invocation.options, ['raw', 'yaml', 'asStored', 'put']) === undefined;
   const hints = await loadHints(invocation, data);
-  const leads = await hints.findNamespace(namespace, { isExport: !isPlainView });
+  const leads = await hints.findNamespace(namespace, { isExport: !isPlainView, showsRecreated: isPlainView });
   for (const lead of leads) if (lead.kind === 'deleted' || isPlainView) hints.print(lead);
 }
 

@@ -106,13 +106,13 @@ async function printUnreadable(invocation: GetInvocation, { groups, ungrouped }:
 }
 
 async function findNamespaceLeads(
-  { registry, namespace }: ObjectList,
+  { registry, namespace, kinds }: ObjectList,
   hints: DeletionHints | undefined,
   { isExport = false } = {},
 ): Promise<Lead[]> {
   // Kubernetes refuses to delete the default namespace.
   if (hints === undefined || namespace === undefined || namespace === DEFAULT_NAMESPACE) return [];
-  return hints.findNamespace({ registry, name: namespace }, { isExport });
+  return hints.findNamespace({ registry, name: namespace }, { isExport, showsRecreated: kinds.length === 0 });
 }
 
 async function printNamespaceDeletion(list: ObjectList, hints: DeletionHints | undefined, { isExport = false } = {}): Promise<void> {

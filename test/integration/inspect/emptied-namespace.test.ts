@@ -4,6 +4,7 @@ import { rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { indexKey } from '../../../src/format/object-keys.ts';
+import { Past } from '../../../src/inspect/before-deletion/past.ts';
 import { storeChangesSince } from '../../support/backups/stored-changes.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
@@ -183,6 +184,22 @@ test('the second command restores the record of a Helm release from before its u
   await deleteNamespace();
   await warden.backup();
   expect((await ask()).stderr).toContain(`before that: \`etcd-warden get latest -n shop --revision ${revision} `);
+});
+
+test('the former contents of a recreated namespace are searched only by calls that show them', async () => {
+  await remove(configMap('app'));
+  await deleteNamespace();
+  await putNamespace();
+  await putConfigMap('app');
+  await warden.backup();
+  const search = vi.spyOn(Past.prototype, 'historiesFrom');
+  onTestFinished(() => search.mockRestore());
+  const get = (...args: string[]): Promise<CliResult> => runInProcess(['get', 'latest', ...args, '--yaml', '--config', warden.configPath]);
+  expect(await get('configmaps', '-n', 'shop')).toMatchObject({ code: 0, stderr: '' });
+  expect(await get('namespace/shop')).toMatchObject({ code: 0, stderr: '' });
+  expect(search).not.toHaveBeenCalled();
+  expect((await get('-n', 'shop')).stderr).toContain('That lacks configmaps/app');
+  expect(search).toHaveBeenCalledOnce();
 });
 
 test('a finished request is named instead of printed, unless it is asked for', async () => {
