@@ -34,6 +34,7 @@ describe('a custom resource', () => {
     ['a finished operation below the top level', custom('Application', { operationState: { phase: 'Succeeded', finishedAt: TIME } })],
     ['the state ready', custom('Database', { state: 'Ready', completedAt: TIME })],
     ['an open condition', custom('TaskRun', { completionTime: TIME, conditions: [{ type: 'Succeeded', status: 'Unknown' }] })],
+    ['an earlier run', custom('Sync', { phase: 'Running', completionTime: TIME, conditions: [{ type: 'Complete', status: 'True' }] })],
     ['no status', stored('example.org/v1', 'Database', {})],
   ])('with %s has not finished, and gets no warning', (_what, object) => {
     expect(isFinishedOperation(object)).toBe(false);

@@ -16,6 +16,7 @@ const COMPLETION_TIME_FIELDS = [
 ];
 const STATE_FIELDS = ['state', 'phase', 'status'];
 const FINAL_STATE = /^(succeeded|success(ful)?|completed?|finished|done|(partially)?failed|failedvalidation|error|cancell?ed|aborted)$/i;
+const LIVE_STATE = /^(running|ready|active|pending|progressing|inprogress)$/i;
 /** Go writes its zero time, in the year 1, for a time that is not set. */
 const TIME = /^[1-9]\d{3}-\d\d-\d\dT/;
 
@@ -39,9 +40,11 @@ function hasFinalState(kind: string, status: JsonObject): boolean {
 }
 
 /** A Job has the conditions `Complete` and `Failed`. Tekton has only `Succeeded`, which is `Unknown` until the end. */
-function hasFinalCondition({ conditions }: JsonObject): boolean {
-  return objectsOf(conditions).some(({ type, status }) => {
-    if (type === 'Succeeded') return status === 'True' || status === 'False';
-    return status === 'True' && FINAL_STATE.test(textOf(type));
+function hasFinalCondition(status: JsonObject): boolean {
+  // The condition of a resource that is still at work is about an earlier run.
+  if (STATE_FIELDS.some((field) => LIVE_STATE.test(textOf(status[field])))) return false;
+  return objectsOf(status['conditions']).some(({ type, status: value }) => {
+    if (type === 'Succeeded') return value === 'True' || value === 'False';
+    return value === 'True' && FINAL_STATE.test(textOf(type));
   });
 }
