@@ -65,6 +65,14 @@ describe('a Secret', () => {
   ])('that its controller still updates gets no warning', (secret) => expect(sentences(secret)).toEqual([]));
 });
 
+test.each([
+  ['uninstalling', ['helm rollback blog 3 -n shop --no-hooks']],
+  ['deployed', []],
+])('the Secret of a Helm release that is %s gets the commands %j', (status, commands) => {
+  const release = stored('v1', 'Secret', { metadata: { labels: { owner: 'helm', name: 'blog', version: '3', status } } });
+  expect(applyWarningsOf(release).map(({ command }) => command)).toEqual(commands);
+});
+
 describe('a pod specification', () => {
   const env = [{ name: 'A' }, { name: 'A' }];
   const deployment = (spec: JsonObject): StoredObject => stored('apps/v1', 'Deployment', { spec: { template: { spec } } });

@@ -8,7 +8,9 @@ import { isBuiltInGroup } from './resources.ts';
 import type { StoredObject } from './types.ts';
 
 export function applyWarningsOf(object: StoredObject): Instruction[] {
-  return [repeatedOperation(object), unmanagedSealedSecret(object), duplicateListKey(object)].filter((each) => each !== undefined);
+  return [repeatedOperation(object), unmanagedSealedSecret(object), uninstallingRelease(object), duplicateListKey(object)].filter(
+    (each) => each !== undefined,
+  );
 }
 
 function repeatedOperation(object: StoredObject): Instruction | undefined {
@@ -29,6 +31,17 @@ function unmanagedSealedSecret({ kind, name, namespace, data }: StoredObject): I
   return {
     sentence: 'Sealed Secrets does not update a Secret that has lost its owner. After you apply it, let the controller adopt it',
     command: command('kubectl', 'annotate', 'secret', name, '-n', namespace, `${SEALED_MANAGED}=true`),
+  };
+}
+
+/** Helm changes the status of a release before it deletes the first object, and upgrades only a deployed release. */
+function uninstallingRelease({ kind, namespace, data }: StoredObject): Instruction | undefined {
+  const { metadata }: KubernetesObject = data;
+  const { owner, status, name, version } = objectOrEmpty(metadata?.labels);
+  if (kind !== 'Secret' || owner !== 'helm' || status !== 'uninstalling') return undefined;
+  return {
+    sentence: 'Helm had begun to uninstall this release, and refuses to upgrade it. After you apply it, mark it as deployed again',
+    command: command('helm', 'rollback', textOf(name), textOf(version), '-n', namespace, '--no-hooks'),
   };
 }
 

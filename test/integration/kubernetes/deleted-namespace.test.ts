@@ -135,6 +135,7 @@ test('a Secret with a retired key is not put back, even with the old file at han
 
 describe('a Helm release', () => {
   test('that was uninstalled before its namespace was deleted comes back with the second command', async () => {
+    writeKeys('live.json', 'one');
     mkdirSync(join(directory, 'chart/templates'), { recursive: true });
     writeFileSync(join(directory, 'chart/Chart.yaml'), '{ apiVersion: v2, name: blog, version: 1.0.0 }');
     writeFileSync(
@@ -147,7 +148,10 @@ describe('a Helm release', () => {
     const hint = await type('etcd-warden get latest namespace/blog');
     expect(hint).toContain('That lacks configmaps/app, secrets/sh.helm.release.v1.blog.v1,');
     const pipe = [...hint.matchAll(/`(etcd-warden .+?)`/g)].at(-1)![1]!;
-    expect(await type(pipe)).toContain('exit code 0');
+    const restored = await type(pipe);
+    expect(restored).toContain('exit code 0');
+    expect(await type('helm status blog -n blog')).toContain('STATUS: uninstalling');
+    expect(await type(/^ +(helm rollback .+)$/m.exec(restored)![1]!)).toContain('exit code 0');
     expect(await type('helm status blog -n blog')).toContain('STATUS: deployed');
   });
 
