@@ -56,7 +56,7 @@ const PERIOD = /^(?:(\d+(?:\.\d+)?)y)?(?:(\d+(?:\.\d+)?)(?:mo|(?<=y\d+)m(?!in|s)
 export function parsePeriod(text: string): number | undefined {
   const [, years = '0', months = '0', rest] = PERIOD.exec(text) ?? [];
   if (rest === undefined || text === '') return undefined;
-  const restMs = rest === '' ? 0 : parseDuration(rest.replace(/(?<=\d)min/, 'm'));
+  const restMs = rest === '' ? 0 : parseDuration(rest.replace(/(?<=\d)mins?(?![a-z])/, 'm'));
   const allMonths = 12 * Number(years) + Number(months);
   return restMs === undefined ? undefined : wholeNumber((Math.floor(allMonths / 12) * 366 + (allMonths % 12) * 31) * DAY_MS + restMs);
 }

@@ -10,7 +10,7 @@ const NUMBER = String.raw`\d+(\.\d+)?`;
 const term = (unit: string): string => `(${NUMBER}${unit})?`;
 
 const DURATION = `0|${DURATION_UNITS.map(([unit]) => term(unit)).join('')}`;
-const PERIOD = `${term('y')}${term('mo?')}(0|${DURATION_UNITS.map(([unit]) => term(unit.replace('m', 'm(in)?'))).join('')})`;
+const PERIOD = `${term('y')}${term('mo?')}(0|${DURATION_UNITS.map(([unit]) => term(unit === 'm' ? 'm(ins?)?' : unit)).join('')})`;
 const SIZE = String.raw`\d+|${NUMBER} ?(${SIZE_UNITS.map(([unit]) => unit).join('|')})`;
 const BYTE_RATE = `(${SIZE})( ?/ ?[sS]([eE][cC]([oO][nN][dD])?)?|[pP][sS])?`;
 const BIT_RATE = `${NUMBER} ?(([kKmMgGtT]i?)?[bB]its?(/s|/sec)?|([kKMGT]i?)?b(ps|/s|/sec))`;
