@@ -1,5 +1,6 @@
 /** Builds the part of a cluster's configuration for compaction, defragmentation and the NOSPACE alarm. */
 import type { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import { maskText } from './problems.ts';
 import type { Section } from './section.ts';
 import type { Values } from '../values.ts';
 
@@ -9,7 +10,7 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
   const { emergencyKeepMs, emergencyKeepRevisions, metricsUrl, metricsCaFile, metricsCertFile, metricsKeyFile, ...others } = maintenance;
   section.checkPair('maintenance.metricsCertFile', 'maintenance.metricsKeyFile');
   if (metricsUrl !== undefined && !METRICS_URL.test(metricsUrl)) {
-    const value = JSON.stringify(metricsUrl);
+    const value = JSON.stringify(maskText(metricsUrl));
     section.problem('maintenance.metricsUrl', 'a URL such as http://{host}:2381/metrics', { value });
   }
   return {

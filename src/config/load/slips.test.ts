@@ -107,3 +107,8 @@ test.each([
   const problems = [expect.objectContaining({ cause: `this is ${owner}` })];
   expect(() => loadConfig(inputOf({}, { text }))).toThrow(expect.objectContaining({ code: 'config-invalid', problems }));
 });
+
+test('a metrics URL with a password is refused without showing it', () => {
+  const text = 'clusters: { main: { endpoints: [http://127.0.0.1:2379], maintenance: { metricsUrl: "http://bob:secret@m1:2381" } } }';
+  expect(() => loadConfig(inputOf({}, { text }))).toThrow('"http://********@m1:2381"');
+});
