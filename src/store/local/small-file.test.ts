@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import { replaceSmallFile } from './small-file.ts';
@@ -24,9 +25,9 @@ test('a reader always finds a complete file', async () => {
   const texts = ['a', 'b'].map((letter) => letter.repeat(200_000));
   await replaceSmallFile(path, texts[0]!, { synced: false });
   for (let round = 0; round < 20; round++) {
-    const written = replaceSmallFile(path, texts[round % 2]!, { synced: false });
-    expect(texts).toContain(readFileSync(path, 'utf8'));
-    await written;
+    const written = replaceSmallFile(path, texts[round % 2]!, { synced: false }).then(() => true);
+    // Each step of the write needs a turn of the event loop, so the file is read between any two steps.
+    while (!(await Promise.race([written, nextTurn(false)]))) expect(texts.includes(readFileSync(path, 'utf8'))).toBe(true);
   }
 });
 
