@@ -9,6 +9,7 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { follow, planFor, shellWith } from '../../support/restore/follow-plan.ts';
 import { missingWrites, startRecordingWriter } from '../../support/etcd/recording-writer.ts';
 import { until } from '../../support/processes.ts';
+import { seeded } from '../../support/random.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 /** Returns the names, sizes and modification times of all files. */
@@ -27,11 +28,12 @@ test.each(minorsUnderTest())('the printed plan recovers every acknowledged write
   await shell.paste(`etcd-warden backup --endpoints ${cluster.endpoints.join(',')} --to ${shell.store}`);
   const writer = await startRecordingWriter(cluster);
   await until(() => writer.writes.length > 20, 'no writes are acknowledged');
-  await delay(Math.random() * 1_000);
+  const random = seeded(Number(minor.replace('.', '')));
+  await delay(random.below(1_000));
   await Promise.all(cluster.members.map((member) => member.kill('SIGKILL')));
   await writer.stop();
   // Any two of three members have every acknowledged write.
-  const lost = cluster.members[Math.floor(Math.random() * 3)]!;
+  const lost = cluster.members[random.below(3)]!;
   rmSync(lost.dataDir, { recursive: true });
   const survivors = cluster.members.filter((member) => member !== lost);
   const before = survivors.map(({ dataDir }) => readFileStats(dataDir));
