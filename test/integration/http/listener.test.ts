@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { WardenError } from '../../../src/errors.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { json } from '../../../src/http/response.ts';
@@ -18,7 +18,11 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((listener) => listener.close()));
 });
 
-let ready: ReadyReport = { ready: true, reasons: [], clusters: {} };
+let ready: ReadyReport;
+beforeEach(() => {
+  ready = { ready: true, reasons: [], clusters: {} };
+});
+
 const page = () => calm();
 const pageOptions = { hosts: acceptedHosts('127.0.0.1', []), details: true };
 const probes = probeRoutes(
