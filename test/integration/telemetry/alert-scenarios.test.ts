@@ -9,7 +9,7 @@ function between(from: number, until: number): string {
   return `${'_ '.repeat(from / 5)}1x${(until - from) / 5} stale`;
 }
 
-/** A daemon that Prometheus scrapes between two minutes. Its target then leaves service discovery, or stays down for good. */
+/** A daemon that Prometheus scrapes between two minutes. Its target then leaves service discovery, or stays down permanently. */
 function daemon(
   cluster: string,
   instance: string,
