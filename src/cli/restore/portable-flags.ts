@@ -9,6 +9,7 @@ import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import { storeFlags } from '../../doctor/rolling/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
+import { optionalFlag } from '../../util/quote.ts';
 import type { RestoreInvocation } from './flags.ts';
 
 /** These flags depend on the network, so other places get them only from the command line. */
@@ -60,7 +61,7 @@ export async function readPortableSource(
   return {
     flags: [
       ...storeFlags(stores).map((flag) => (flag === '--to' ? '--from' : flag)),
-      ...(cluster === undefined ? [] : ['--cluster', cluster]),
+      ...optionalFlag('--cluster', cluster),
       ...trusted.flatMap((key) => ['--signing-trusted', key]),
       ...(options.includeDeleted === true && stores.length > 0 ? ['--include-deleted'] : []),
       ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
