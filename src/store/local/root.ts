@@ -44,7 +44,7 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
     forReading: async () => (seen ? await resolveNow() : undefined) ?? forListing(),
     forWriting: singleFlight(async () => {
       const resolved = await forListing();
-      if (resolved === undefined) await makeDirectories(join(path, TEMPORARY_DIRECTORY));
+      if (resolved === undefined) await makeDirectoryAndAncestors(join(path, TEMPORARY_DIRECTORY));
       else await makeTemporaryDirectory(resolved, path);
       seen = true;
       if (resolved === undefined) onCreated();
@@ -105,25 +105,24 @@ function refuseSystem(path: string, resolved: string): void {
 /** The root may have disappeared since its check. A new one would take the place of its disk. */
 async function makeTemporaryDirectory(root: string, path: string): Promise<void> {
   try {
-    await makeDirectory(join(root, TEMPORARY_DIRECTORY));
+    await makeDirectoryWithParentOwner(join(root, TEMPORARY_DIRECTORY));
   } catch (error) {
     throw isErrno(error, 'ENOENT') ? removedError(path) : error;
   }
 }
 
-/** Also creates the missing ancestors. */
-async function makeDirectories(directory: string): Promise<void> {
+async function makeDirectoryAndAncestors(directory: string): Promise<void> {
   try {
-    await makeDirectory(directory);
+    await makeDirectoryWithParentOwner(directory);
   } catch (error) {
     if (!isErrno(error, 'ENOENT')) throw error;
-    await makeDirectories(dirname(directory));
-    await makeDirectories(directory);
+    await makeDirectoryAndAncestors(dirname(directory));
+    await makeDirectoryAndAncestors(directory);
   }
 }
 
 /** New directories belong to the owner of their parent, even when root manually takes the first backup for a service. */
-async function makeDirectory(directory: string): Promise<void> {
+async function makeDirectoryWithParentOwner(directory: string): Promise<void> {
   try {
     await mkdir(directory, { mode: 0o700 });
     await copyOwner(dirname(directory), directory);
