@@ -155,7 +155,7 @@ export function expandPrograms(names: readonly string[]): readonly string[] {
 }
 
 /** Returns an etcd for demos: its version, the server and etcdctl. Without `minor`, it returns any version that setup found or built. */
-export function anyEtcd(minor?: EtcdMinor): { version: string; etcd: string; etcdctl: string } {
+export function etcdForDemo(minor?: EtcdMinor): { version: string; etcd: string; etcdctl: string } {
   const programs = readManifest();
   for (const name of minor === undefined ? ['etcd-3.6', 'etcd-3.7', 'etcd-3.5', 'etcd-any', 'etcd-3.4'] : [`etcd-${minor}`]) {
     const found = programs[name];

@@ -18,7 +18,7 @@ import { startGateway, type Gateway } from '../../test/support/stores/s3-gateway
 import { freePorts, until } from '../../test/support/processes.ts';
 import { initialClusterOf, newSites, startRestored } from '../../test/support/restore/restored-cluster.ts';
 import { encode } from '../../test/support/etcd/protobuf.ts';
-import { anyEtcd, ETCD_MINORS, type EtcdMinor } from '../programs.ts';
+import { etcdForDemo, ETCD_MINORS, type EtcdMinor } from '../programs.ts';
 import { parseArgs } from 'node:util';
 import { runCommand, startDaemon, type DaemonProcess, type LogLine } from './daemon.ts';
 import { printLine, printTitle } from './output.ts';
@@ -40,7 +40,7 @@ interface Options {
   readonly s3: boolean;
   readonly azure: boolean;
   readonly keep: boolean;
-  readonly etcd: ReturnType<typeof anyEtcd>;
+  readonly etcd: ReturnType<typeof etcdForDemo>;
 }
 
 /** @throws Error that includes the usage */
@@ -56,7 +56,7 @@ function parseOptions(args: readonly string[]): Options {
   });
   const minor = ETCD_MINORS.find((one) => one === values.etcd);
   if (values.etcd !== undefined && minor === undefined) throw new Error(`--etcd must be one of ${ETCD_MINORS.join(', ')}. ${USAGE}`);
-  return { s3: values.s3, azure: values.azure, keep: values.keep, etcd: anyEtcd(minor) };
+  return { s3: values.s3, azure: values.azure, keep: values.keep, etcd: etcdForDemo(minor) };
 }
 
 async function main(args: readonly string[]): Promise<void> {
