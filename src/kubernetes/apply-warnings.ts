@@ -1,5 +1,6 @@
 /** Finds what goes wrong when the manifest of an object is applied, although the manifest is valid. */
 import { command } from '../util/quote.ts';
+import { isUninstallingRelease } from './helm.ts';
 import { objectOrEmpty, objectsOf, partOf, textOf } from './json.ts';
 import type { Instruction } from './manifest-draft.ts';
 import type { KubernetesObject, PodSpec } from './objects.ts';
@@ -34,11 +35,11 @@ function unmanagedSealedSecret({ kind, name, namespace, data }: StoredObject): I
   };
 }
 
-/** Helm changes the status of a release before it deletes the first object, and upgrades only a deployed release. */
-function uninstallingRelease({ kind, namespace, data }: StoredObject): Instruction | undefined {
+function uninstallingRelease(object: StoredObject): Instruction | undefined {
+  const { kind, namespace, data } = object;
+  if (kind !== 'Secret' || !isUninstallingRelease(object)) return undefined;
   const { metadata }: KubernetesObject = data;
-  const { owner, status, name, version } = objectOrEmpty(metadata?.labels);
-  if (kind !== 'Secret' || owner !== 'helm' || status !== 'uninstalling') return undefined;
+  const { name, version } = objectOrEmpty(metadata?.labels);
   return {
     sentence: 'Helm had begun to uninstall this release, and refuses to upgrade it. After you apply it, mark it as deployed again',
     command: command('helm', 'rollback', textOf(name), textOf(version), '-n', namespace, '--no-hooks'),

@@ -1,10 +1,10 @@
 /** Searches for objects that were deleted shortly before their namespace, as Helm and Flux do. */
 import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { objectOrEmpty, objectsOf } from '../../kubernetes/json.ts';
+import { isUninstallingRelease } from '../../kubernetes/helm.ts';
+import { objectsOf } from '../../kubernetes/json.ts';
 import type { KubernetesObject } from '../../kubernetes/objects.ts';
 import { locationOfKey, OPENSHIFT_KUBERNETES } from '../../kubernetes/resources.ts';
-import type { StoredObject } from '../../kubernetes/types.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { compareBigints, maxOf, minOf } from '../../util/values.ts';
 import { snapshotSide } from '../diff.ts';
@@ -174,13 +174,6 @@ class ContentsSearch {
     const kind = deletionTimeOf(object) !== undefined || isUninstallingRelease(object) ? 'terminating' : 'intact';
     return { name, main, kind, counts: !hasOwner && !isSkippedOnApply(object) };
   }
-}
-
-/** Helm marks its record of a release before it deletes the first object. It refuses to upgrade a release with that mark. */
-function isUninstallingRelease({ data }: StoredObject): boolean {
-  const { metadata }: KubernetesObject = data;
-  const labels = objectOrEmpty(metadata?.labels);
-  return labels['owner'] === 'helm' && labels['status'] === 'uninstalling';
 }
 
 function absentState(name: string, main: bigint): ObjectState {
