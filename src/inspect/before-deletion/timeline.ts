@@ -6,7 +6,7 @@
  * with a deletion timestamp written at 31 and the tombstone at 44, the last state is exactly 30.
  */
 import { coverage, type RevisionRange } from '../../changes/segments/segments.ts';
-import { compareBigints } from '../../util/values.ts';
+import { compareBigints, minOf } from '../../util/values.ts';
 
 export interface KeyState {
   /** The key has this state from this revision on. */
@@ -55,8 +55,7 @@ export class Timeline {
     const index = states.findLastIndex((state, at) => isEndedBy(state, states[at + 1]));
     if (index === -1) return undefined;
     const [intact, next] = [states[index]!, states[index + 1]!];
-    const knownUntil = this.knownUntil(intact);
-    const last = knownUntil < next.main ? knownUntil : next.main - 1n;
+    const last = minOf(this.knownUntil(intact), next.main - 1n);
     return { intact: { first: intact.createRevision, last }, by: next.main, time: next.deletionTime };
   }
 
