@@ -189,11 +189,10 @@ export class Past {
     if (this.#backup === undefined)
       return range.last < this.opened.held.first ? undefined : { backup: undefined, revision: range.last, isUnambiguous: false };
     const segments = this.#segments ?? [];
-    const bases = this.#backups.map((backup) => ({
-      backup,
-      first: firstRevision(backup.manifest),
-      revision: BigInt(backup.manifest.revision),
-    }));
+    const bases = this.#backups.map((backup) => {
+      const { first, last } = heldBy(backup);
+      return { backup, first, revision: last };
+    });
     const revision = nearestRestorable(restorableRanges(bases, segments), range.last).before;
     if (revision === undefined || revision < range.first) return undefined;
     const newest = this.#sources.catalog?.backups.at(-1);
