@@ -6,6 +6,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import type { KubernetesNeeds } from '../format/types.ts';
 import { type EncryptionConfiguration, parseConfiguration } from '../kubernetes/encryption/configuration.ts';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { withoutBrackets } from '../util/net/host.ts';
 import { readOwnAddresses } from '../util/own-addresses.ts';
 import { readKeysCredential, withKeysAdvice } from './encryption-credential.ts';
 import { readText } from './instances/files.ts';
@@ -154,7 +155,7 @@ function usesCluster(servers: string, urls: readonly string[]): boolean {
   const addressOf = (text: string): string => {
     const url = URL.parse(text.includes('://') ? text : `http://${text}`);
     if (url === null) return text;
-    return `${own.has(url.hostname.replaceAll(/[[\]]/g, '')) ? 'localhost' : url.hostname}:${url.port}`;
+    return `${own.has(withoutBrackets(url.hostname)) ? 'localhost' : url.hostname}:${url.port}`;
   };
   const known = new Set(urls.map(addressOf));
   return servers.split(',').some((server) => known.has(addressOf(server)));

@@ -14,9 +14,9 @@ import { DEFAULT_REVISION_BUMP } from '../restore/build/database/revision-bump.t
 import { previewPrepared } from '../restore/flows/preview.ts';
 import { searchKeys } from '../restore/flows/search-keys.ts';
 import { raftLogLossOf, revisionReached } from '../restore/loss/prepared.ts';
-import { hostOf } from '../restore/plan/shell.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
+import { hostOf } from '../util/net/host.ts';
 import { maxOf } from '../util/values.ts';
 import { fillsQuota, configuredQuotaOf } from '../platform/quota-setting.ts';
 import type { RecoverContext } from './context.ts';

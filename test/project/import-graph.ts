@@ -49,6 +49,7 @@ const PLAIN_FILES = new Set([
   'util/ssh-fields.ts',
   'config/types.ts',
   'util/names.ts',
+  'util/net/host.ts',
   'util/plural.ts',
   'util/backoff.ts',
   'util/units.ts',

@@ -1,11 +1,11 @@
 /** Formats the candidates from which lost data could be restored, as text and JSON. */
 import { memberText } from '../../util/names.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
-import { hostOf } from '../../restore/plan/shell.ts';
 import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import { rankSources } from '../../restore/candidates/rank.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';

@@ -1,5 +1,6 @@
 /** Parses the client URLs of members, whether configured or advertised. */
 import { isIPv6 as matchesIPv6 } from 'node:net';
+import { withoutBrackets } from '../../util/net/host.ts';
 
 export interface Endpoint {
   /** `http://host:port` or `https://host:port`. */
@@ -39,7 +40,7 @@ export function tryParseEndpoint(address: string, secureByDefault: boolean): End
   return {
     url: `${url.protocol}//${url.hostname}:${port}`,
     secure: url.protocol === 'https:',
-    host: url.hostname.replace(/^\[|\]$/g, ''),
+    host: withoutBrackets(url.hostname),
     port,
   };
 }

@@ -1,8 +1,8 @@
 /** Builds the steps that several causes share. Pure. */
 import { majority } from '../../etcd/cluster/voters.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation, type Step } from '../../step.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import type { HostFacts, Peer, Peers } from './types.ts';

@@ -3,6 +3,7 @@ import type { X509Certificate } from 'node:crypto';
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isForClients } from '../../util/net/client-certificate.ts';
+import { canonicalHostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { isSet, settingOf } from '../settings.ts';
@@ -104,7 +105,7 @@ export async function listClientUrls({ effective, pid }: EtcdInstance, root = '/
 }
 
 function namesHost([certificate]: readonly X509Certificate[], url: string): boolean {
-  return certificate !== undefined && isNamed(certificate, new URL(url).hostname.replaceAll(/[[\]]/g, ''));
+  return certificate !== undefined && isNamed(certificate, canonicalHostOf(url));
 }
 
 /** A server certificate works for a client only if it says so, and a file with the usual name can belong to another CA. */

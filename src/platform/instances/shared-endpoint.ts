@@ -1,5 +1,6 @@
 /** Compares client addresses that may be spelled differently, without connecting to them. */
 import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
+import { withoutBrackets } from '../../util/net/host.ts';
 import { readOwnAddresses } from '../../util/own-addresses.ts';
 import { resolveAddresses } from './endpoints.ts';
 
@@ -15,7 +16,7 @@ async function resolveSpellings(address: string): Promise<string[]> {
   const endpoint = tryParseEndpoint(address, false);
   if ('problem' in endpoint) return [];
   const resolved = await resolveAddresses(new URL(endpoint.url).hostname);
-  const hosts = [endpoint.host, ...resolved.map((host) => host.replaceAll(/[[\]]/g, ''))];
+  const hosts = [endpoint.host, ...resolved.map(withoutBrackets)];
   const own = new Set([...readOwnAddresses(), '127.0.0.1', '::1', '0.0.0.0']);
   return hosts.map((host) => `${own.has(host) ? 'localhost' : host} ${endpoint.port}`);
 }

@@ -4,6 +4,7 @@ import { readFile, readlink } from 'node:fs/promises';
 import { createServer, isIP } from 'node:net';
 import { basename } from 'node:path';
 import { type Endpoint, tryParseEndpoint } from '../../config/formats/endpoint.ts';
+import { withoutBrackets } from '../../util/net/host.ts';
 import { isSameFile, listNames } from '../instances/files.ts';
 import { type HostProcess, listProcesses, readEtcdProcesses } from '../instances/processes.ts';
 import { settingOf } from '../settings.ts';
@@ -56,7 +57,7 @@ async function listSockets(): Promise<(Pick<Endpoint, 'host' | 'port'> & { reado
     const bytes = Buffer.from(address!, 'hex').swap32();
     const host =
       bytes.length === 4 ? bytes.join('.') : new URL(`http://[${bytes.toString('hex').replaceAll(/.{4}(?!$)/g, '$&:')}]`).hostname;
-    return { host: host.replaceAll(/[[\]]/g, ''), port: Number.parseInt(port!, 16), inode: inode! };
+    return { host: withoutBrackets(host), port: Number.parseInt(port!, 16), inode: inode! };
   });
 }
 

@@ -1,7 +1,7 @@
 /** Decides, from a new observation, whether a step may stop or start a member. A confirmation can be hours old by then. */
 import type { Succession } from '../../format/succession.ts';
 import { graphOf } from '../../format/succession-graph.ts';
-import { hostOf } from '../../restore/plan/shell.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { isDeclared, isNamedIn, isRunning, isUnreachable, majorityOf, othersOf, ownClusterOf, shareAddress } from './members.ts';
 import { hasChangedHost, hasNamedSource } from './progress.ts';

@@ -1,7 +1,7 @@
 /** Decides `recover --join`. */
 import { mergeSuccessions, type Succession } from '../../format/succession.ts';
 import { graphOf, isReversed, type Link, type SuccessionGraph } from '../../format/succession-graph.ts';
-import { hostOf } from '../../restore/plan/shell.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { majorityOf, ownClusterOf } from './members.ts';
 import { effectiveRunOf, isHalfway, isTakenBack, unfinishedRefusal } from './progress.ts';

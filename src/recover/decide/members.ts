@@ -1,8 +1,8 @@
 /** The rules about single members: which of them could form a quorum, and which the operator has declared off. */
 import { refused, usageError, type WardenError } from '../../errors.ts';
 import { isLostCluster } from '../../format/succession-graph.ts';
-import { hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
 import { majority } from '../../etcd/cluster/voters.ts';

@@ -1,5 +1,5 @@
 /** Keeps a recovery from using older data than a running member has. */
-import { hostOf } from '../../restore/plan/shell.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { Refusal } from './refusal.ts';
 
 export interface RunningMember {

@@ -1,7 +1,7 @@
 /** Finds the clusters that have taken the place of the old one, or are about to. Another would be a second writable cluster. */
 import { majority } from '../../etcd/cluster/voters.ts';
 import { graphOf, isUndone, type SuccessionGraph } from '../../format/succession-graph.ts';
-import { hostOf } from '../../restore/plan/shell.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { isNamedIn, lostClusterIdsOf, othersOf } from './members.ts';
 import { Refusal } from './refusal.ts';

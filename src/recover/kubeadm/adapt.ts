@@ -7,20 +7,12 @@ import { writeEdit } from '../../data-dir/files.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { locateManifest, startPods, stopControlPlane } from '../../platform/service/static-pods.ts';
+import { canonicalHostOf } from '../../util/net/host.ts';
 import { type Absences, lostHostsOf } from '../decide/members.ts';
 import { type JoinJournal, keepOriginal, type RebuildJournal, type SavedJournal, saveJournal } from '../journal.ts';
 import { isOwnAddress } from './addresses.ts';
 import { checkEndpoint, readEndpoint, readLocalConnection } from './api-server.ts';
-import {
-  ADMIN_KUBECONFIG,
-  hostOf,
-  KUBERNETES_DIRECTORY,
-  readKubeconfig,
-  requestObject,
-  send,
-  urlOf,
-  locateUserKubeconfig,
-} from './client.ts';
+import { ADMIN_KUBECONFIG, KUBERNETES_DIRECTORY, readKubeconfig, requestObject, send, urlOf, locateUserKubeconfig } from './client.ts';
 import { KUBELET_KUBECONFIG } from './kubelet.ts';
 import { describePod } from './manifests.ts';
 import { publishServer, retry } from './register.ts';
@@ -48,7 +40,7 @@ export async function predictMove(rebuild: Absences): Promise<RebuildJournal['mo
 }
 
 function isLost(url: string, rebuild: Absences): boolean {
-  return lostHostsOf(rebuild).includes(hostOf(url)) && !isOwnAddress(hostOf(url));
+  return lostHostsOf(rebuild).includes(canonicalHostOf(url)) && !isOwnAddress(canonicalHostOf(url));
 }
 
 /** A virtual IP is no address of a member, and a load balancer on a member's host can outlive its etcd. */
@@ -63,7 +55,7 @@ async function moveEndpoint(journal: RebuildJournal, signal: AbortSignal): Promi
   };
   const oldServer = journal.moved?.oldServer ?? rebuild.controlPlane?.oldServer ?? (await findOldServer());
   if (oldServer === undefined) return [];
-  const moved = { oldServer, server: rebuild.controlPlane?.server ?? urlOf(address || hostOf(member.peerUrls[0]!), port) };
+  const moved = { oldServer, server: rebuild.controlPlane?.server ?? urlOf(address || canonicalHostOf(member.peerUrls[0]!), port) };
   journal.moved = moved;
   await saveJournal(journal);
   const options = { timeoutMs: API_TIMEOUT_MS, signal, hint: `check ${ADMIN_KUBECONFIG}` };
@@ -74,11 +66,12 @@ async function moveEndpoint(journal: RebuildJournal, signal: AbortSignal): Promi
 /** The kubeconfigs of a host that joins still name the endpoint that the recovery has replaced. */
 async function followEndpoint(journal: JoinJournal, signal: AbortSignal): Promise<StepNote[]> {
   const { endpoint: server } = await readEndpoint(await readLocalConnection(), signal);
-  if (hostOf(server) !== hostOf(journal.joining.endpoint)) return [];
+  if (canonicalHostOf(server) !== canonicalHostOf(journal.joining.endpoint)) return [];
   const notes: StepNote[] = [];
   for (const path of [ADMIN_KUBECONFIG, KUBELET_KUBECONFIG]) {
     const own = await readKubeconfig(path, '/');
-    if (own === undefined || own.server === server || isIP(hostOf(own.server)) === 0 || isOwnAddress(hostOf(own.server))) continue;
+    if (own === undefined || own.server === server || isIP(canonicalHostOf(own.server)) === 0 || isOwnAddress(canonicalHostOf(own.server)))
+      continue;
     const response = await send(own, { path: '/api' }, signal).catch(() => undefined);
     signal.throwIfAborted();
     if (response === undefined) notes.push(...(await repoint(journal, { oldServer: own.server, server }, signal)));

@@ -3,8 +3,9 @@ import { BlockList, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { refused } from '../../errors.ts';
 import { manifestPathOf } from '../../platform/static-pods.ts';
+import { canonicalHostOf } from '../../util/net/host.ts';
 import { DEFAULT_PORT } from './api-server.ts';
-import { endpointUrlOf, hostOf } from './client.ts';
+import { endpointUrlOf } from './client.ts';
 import { describeApiServer, type FileSet, generatedText, textIn } from './file-sets.ts';
 import { describePod } from './manifests.ts';
 
@@ -41,7 +42,7 @@ export async function describeOldNetwork(oldHost: FileSet, sources: EndpointSour
   const candidates = await listenAddressesOf(textIn(oldHost, manifestPathOf('etcd')) ?? '');
   const advertised = flags.get('advertise-address');
   if (advertised !== undefined) candidates.push(advertised);
-  if (endpoint.kind === 'direct') candidates.push(hostOf(endpoint.url));
+  if (endpoint.kind === 'direct') candidates.push(canonicalHostOf(endpoint.url));
   const addresses = [...new Set(candidates)].filter((address) => isIP(address) !== 0);
   const publishedPort = endpoint.kind === 'direct' ? new URL(endpoint.url).port : undefined;
   return { addresses, port: portOf(securePort ?? publishedPort), endpoint };
@@ -54,12 +55,12 @@ function portOf(text: string | undefined): number {
 function oldEndpointOf({ controlPlaneEndpoint, clusterInfo = '', lostHosts }: EndpointSources, port: number): OldEndpoint {
   if (controlPlaneEndpoint !== undefined) {
     const url = endpointUrlOf(controlPlaneEndpoint, port);
-    const isLost = lostHosts.includes(hostOf(url)) && !isOwnAddress(hostOf(url));
+    const isLost = lostHosts.includes(canonicalHostOf(url)) && !isOwnAddress(canonicalHostOf(url));
     return { kind: isLost ? 'lost' : 'stable', url };
   }
   const url = /^\s*server: (https:\/\/\S+)/m.exec(clusterInfo)?.[1];
   if (url === undefined) return { kind: 'unknown' };
-  return { kind: isIP(hostOf(url)) === 0 ? 'stable' : 'direct', url };
+  return { kind: isIP(canonicalHostOf(url)) === 0 ? 'stable' : 'direct', url };
 }
 
 /** Returns the URL that nodes and clients have to replace with that of the new API server, if any. */
@@ -92,7 +93,7 @@ export function advertisedIn(generated: FileSet): string {
   const manifest = generatedText(generated, manifestPathOf('kube-apiserver'));
   const endpoint = /advertise-address\.endpoint: ['"]?([^\s'"]+)/.exec(manifest)?.[1];
   if (endpoint === undefined) throw new TypeError('kubeadm has not annotated the API server with its address');
-  return hostOf(`https://${endpoint}`);
+  return canonicalHostOf(`https://${endpoint}`);
 }
 
 export function refuseOtherFamily(address: string, old: readonly string[]): void {
@@ -113,7 +114,7 @@ async function listenAddressesOf(etcdManifest: string): Promise<string[]> {
   const urls = (await describePod(etcdManifest)).flags.get('listen-peer-urls')?.split(',') ?? [];
   return urls
     .filter((url) => URL.canParse(url))
-    .map(hostOf)
+    .map(canonicalHostOf)
     .filter((host) => isIP(host) !== 0 && !/^(?:0\.0\.0\.0|::1?|127\..*)$/.test(host));
 }
 

@@ -10,18 +10,9 @@ import { isServing } from '../../platform/service/start.ts';
 import { unitService } from '../../platform/service/systemd.ts';
 import { givenSettings, parseYaml, settingOf } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
+import { canonicalHostOf } from '../../util/net/host.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
-import {
-  ADMIN_KUBECONFIG,
-  configMapPath,
-  type Connection,
-  endpointUrlOf,
-  hostOf,
-  readKubeconfig,
-  requestObject,
-  send,
-  urlOf,
-} from './client.ts';
+import { ADMIN_KUBECONFIG, configMapPath, type Connection, endpointUrlOf, readKubeconfig, requestObject, send, urlOf } from './client.ts';
 
 export const DEFAULT_PORT = 6443;
 const POLL_INTERVAL_MS = 250;
@@ -146,7 +137,7 @@ export async function checkEndpoint({ root, signal }: HostOptions): Promise<Endp
   const local = await readLocalConnection(root);
   const where = await readEndpoint(local, signal);
   const { endpoint } = where;
-  const isDirect = where.source === 'kubeconfig' && hostOf(endpoint) === local.manifest.address;
+  const isDirect = where.source === 'kubeconfig' && canonicalHostOf(endpoint) === local.manifest.address;
   if (isDirect) return { ...where, outcome: 'none', others: [], failure: undefined };
   const own = await identify({ ...local, server: endpoint }, signal);
   const { ca, cert, key } = local;

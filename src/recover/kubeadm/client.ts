@@ -9,6 +9,7 @@ import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { parseYaml } from '../../platform/settings.ts';
+import { canonicalHostOf } from '../../util/net/host.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 
 export const KUBERNETES_DIRECTORY = '/etc/kubernetes';
@@ -74,7 +75,7 @@ export async function readKubeconfig(path: string, root: string): Promise<Kubeco
 /** Each request opens its own connection, so a load balancer chooses a server each time. */
 export function send(connection: Connection, { path, patch, create }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
   const { server, via, ca, cert, key } = connection;
-  const name = hostOf(server);
+  const name = canonicalHostOf(server);
   const limited = abortAfter(REQUEST_TIMEOUT_MS, signal);
   const options = {
     method: (patch && 'PATCH') ?? (create && 'POST') ?? 'GET',
@@ -127,11 +128,6 @@ export function locateUserKubeconfig(): string {
 
 export function configMapPath(namespace: string, name: string): string {
   return `/api/v1/namespaces/${namespace}/configmaps/${name}`;
-}
-
-/** Returns the host of a URL, without the brackets of an IPv6 address. */
-export function hostOf(url: string): string {
-  return new URL(url).hostname.replaceAll(/[[\]]/g, '');
 }
 
 export function urlOf(host: string, port: number | string): string {

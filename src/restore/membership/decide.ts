@@ -6,7 +6,7 @@
  */
 import type { ListedVoter, MemberAddresses } from '../../etcd/cluster/address-probes.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
-import { hostOf } from '../plan/shell.ts';
+import { hostOf } from '../../util/net/host.ts';
 import type { MemberList, OldClusters, Replacement, SourceMembership } from './types.ts';
 
 /** @returns the members for a plan that names none, or undefined to keep those of the backup */

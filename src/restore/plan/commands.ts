@@ -5,12 +5,13 @@ import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts'
 import type { NewMember } from '../../etcd/types.ts';
 import { setAsideCommand, swapCommand } from '../../platform/data-commands.ts';
 import { isWithin } from '../../util/mounts.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { quote } from '../../util/quote.ts';
 import { and, described, or, pipe, subshell, withInput } from '../../util/script.ts';
-import { command, hostOf, ssh } from './shell.ts';
+import { command, ssh } from './shell.ts';
 import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
 
 /** Creates the staging directory so that only its owner can read the files, and then runs the command. */

@@ -2,9 +2,9 @@
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { writtenSettings } from '../../platform/settings.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommandOn } from './commands.ts';
-import { hostOf } from './shell.ts';
 import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
 import { endpointsFromContainer } from './docker.ts';
 

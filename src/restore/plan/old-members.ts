@@ -1,10 +1,11 @@
 /** Adapts a plan to old members that get no restored data: it keeps omitted members stopped, and leaves a clone's original alone. */
 import type { MemberAddresses } from '../../etcd/cluster/address-probes.ts';
 import { memberLocation } from '../../step.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { compareNames } from '../../util/values.ts';
 import { previousInitialCluster } from '../build/targets.ts';
-import { command, hostOf } from './shell.ts';
+import { command } from './shell.ts';
 import { EACH_MEMBER_HOST, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName } from './types.ts';
 

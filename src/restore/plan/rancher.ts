@@ -7,6 +7,7 @@
  * documentation of both (`etcd-snapshot`, `backup_restore`).
  */
 import { noteWith } from '../../step.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { STAGING_DIR } from '../build/paths.ts';
 import { beforeRestoreSuffix, exportedFile, exportToStagingDir, needsCopyToHosts, receiveOn, sourceCommand } from './commands.ts';
 import { setAsideCommand } from '../../platform/data-commands.ts';
@@ -14,7 +15,7 @@ import type { Rancher } from '../../platform/rancher.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands.ts';
 import { and, pipe } from '../../util/script.ts';
-import { command, hostOf } from './shell.ts';
+import { command } from './shell.ts';
 import { step } from './step.ts';
 import { restartCaches, restartControllers } from './restart-caches.ts';
 import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';

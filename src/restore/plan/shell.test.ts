@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { quote } from '../../util/quote.ts';
 import { withBlocks, withLines } from '../../../test/support/command-forms.ts';
-import { command, hostOf, ssh } from './shell.ts';
+import { command, ssh } from './shell.ts';
 
 const sh = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' });
 
@@ -51,12 +51,4 @@ describe('shell quoting', () => {
     expect(quote('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380')).toBe('m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380');
     expect(quote('')).toBe("''");
   });
-});
-
-test('hostOf returns the host in the form that ssh accepts', () => {
-  expect(['https://10.0.0.1:2380', 'http://[2001:db8::1]:2380', 'https://etcd-1.example:2380'].map(hostOf)).toEqual([
-    '10.0.0.1',
-    '2001:db8::1',
-    'etcd-1.example',
-  ]);
 });

@@ -3,17 +3,10 @@ import type { Command } from '../../step.ts';
 import { quote } from '../../util/quote.ts';
 import { runBy } from '../../util/script.ts';
 
+export { hostOf } from '../../util/net/host.ts';
 export { command } from '../../util/quote.ts';
 
 /** Builds a command that runs a script on another host. The arguments in the script must already be quoted. */
 export function ssh(host: string, script: Command): Command {
   return runBy(`ssh ${quote(host)}`, [script]);
-}
-
-/** Returns the host of a URL in the form that ssh accepts, without the brackets around an IPv6 address. */
-export function hostOf(url: string): string {
-  return url
-    .replace(/^[a-z]+:\/\//u, '')
-    .replace(/:\d+$/u, '')
-    .replace(/^\[(.*)\]$/u, '$1');
 }

@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
 import type { S3StoreConfig } from '../../config/types.ts';
+import { withoutBrackets } from '../../util/net/host.ts';
 import type { Diagnosis, FaultText } from '../faults.ts';
 import { googleHintFor, isAtGoogle } from './google/hints.ts';
 import { DEFAULT_REGION, WRONG_STYLE } from './service-features.ts';
@@ -128,7 +129,7 @@ function styleHint(
 ): string | undefined {
   const ownHost = `${bucket}.${hostname}`;
   if (WRONG_STYLE.test(code) || WRONG_STYLE.test(message))
-    return isIP(hostname.replace(/^\[|\]$/g, '')) === 0
+    return isIP(withoutBrackets(hostname)) === 0
       ? `the service requires the bucket in the host name: set \`pathStyle: false\` (--s3-path-style false), so that requests go to ${ownHost}`
       : `the service requires the bucket in the host name, which is not possible with an IP address: set \`endpoint\` to the DNS name of the service, and \`pathStyle: false\` (--s3-path-style false)`;
   if (!message.includes(ownHost)) return undefined;

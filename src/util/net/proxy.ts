@@ -6,6 +6,7 @@
  * dot only exactly, and does not support CIDR ranges.
  */
 import { BlockList, isIP } from 'node:net';
+import { withoutBrackets } from './host.ts';
 
 /**
  * Returns the value for an agent's `proxyEnv`.
@@ -14,7 +15,7 @@ import { BlockList, isIP } from 'node:net';
  */
 export function proxyEnvFor(endpoint: string | undefined, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const url = endpoint === undefined ? null : URL.parse(endpoint);
-  const host = url?.hostname.replace(/^\[|\]$/g, '') ?? '';
+  const host = withoutBrackets(url?.hostname ?? '');
   const port = url?.port || (url?.protocol === 'http:' ? '80' : '443');
   const entries = (env['no_proxy'] || env['NO_PROXY'] || '').toLowerCase().split(/[\s,]+/);
   return {

@@ -10,7 +10,7 @@ import type { JoinStepName, RebuildStepName, UndoStepName } from '../../../src/r
 import { hasChangedHost } from '../../../src/recover/decide/progress.ts';
 import type { Command, Target } from '../../../src/recover/decide/types.ts';
 import { claimedBy, withRestoredOrigins } from '../../../src/recover/decide/ancestors.ts';
-import { hostOf } from '../../../src/restore/plan/shell.ts';
+import { hostOf } from '../../../src/util/net/host.ts';
 import { describe, NOTHING_RECORDED, observe, readStore, type Recorded, responds, withdrawnOn } from './facts.ts';
 import { addLateMembers, addReportedMembers, unseenMembersOf } from './late-members.ts';
 import { isOverruled, onDisks, showAccount } from './screens.ts';
