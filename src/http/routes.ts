@@ -125,12 +125,12 @@ function wrongHost(request: Request, hosts: ReadonlySet<string>): HttpResponse |
 
 /** Also true for an IP address, because a foreign web page sends the name of its own site. */
 function isOwnHost(request: Request, hosts: ReadonlySet<string>): boolean {
-  const host = hostOf(request.headers.host);
+  const host = hostInHeader(request.headers.host);
   return host !== undefined && (hosts.has(host) || isIP(host) !== 0);
 }
 
 /** Returns the host of a Host header without its port, or undefined if the header is invalid. */
-function hostOf(header: string | undefined): string | undefined {
+function hostInHeader(header: string | undefined): string | undefined {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+))(?::\d{1,5})?$/.exec(header ?? '');
   return (match?.[1] ?? match?.[2])?.toLowerCase();
 }

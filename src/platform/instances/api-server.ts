@@ -128,11 +128,13 @@ interface LocalCluster {
 
 async function reachesCluster(servers: readonly string[], { instances, own, urls }: LocalCluster, root: string): Promise<boolean> {
   if (servers.length === 0) return false;
-  const hostOf = (url: string): string => (URL.canParse(url) && new URL(url).host) || url;
-  const isLoopback = (url: string): boolean => /^(?:localhost|127\.|\[::1\])/.test(hostOf(url));
+  const hostAndPortOf = (url: string): string => (URL.canParse(url) && new URL(url).host) || url;
+  const isLoopback = (url: string): boolean => /^(?:localhost|127\.|\[::1\])/.test(hostAndPortOf(url));
   const serving = await Promise.all(instances.map(async (each) => (await findInstancesBehindEndpoints([each], servers, root)).size > 0));
   const behind = instances.filter((_, index) => serving[index]);
-  const isListed = servers.some((server) => (!isLoopback(server) || behind.length === 0) && urls.map(hostOf).includes(hostOf(server)));
+  const isListed = servers.some(
+    (server) => (!isLoopback(server) || behind.length === 0) && urls.map(hostAndPortOf).includes(hostAndPortOf(server)),
+  );
   return isListed || behind.some((instance) => own.includes(instance));
 }
 

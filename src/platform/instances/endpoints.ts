@@ -27,12 +27,16 @@ export async function findInstancesBehindEndpoints(
   if (instances.length === 0) return found;
   const here = await readNetwork('self', root);
   const networks = await Promise.all(instances.map(async ({ pid }) => (pid === undefined ? here : readNetwork(String(pid), root))));
-  for (const [endpoint, hosts] of await Promise.all(endpoints.map(async (url) => [url, await resolveAddresses(hostOf(url))] as const)))
+  for (const [endpoint, hosts] of await Promise.all(
+    endpoints.map(async (url) => [url, await resolveAddresses(bracketedHostOf(url))] as const),
+  ))
     for (const host of hosts) {
       const isHere = isLoopback(host) || here.addresses.has(host);
       const serving = instances.filter((instance, index) => {
         const { id, addresses } = networks[index]!;
-        return (isHere ? id === here.id : addresses.has(host)) && urlsOf(instance, endpoint).some((url) => listensAt(hostOf(url), host));
+        return (
+          (isHere ? id === here.id : addresses.has(host)) && urlsOf(instance, endpoint).some((url) => listensAt(bracketedHostOf(url), host))
+        );
       });
       const running = serving.filter(({ pid }) => pid !== undefined);
       // Separate network namespaces can have the same address.
@@ -76,18 +80,18 @@ async function readNetwork(pid: string, root: string): Promise<Network> {
     ...Array.from(ipv6, ([digits]) => `[${digits.match(/.{4}/g)!.join(':')}]`),
   ];
   const file = await stat(join(process, 'net', 'dev')).catch(() => undefined);
-  return { id: file?.ino, addresses: new Set(addresses.map(hostOf)) };
+  return { id: file?.ino, addresses: new Set(addresses.map(bracketedHostOf)) };
 }
 
 export async function resolveAddresses(host: string): Promise<readonly string[]> {
   if (/^\[|^[\d.]+$/.test(host)) return [host];
   if (host === 'localhost') return ['127.0.0.1', '[::1]'];
   const found = await raceTimeout(DNS_LOOKUP_TIMEOUT_MS, undefined, () => lookup(host, { all: true })).catch(() => undefined);
-  return found?.map(({ address, family }) => hostOf(family === 6 ? `[${address}]` : address)) ?? [];
+  return found?.map(({ address, family }) => bracketedHostOf(family === 6 ? `[${address}]` : address)) ?? [];
 }
 
 /** Returns the host in canonical URL form, with brackets for IPv6. */
-function hostOf(url: string): string {
+function bracketedHostOf(url: string): string {
   const text = url.trim();
   const full = text.includes('://') ? text : `http://${text}`;
   return URL.canParse(full) ? new URL(full).hostname : text;
