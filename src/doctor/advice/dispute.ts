@@ -3,6 +3,7 @@ import { majority } from '../../etcd/cluster/voters.ts';
 import { setupFor } from '../../platform/platform.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import type { Dispute, Party, RivalVoter } from '../../backup/succession/types.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { namesOf } from '../members/dispute.ts';
 import { restoreSteps } from './recover.ts';
 import { startOrRestart } from './start.ts';
@@ -82,7 +83,7 @@ function acceptSteps({ selected, rival, evidence }: Dispute, { warden }: AdviceF
 }
 
 function locationOf({ name, peerUrls: [url = ''] }: RivalVoter): string {
-  return memberLocation(name, URL.parse(url)?.hostname ?? url);
+  return memberLocation(name, hostOf(url));
 }
 
 function endpointsOf({ members }: Party): string {

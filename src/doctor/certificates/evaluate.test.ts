@@ -122,7 +122,7 @@ describe('the remedy fits the platform that the certificates indicate', () => {
     );
     expect(finding?.steps).toEqual([
       expect.objectContaining({ where: 'm1 (10.0.0.1)', commands: RENEW_ALL }),
-      expect.objectContaining({ where: 'm2 ([fd00::2])', commands: RENEW_ALL }),
+      expect.objectContaining({ where: 'm2 (fd00::2)', commands: RENEW_ALL }),
     ]);
   });
 

@@ -3,6 +3,7 @@
  * connection. It reads CA files only at startup (client/pkg/transport/listener.go).
  */
 import { K3S, RKE2 } from '../../platform/rancher.ts';
+import { canonicalHostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { memberLocation, type Step } from '../../step.ts';
@@ -100,7 +101,7 @@ function hostsOf(certificates: readonly ObservedCertificate[]): (string | undefi
   const hosts = Map.groupBy(certificates, (one) => (isLocal(one) ? '' : (one.member ?? one.place)));
   return [...hosts].map(([name, ones]) => {
     const { member, place } = ones.find((one) => one.member !== undefined && URL.canParse(one.place)) ?? {};
-    return member === undefined ? name || undefined : memberLocation(member, new URL(place!).hostname);
+    return member === undefined ? name || undefined : memberLocation(member, canonicalHostOf(place!));
   });
 }
 

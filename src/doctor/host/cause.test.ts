@@ -134,6 +134,11 @@ describe('recover', () => {
     expect(commandsWith(part)).not.toContain('recover');
   });
 
+  test('joins an IPv6 host by its address, without the brackets of its URL', () => {
+    const others: Peer[] = [{ name: 'm2', url: 'https://[fd00::2]:2380', state: 'foreign', detail: 'c2' }];
+    expect(commandsWith({ peers: peersIn(['foreign'], { others }) })).toContain('etcd-warden recover --join fd00::2');
+  });
+
   test('is left to the operator if most hosts do not respond', () => {
     const { gone, steps } = causeWith({ ...RUNNING, peers: peersIn(['unreachable', 'unreachable']) })!;
     expect(gone).toEqual({ data: false, members: true });

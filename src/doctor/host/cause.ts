@@ -7,6 +7,7 @@ import type { StartObstacle, StartObstacleCode } from '../../platform/start/type
 import { neededRelease, versionOfImage } from '../../platform/start/version.ts';
 import { type Step, stepLine } from '../../step.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { putManifestBack } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
@@ -116,7 +117,7 @@ const superseded: Rule = ({ instance: { identity }, peers: { successor, others }
   if (foreign.length === 0 || others.some(({ state }) => state === 'running')) return undefined;
   const names = foreign.map(({ name }) => name).join(', ');
   const message = `the data on this host is of cluster ${identity?.clusterId}, but cluster ${foreign[0]!.detail} runs on ${names}`;
-  const join = recoverStep('only if that cluster is the one to keep: join it', '--join', new URL(foreign[0]!.url).hostname);
+  const join = recoverStep('only if that cluster is the one to keep: join it', '--join', hostOf(foreign[0]!.url));
   const steps = [...peerSteps({ others: foreign, haveQuorum: true }), { ...join, decision: true }];
   return { code: 'other-cluster', message, steps, isDataGone: true };
 };

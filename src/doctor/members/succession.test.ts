@@ -21,6 +21,15 @@ test("each old member is told to join the successor's host, after a backup of th
   ]);
 });
 
+test('the steps name an IPv6 host without brackets, as ssh and --lost accept it', () => {
+  const sides = [['a', 2] as const, ['b', 1] as const].map(([id, n]): Side => ({
+    ...side(id),
+    members: [{ name: `m${n}`, endpoint: `https://[fd00::${n}]:2379` }],
+  }));
+  const [finding] = evaluateSuccession({ ...nothing, records: [sampleSuccession()], sides }, true);
+  expect(finding?.steps?.at(-1)).toMatchObject({ where: 'm2 (fd00::2)', commands: ['etcd-warden recover --join fd00::1'] });
+});
+
 test('another host is never told to join the loopback address', () => {
   const local: Side = { ...side('b'), members: [{ name: 'm1', endpoint: 'https://127.0.0.1:2379' }] };
   const [finding] = evaluateSuccession({ ...nothing, records: [sampleSuccession()], sides: [side('a', 2), local] }, true);

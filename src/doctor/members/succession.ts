@@ -10,6 +10,7 @@ import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
@@ -278,8 +279,4 @@ function writesText({ sides, records, stored }: SuccessionState, clusterId: stri
 
 function acceptCommand(clusterId: string): string {
   return command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
-}
-
-function hostOf(endpoint: string): string {
-  return URL.parse(endpoint)?.hostname ?? endpoint;
 }
