@@ -1,4 +1,4 @@
-import { readManifest } from './setup/find.cjs';
+import { isUnsafeToDefragment, readManifest } from './setup/find.cjs';
 
 /** The minor versions of etcd that the tests run against, oldest first. */
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
@@ -154,14 +154,15 @@ export function expandPrograms(names: readonly string[]): readonly string[] {
   return names.flatMap((name) => (name === 'etcd' ? minorsUnderTest().map((minor) => `etcd-${minor}`) : name));
 }
 
-/** Returns an etcd for demos: its version, the server and etcdctl. Without `minor`, it returns any version that setup found or built. */
+/** Returns an etcd for demos: its version, the server and etcdctl. Without `minor`, it returns any that is set up and can be defragmented. */
 export function etcdForDemo(minor?: EtcdMinor): { version: string; etcd: string; etcdctl: string } {
   const programs = readManifest();
   for (const name of minor === undefined ? ['etcd-3.6', 'etcd-3.7', 'etcd-3.5', 'etcd-any', 'etcd-3.4'] : [`etcd-${minor}`]) {
     const found = programs[name];
-    const etcd = found?.paths['etcd'];
-    const etcdctl = found?.paths['etcdctl'];
-    if (found !== undefined && etcd !== undefined && etcdctl !== undefined) return { version: found.version, etcd, etcdctl };
+    if (found === undefined) continue;
+    if (minor === undefined && isUnsafeToDefragment(found.version)) continue;
+    const { etcd, etcdctl } = found.paths;
+    if (etcd !== undefined && etcdctl !== undefined) return { version: found.version, etcd, etcdctl };
   }
   throw new Error(
     `no etcd${minor === undefined ? '' : ` ${minor}`} is set up; run: node tools/setup.cjs ${minor === undefined ? 'demo' : 'test'}`,

@@ -4,7 +4,9 @@ import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rea
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { bugsOf, ETCD_BUGS } from '../../src/etcd/known-bugs.ts';
 import { ETCD_MINORS } from '../../tools/programs.ts';
+import { isUnsafeToDefragment } from '../../tools/setup/find.cjs';
 
 const ROOT = join(import.meta.dirname, '../..');
 const SETUP = join(ROOT, 'tools/setup');
@@ -126,6 +128,65 @@ describe('setup', () => {
     const script = "import('../programs.ts').then(({ program }) => program('etcd', '3.5')).catch((error) => console.log(error.message))";
     const output = execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({}), encoding: 'utf8' });
     expect(output).toBe('etcd 3.5 is not set up; run: node tools/setup.cjs etcd-3.5\n');
+  });
+});
+
+describe('an etcd that etcd-warden refuses to defragment', () => {
+  const skipped = (directory: string, version: string): string =>
+    `skipping ${join(directory, 'etcd')}: etcd-warden refuses to defragment etcd ${version}`;
+
+  test('is the same for setup and for the table of known bugs', () => {
+    const patches = ETCD_MINORS.flatMap((minor) => Array.from({ length: 100 }, (_, patch) => `${minor}.${patch}`));
+    const releases = [...patches, ...ETCD_BUGS.flatMap(({ ranges }) => ranges.flat())];
+    const forbidden = releases.filter((release) => bugsOf(release).some(({ affects }) => affects.defragmentation === 'forbid'));
+    expect(releases.filter((release) => isUnsafeToDefragment(release))).toEqual(forbidden);
+  });
+
+  test.each([
+    ['etcd-any', '3.5.5'],
+    ['demo', '3.4.3'],
+  ])('is skipped in PATH for %s, with one explanation', (mode, version) => {
+    const [unsafe, safe] = [join(home, 'unsafe'), join(home, 'safe')];
+    fakeEtcd(unsafe, version);
+    fakeEtcd(safe, '3.5.6');
+    const { stderr } = runSetup([mode], { PATH: `${unsafe}:${safe}` });
+    expect(stderr.split(skipped(unsafe, version))).toHaveLength(2);
+    expect(stderr).toContain(`etcd-any: 3.5.6 (PATH: ${safe})`);
+  });
+
+  test('is replaced by a build if it comes from apt', () => {
+    fakeEtcd(join(home, 'package/usr/bin'), '3.5.5');
+    fakeEtcd(join(home, 'build'), '3.7.0');
+    const script = `const copy = (name, directory) => require('fs').cpSync('${home}/' + name, directory, { recursive: true });
+      require('./apt.cjs').prepareHostLists = async () => [];
+      require('./apt.cjs').unpackDebian = async (wanted, lists, directory) => copy('package', directory);
+      require('./make.cjs').buildWithGo = async (name, directory) => copy('build', directory);
+      require('./programs.cjs').ensurePrograms(['etcd-any'])`;
+    const { stderr } = spawnSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment({}), encoding: 'utf8' });
+    expect(stderr).toMatch(/with apt.*refuses to defragment etcd 3\.5\.5.*with Go.*etcd-any: 3\.7\.0/s);
+  });
+
+  test('is replaced if an earlier setup has recorded it', () => {
+    fakeEtcd(join(home, 'safe'), '3.5.6');
+    const env = { PATH: join(home, 'safe') };
+    runSetup(['etcd-any'], env);
+    const cache = join(home, 'cache/etcd-warden');
+    const manifest = join(
+      cache,
+      readdirSync(cache).find((name) => name.startsWith('programs-'))!,
+    );
+    writeFileSync(manifest, readFileSync(manifest, 'utf8').replace('"3.5.6"', '"3.5.5"'));
+    expect(runSetup(['etcd-any'], env).stderr).toContain('etcd-any: 3.5.6');
+  });
+
+  test('serves its minor version if it is in ETCD_WARDEN_TOOLS, but not the demo', () => {
+    fakeEtcd(join(home, 'tools/etcd-3.5'), '3.5.2');
+    fakeEtcd(join(home, 'safe'), '3.4.23');
+    const env = { ETCD_WARDEN_TOOLS: join(home, 'tools'), PATH: join(home, 'safe') };
+    expect(runSetup(['etcd-3.5'], env).stderr).toContain('etcd-3.5: 3.5.2');
+    expect(runSetup(['demo'], env).stderr).toContain(skipped(join(home, 'tools/etcd-3.5'), '3.5.2'));
+    const script = "import('../programs.ts').then(({ etcdForDemo }) => console.log(etcdForDemo().version))";
+    expect(execFileSync(process.execPath, ['-e', script], { cwd: SETUP, env: environment(env), encoding: 'utf8' })).toBe('3.4.23\n');
   });
 });
 

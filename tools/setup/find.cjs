@@ -4,9 +4,13 @@ const crypto = require('node:crypto');
 const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
-const { PROGRAMS, VERSION } = require('./table.cjs');
+const { log } = require('./support.cjs');
+const { PROGRAMS, UNSAFE_TO_DEFRAGMENT, VERSION } = require('./table.cjs');
 
 const GO_MODULES = path.resolve(__dirname, '../go');
+
+/** Setup searches several times for one tool, but explains only once why it skips a binary. */
+const explained = new Set();
 
 /** Returns the cache of binaries, which all checkouts of this user share. The XDG specification treats a relative path as unset. */
 function cacheFolder() {
@@ -40,9 +44,27 @@ function findFirst(name, from, directories, oldest) {
     const found = probeDirectory(name, directory);
     // These builds do not report the version of their package.
     if (found && from === 'cache' && PROGRAMS[name].conda) return { from, ...found, version: PROGRAMS[name].conda.version };
-    if (found && !olderThan(found.version, oldest)) return { from, ...found };
+    if (!found || olderThan(found.version, oldest)) continue;
+    if (!isUnsuitableEtcd(name, { from, ...found })) return { from, ...found };
+    explainSkipped(found);
   }
   return undefined;
+}
+
+/** The tests and the demo defragment. A release that ETCD_WARDEN_TOOLS provides for a minor version may be deliberate. */
+function isUnsuitableEtcd(name, { from, version }) {
+  const isDeliberate = from === 'ETCD_WARDEN_TOOLS' && name !== 'etcd-any';
+  return name.startsWith('etcd-') && !isDeliberate && isUnsafeToDefragment(version);
+}
+
+function isUnsafeToDefragment(version) {
+  return UNSAFE_TO_DEFRAGMENT.some(([first, fixed]) => !olderThan(version, first) && olderThan(version, fixed));
+}
+
+function explainSkipped({ version, paths }) {
+  if (explained.has(paths.etcd)) return;
+  explained.add(paths.etcd);
+  log(`skipping ${paths.etcd}: etcd-warden refuses to defragment etcd ${version}, because that can corrupt its data`);
 }
 
 /** Returns the commands of a tool if all of them are in the directory, run, and have the required minor version. */
@@ -111,7 +133,7 @@ function readManifest() {
     const { chosenFolders, programs } = JSON.parse(fs.readFileSync(manifestFile(), 'utf8'));
     if (chosenFolders !== (process.env.ETCD_WARDEN_TOOLS || '')) return {};
     const isOutdated = ([name, { from, version }]) => from === 'cache' && PROGRAMS[name]?.conda && PROGRAMS[name].conda.version !== version;
-    return Object.fromEntries(Object.entries(programs).filter((entry) => !isOutdated(entry)));
+    return Object.fromEntries(Object.entries(programs).filter((entry) => !isOutdated(entry) && !isUnsuitableEtcd(...entry)));
   } catch {
     return {};
   }
@@ -132,7 +154,9 @@ module.exports = {
   cachedToolDirectory,
   cacheFolder,
   find,
+  explainSkipped,
   GO_MODULES,
+  isUnsafeToDefragment,
   probeDirectory,
   manifestFile,
   moduleOf,

@@ -6,6 +6,8 @@ export interface FoundProgram {
 }
 
 export function cacheFolder(): string;
+/** Returns whether etcd-warden refuses to defragment this release of etcd. */
+export function isUnsafeToDefragment(version: string): boolean;
 export function manifestFile(): string;
 export function readManifest(): Record<string, FoundProgram>;
 /** Returns whether the entry's files still exist. */

@@ -1,7 +1,17 @@
 'use strict';
 const fs = require('node:fs');
 const path = require('node:path');
-const { cachedToolDirectory, find, probeDirectory, manifestFile, readManifest, usable, writeManifest } = require('./find.cjs');
+const {
+  cachedToolDirectory,
+  explainSkipped,
+  find,
+  isUnsafeToDefragment,
+  probeDirectory,
+  manifestFile,
+  readManifest,
+  usable,
+  writeManifest,
+} = require('./find.cjs');
 const { prepareDebianLists, prepareHostLists, unpackDebian } = require('./apt.cjs');
 const { buildWithGo, copyFromGoModule, installFromConda } = require('./make.cjs');
 const { makeRootFileSystem } = require('./root-file-system.cjs');
@@ -15,8 +25,19 @@ const FASTEST_BUILD = 'etcd-3.7';
 /** Returns the binaries that no earlier setup has recorded. */
 function listUnrecorded(wanted) {
   const known = readManifest();
-  const oneEtcd = () => DEMO_ETCDS.find((each) => usable(known[each])) || DEMO_ETCDS.find((each) => find(each)) || 'etcd-any';
-  return wanted.map((name) => (name === 'one-etcd' ? oneEtcd() : name)).filter((name) => !usable(known[name]));
+  return wanted.map((name) => (name === 'one-etcd' ? chooseDemoEtcd(known) : name)).filter((name) => !usable(known[name]));
+}
+
+function chooseDemoEtcd(known) {
+  const recorded = DEMO_ETCDS.find((name) => usable(known[name]) && !isUnsafeToDefragment(known[name].version));
+  if (recorded !== undefined) return recorded;
+  for (const name of DEMO_ETCDS) {
+    const found = find(name);
+    if (found === undefined) continue;
+    if (!isUnsafeToDefragment(found.version)) return name;
+    explainSkipped(found);
+  }
+  return 'etcd-any';
 }
 
 /**

@@ -56,6 +56,13 @@ const RPM = {
   paths: { RPM_CONFIGDIR: 'usr/lib/rpm', MAGIC: 'usr/lib/file/magic.mgc' },
 };
 
+// The releases of etcd that src/etcd/known-bugs.ts forbids to defragment: the first affected one, and the first fixed one.
+// Setup cannot load that file, because it runs before the pinned Node is installed.
+const UNSAFE_TO_DEFRAGMENT = [
+  ['0.0.0', '3.4.4'],
+  ['3.5.0', '3.5.6'],
+];
+
 const PROGRAMS = {
   // Go cannot resolve the module path of 3.4, but Debian 12 ships this release.
   'etcd-3.4': {
@@ -295,4 +302,4 @@ function conda(command, name, version) {
   return { commands: [command], conda: { name, version }, install: `micromamba, or ${name} ${version}` };
 }
 
-module.exports = { MODES, PROGRAMS, VERSION };
+module.exports = { MODES, PROGRAMS, UNSAFE_TO_DEFRAGMENT, VERSION };
