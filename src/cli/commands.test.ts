@@ -141,6 +141,7 @@ describe.each([
   'README.md',
   'README.zh-CN.md',
   'docs/install.md',
+  'docs/systemd-reference.md',
   'docs/backups.md',
   'docs/backups-reference.md',
   'docs/inspect.md',

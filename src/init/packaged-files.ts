@@ -42,7 +42,9 @@ export async function findBinaryWarnings(systemd: number | undefined, newUnits: 
   const hasPathInDropIn = installed?.service.argv[0]?.startsWith('/') === true;
   if (hasPathInUnit || (hasPathInDropIn && dropInWorks)) return [];
   const where = dropInWorks ? 'in a drop-in' : 'with `systemctl edit --full etcd-warden`, because a drop-in needs systemd 247';
-  return [`systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= ${where} (docs/install.md)`];
+  return [
+    `systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= ${where} (docs/systemd-reference.md#drop-ins)`,
+  ];
 }
 
 /** Returns whether a configuration file is an unchanged copy of the example, as the Debian package installs it. */

@@ -225,7 +225,9 @@ function storeWarningsOf(config: Config): string[] {
 function credentialWarningsOf({ version }: Systemd, readsSecretsDirectly: boolean): string[] {
   const warnings: string[] = [];
   if (version !== undefined && version < FIRST_WITH_CREDSTORE)
-    warnings.push(`systemd ${version} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/install.md)`);
+    warnings.push(
+      `systemd ${version} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/systemd-reference.md#systemd-versions)`,
+    );
   if (readsSecretsDirectly)
     warnings.push(`systemd before ${FIRST_WITH_CREDENTIALS} has no credentials, so the service gets permission to read every file`);
   return warnings;

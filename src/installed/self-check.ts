@@ -126,7 +126,8 @@ async function checkCaFiles(): Promise<string[]> {
   for (const [name, value] of Object.entries(pickVariables(process.env, CA_VARIABLES))) {
     for (const path of value.split(':')) {
       const failure = await requireAccess(path, constants.R_OK).then(() => undefined, readFailure);
-      if (failure !== undefined) problems.push(`${name} names ${path}, but ${failure} (see docs/install.md#proxy-and-private-ca)`);
+      if (failure !== undefined)
+        problems.push(`${name} names ${path}, but ${failure} (see docs/systemd-reference.md#proxy-and-private-ca)`);
       else if ((await readText(path)) === MISSING_FILE)
         problems.push(`the file of ${name} is gone (\`systemctl cat etcd-warden\` shows its path)`);
     }

@@ -342,8 +342,8 @@ describe('the npm package', () => {
     expect(stderr).toMatch(/Error: unexpected\n[^]*\(src\/cli\/main\.ts:\d+:\d+/);
   });
 
-  test('after the commands in docs/install.md, the daemon takes its first backup as its service user', async () => {
-    const page = readFileSync(join(ROOT, 'docs/install.md'), 'utf8');
+  test('after the commands in docs/systemd-reference.md, the daemon takes its first backup as its service user', async () => {
+    const page = readFileSync(join(ROOT, 'docs/systemd-reference.md'), 'utf8');
     const commands = [...page.matchAll(/^ {4}(lib=.*|install .*\$lib.*)$/gm)].map(([, command]) => command!);
     expect(commands).toHaveLength(3);
     const root = join(work, 'root');

@@ -27,6 +27,17 @@ test('every link leads to a file and a heading that exist', () => {
   expect(broken).toEqual([]);
 });
 
+test('every link in a message leads to a page and a heading that exist', () => {
+  const sources = globSync('src/**/*.ts', { cwd: ROOT }).filter((path) => !path.endsWith('.test.ts'));
+  const links = new Set(sources.flatMap((path) => read(path).match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []));
+  const broken = [...links].filter((link) => {
+    const [page = '', anchor] = link.split('#');
+    return !PAGES.includes(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor));
+  });
+  expect(links).toContain('docs/systemd-reference.md#drop-ins');
+  expect(broken).toEqual([]);
+});
+
 test('the index links to every page of the manual', () => {
   const linked = linksOf(INDEX).map((link) => join('docs', link));
   const manual = PAGES.filter((page) => dirname(page) === 'docs' && page !== INDEX);

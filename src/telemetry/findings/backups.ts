@@ -268,7 +268,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'the keys for encrypted data are unknown',
     why: 'Without these encryption keys, a restored API server cannot read the encrypted objects. Recovery then depends on a copy of the keys outside the cluster.',
-    act: "Let etcd-warden read the API server's encryption configuration: docs/backups-reference.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/install.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
+    act: "Let etcd-warden read the API server's encryption configuration: docs/backups-reference.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/systemd-reference.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['any-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'files-incomplete': {

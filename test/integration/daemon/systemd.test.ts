@@ -73,8 +73,8 @@ describe('the systemd units', () => {
     },
   );
 
-  test.each(['kubeadm', 'RKE2', 'k3s'])('systemd-analyze accepts the drop-in of docs/install.md for %s', async (platform) => {
-    const manual = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
+  test.each(['kubeadm', 'RKE2', 'k3s'])('systemd-analyze accepts the drop-in of docs/systemd-reference.md for %s', async (platform) => {
+    const manual = readFileSync(new URL('../../../docs/systemd-reference.md', import.meta.url), 'utf8');
     const [, dropIn = ''] = new RegExp(`^# ${platform}\\n(\\[Service\\]\\n(?:LoadCredential=.*\\n)+)`, 'm').exec(manual) ?? [];
     const directories = join(directory, 'etcd-warden.service.d');
     mkdirSync(directories, { recursive: true });
@@ -84,7 +84,8 @@ describe('the systemd units', () => {
     expect(stdout + stderr).toBe('');
     const named = [...dropIn.matchAll(/^LoadCredential=([^:]+):\/(.*)$/gm)].map(([, name]) => `credential:${name}`);
     expect(named).toHaveLength(3);
-    for (const credential of named) expect(manual).toContain(`File: ${credential}\n`);
+    const guide = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
+    for (const credential of named) expect(guide).toContain(`File: ${credential}\n`);
   });
 
   test('the daemon is ordered after etcd but not bound to it, because it must outlive a failing etcd', () => {
