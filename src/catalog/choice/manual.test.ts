@@ -1,16 +1,19 @@
 import { test } from 'vitest';
 import { expectGenerated } from '../../../test/support/generated-page.ts';
 import { type Mark, MARK_NAMES, MARKS } from './marks.ts';
-import { LAST, NO, PURPOSES, type Tolerance } from './purposes.ts';
+import { LAST, NO, type Purpose, PURPOSES, type Tolerance } from './purposes.ts';
 
 function listOf(marks: Readonly<Record<Mark, Tolerance>>, tolerance: Tolerance): string {
   return MARK_NAMES.filter((mark) => marks[mark] === tolerance).join(', ');
 }
 
 const MARK_ROWS = MARK_NAMES.map((mark) => `| ${mark} | ${MARKS[mark].meaning} |`);
-const PURPOSE_ROWS = Object.values(PURPOSES).map(
-  ({ use, why, marks }) => `| ${use} | ${listOf(marks, NO)} | ${listOf(marks, LAST)} | ${why} |`,
-);
+/** What the commands mean by `latest`. The other purposes are internal. */
+const PUBLISHED: readonly Purpose[] = ['restore', 'read-latest', 'read-by-time', 'verify', 'status'];
+const PURPOSE_ROWS = PUBLISHED.map((purpose) => {
+  const { use, marks } = PURPOSES[purpose];
+  return `| ${use} | ${listOf(marks, NO)} | ${listOf(marks, LAST)} |`;
+});
 
 const PAGE = `# Which backup counts
 
@@ -26,15 +29,17 @@ ${MARK_ROWS.join('\n')}
 
 ## Purposes
 
-A last resort is chosen only if no better backup counts. Marks that a row does not name make no difference. The first rows say what the commands mean by \`latest\`.
+A last resort is chosen only if no better backup counts. Marks that a row does not name make no difference.
 
-| purpose | never counts | last resort | why |
-|---|---|---|---|
+| purpose | never counts | last resort |
+|---|---|---|
 ${PURPOSE_ROWS.join('\n')}
+
+For \`verify\`, a damaged backup counts, or a second run would verify an older one and report success. If the newest backup is lagging, it also verifies the one that a restore uses.
 
 If the cluster has [lost its data](backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups-reference.md#retention-rules) has its own rules.
 `;
 
-test('the manual shows the table of purposes', () => {
+test('the manual shows what the commands mean by latest', () => {
   expectGenerated('docs/backup-choice.md', PAGE);
 });

@@ -1,6 +1,6 @@
 /**
  * Which backup counts? Each purpose says how it treats each mark, so a new mark does not compile until every row names
- * it. Callers name their purpose to a function of selectors.ts. `npm run generate` writes this table into the manual. Pure.
+ * it. Callers name their purpose to a function of selectors.ts. `npm run generate` writes the first rows into the manual. Pure.
  */
 import type { Mark } from './marks.ts';
 
