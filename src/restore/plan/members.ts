@@ -66,8 +66,12 @@ function etcdSettings(
 
 /** Local clients must still reach a member that gets a new address. etcd cannot listen on the loopback address twice. */
 function keptLoopbackUrls({ formerListenClientUrls = [] }: PlanTarget, clientUrls: readonly string[]): readonly string[] {
-  const coversLoopback = clientUrls.some((url) => areLocal([url]) || hostOf(listenUrls([url])) === '0.0.0.0');
-  return coversLoopback ? [] : formerListenClientUrls.filter((url) => areLocal([url]) && hostOf(url) !== '0.0.0.0');
+  const coversLoopback = clientUrls.some((url) => areLocal([url]) || listensOnWildcard(url));
+  return coversLoopback ? [] : formerListenClientUrls.filter((url) => areLocal([url]));
+}
+
+function listensOnWildcard(url: string): boolean {
+  return ['0.0.0.0', '::'].includes(hostOf(listenUrls([url])));
 }
 
 /** Falls back to the configured endpoints, and then to a guess. */

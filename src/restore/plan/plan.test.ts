@@ -501,7 +501,7 @@ describe('the etcd startup configuration', () => {
     const listeners = (own: Partial<PlanTarget>): string[] => {
       const targets = plannedInput().targets.map((target) => (target.here === true ? { ...target, ...own } : target));
       const livePeerUrls = plannedInput().cluster.members.flatMap(({ peerUrls }) => peerUrls);
-      return configured({ targets, livePeerUrls }).flatMap(([, lines]) => lines.filter((line) => line.startsWith('--listen-')));
+      return configured({ targets, livePeerUrls }).flatMap(([, lines]) => lines.filter((line) => line.includes('--listen-')));
     };
     expect(listeners({})).toEqual([]);
     expect(listeners({ listenClientUrls: ['https://0.0.0.0:2379'] })).toEqual(['--listen-client-urls=https://0.0.0.0:2379']);
@@ -509,6 +509,11 @@ describe('the etcd startup configuration', () => {
       '--listen-peer-urls=https://10.0.0.1:2380',
       '--listen-client-urls=https://10.0.0.1:2379,https://127.0.0.1:2379',
     ]);
+    // A wildcard includes the loopback address, and etcd fails to bind it again.
+    for (const wildcard of ['https://0.0.0.0:2379', 'https://[::]:2379']) {
+      const moved = { clientUrls: [wildcard], formerListenClientUrls: ['https://127.0.0.1:2379'] };
+      expect(listeners(moved).at(-1)?.replaceAll("'", '')).toBe(`--listen-client-urls=${wildcard}`);
+    }
   });
 
   test('is written in the form that this host uses', () => {
