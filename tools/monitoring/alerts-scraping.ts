@@ -28,9 +28,13 @@ const DOWN_TARGETS = `${TARGET_LAST_SEEN} and on (${TARGET}) up == 0`;
 const NEWEST_NAME_SINCE = `max by (${JOB}) (${seen('min', LEADER, INSTALLATION)})`;
 const RECENT_TARGETS = `${TARGET_LAST_SEEN} > time() - ${DAY_S} > on (${JOB}) group_left () (${NEWEST_NAME_SINCE} + ${RENAME_OVERLAP_S})`;
 
-const LAST_EXPORTER = `topk by (${INSTALLATION}) (1, ${seen('max', LEADER, `cluster, ${TARGET}`)})`;
+const EXPORTERS = seen('max', LEADER, `cluster, ${TARGET}`);
+/** If one of its clusters still has a daemon, a pod was replaced, and its other clusters were removed. */
+const ABANDONED_TARGETS = `${RECENT_TARGETS} unless on (${TARGET}) (${EXPORTERS} and on (${INSTALLATION}) ${LEADER})`;
+
+const LAST_EXPORTER = `topk by (${INSTALLATION}) (1, ${EXPORTERS})`;
 /** If the last daemon of a cluster ran on without it, the cluster was renamed or removed. */
-const ENDED_WITH_DAEMON = `group by (${INSTALLATION}) (${LAST_EXPORTER} >= on (${TARGET}) group_left () (${DOWN_TARGETS} or ${RECENT_TARGETS}))`;
+const ENDED_WITH_DAEMON = `group by (${INSTALLATION}) (${LAST_EXPORTER} >= on (${TARGET}) group_left () (${DOWN_TARGETS} or ${ABANDONED_TARGETS}))`;
 
 const WAS_GONE = firedLately('EtcdWardenGone', INSTALLATION);
 /** This takes over shortly before the range of `seen` ends. By then, the alert on a target that has left is over. */
@@ -56,7 +60,7 @@ export const SCRAPING_ALERTS: readonly Alert[] = [
     check:
       '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
     act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',
-    ends: 'It lasts as long as the target is down. **If the target has left service discovery, as a deleted pod does, it ends after a day, even without a daemon.** After you uninstall a daemon, rename its job, or switch between a daemon and a timer, silence it for that day. Do so too if new pods have one cluster less, or return to a name of the last day. If Prometheus sees no daemon at all, the alert has no labels, and lasts until one returns.',
+    ends: 'It lasts as long as the target is down. **If the target has left service discovery, as a deleted pod does, it ends after a day, even without a daemon.** After you uninstall a daemon, rename its job, or switch between a daemon and a timer, silence it for that day. Do so too if new pods return to a cluster name of the last day. If Prometheus sees no daemon at all, the alert has no labels, and lasts until one returns.',
   },
   {
     name: 'EtcdWardenTargetDown',

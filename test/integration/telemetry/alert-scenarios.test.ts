@@ -37,6 +37,14 @@ test('a cluster whose daemons are all gone fires beside a healthy one', async ()
   const replay = expectAlerts(GONE, {
     'its target is down': { series: { ...STAGING, ...daemon('prod', 'a', 0, 60, 'down') }, firing: { '70m': [], '80m': [gone('prod')] } },
     'its target has left': { series: { ...STAGING, ...daemon('prod', 'a', 0, 60) }, firing: { '80m': [gone('prod')] } },
+    'a pod with two clusters has left': {
+      series: { ...STAGING, ...daemon('prod', 'a', 0, 60), ...daemon('test', 'a', 0, 60) },
+      firing: { '80m': [gone('prod'), gone('test')] },
+    },
+    'its target is down, and another daemon has only its second cluster': {
+      series: { ...STAGING, ...daemon('prod', 'a', 0, 60, 'down'), ...daemon('staging', 'a', 0, 60, 'down') },
+      firing: { '80m': [gone('prod')] },
+    },
     'it has the same name in another job': {
       series: { ...STAGING, ...daemon('staging', 'a', 0, 60, 'leaves', 'other') },
       firing: { '80m': [gone('staging', 'other')] },
@@ -81,6 +89,7 @@ test('a rollout, a takeover, a new name and a removed cluster are not a daemon t
     'a new name while a standby is down': { ...renamed('a'), ...daemon('main', 'b', 0, 30, 'down') },
     'a new name in a new pod': { ...daemon('main', 'a', 0, 60), ...daemon('prod', 'b', 50, FOREVER) },
     'a removed cluster': { ...daemon('old', 'a', 0, 60), ...daemon('prod', 'a', 0, FOREVER) },
+    'a new pod with one cluster less': { ...daemon('old', 'a', 0, 60), ...daemon('prod', 'a', 0, 60), ...daemon('prod', 'b', 65, FOREVER) },
   };
   const scenarios = Object.entries(installations).map(([name, series]) => [name, { series: { ...STAGING, ...series }, firing: quiet }]);
   await expect(expectAlerts(GONE, Object.fromEntries(scenarios))).resolves.toBeUndefined();
