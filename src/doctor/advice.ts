@@ -8,7 +8,7 @@ import { LEADERSHIP_FINDINGS } from '../telemetry/findings/leadership.ts';
 import { QUOTA_FINDINGS } from '../telemetry/findings/quota.ts';
 import { UPGRADE_FINDINGS } from '../telemetry/findings/upgrade.ts';
 import type { Step } from '../step.ts';
-import { withCommands } from './advice/commands.ts';
+import { withCommands } from '../suggest/complete.ts';
 import { dataSteps, writeSteps } from './advice/data.ts';
 import { disputeSteps } from './advice/dispute.ts';
 import { acceptSteps, leftBehindSteps } from './advice/history.ts';

@@ -18,7 +18,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['backup', 'maintenance'],
   ['verify'],
   ['inspect'],
-  ['platform', 'changes'],
+  ['platform', 'changes', 'suggest'],
   ['catalog', 'etcd', 'data-dir'],
   ['archive'],
   ['store', 'kubernetes', 'retention'],

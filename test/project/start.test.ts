@@ -8,7 +8,7 @@ const commands = sources.map(({ path }) => path).filter((path) => path.startsWit
 const COMMON = [
   'cli/main.ts',
   'cli/args.ts',
-  'cli/suggested-commands.ts',
+  'suggest/current-flags.ts',
   'config/load/load.ts',
   'catalog/load.ts',
   'store/stores.ts',

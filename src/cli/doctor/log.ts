@@ -5,7 +5,7 @@ import { readFailure } from '../../config/load/file-access.ts';
 import { count, times } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
-import { completeCommand } from '../../doctor/advice/commands.ts';
+import { completeCommand } from '../../suggest/complete.ts';
 import { findingJson } from '../../doctor/json.ts';
 import { electionCauseOf, type Election, MAX_KEPT_ELECTIONS } from '../../doctor/log/elections.ts';
 import { diskClaim, isoSecond, labelOf, NO_ENDPOINTS_NOTE } from '../../doctor/log/evaluate.ts';

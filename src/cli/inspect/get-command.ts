@@ -3,7 +3,7 @@
  * confirms only what the typed command writes.
  */
 import { resolve } from 'node:path';
-import { completeCommand } from '../../doctor/advice/commands.ts';
+import { completeCommand } from '../../suggest/complete.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { listText } from '../../util/plural.ts';
 import { command, optionalFlag } from '../../util/quote.ts';

@@ -1,6 +1,6 @@
 /** Warns about an empty value that turns a protection off. It usually comes from an environment variable that is not set. */
 import { camelCase } from '../../config/options/flags.ts';
-import { actsOnFlag } from '../flag-scope.ts';
+import { actsOnFlag } from '../../config/options/flag-scope.ts';
 import type { CommandRequest } from './request.ts';
 
 const MEANINGS: Readonly<Record<string, string>> = {

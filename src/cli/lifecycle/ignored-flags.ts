@@ -1,6 +1,6 @@
 /** Warns about flags that a command accepts, but does not act on. */
 import { plural } from '../../util/plural.ts';
-import { ignoredFlagsOf } from '../flag-scope.ts';
+import { ignoredFlagsOf } from '../../config/options/flag-scope.ts';
 import { flagOf } from '../options.ts';
 import { type CommandRequest, withoutOwnFlags } from './request.ts';
 

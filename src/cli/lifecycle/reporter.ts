@@ -1,6 +1,6 @@
 /** Reports the progress and the outcome of a command: on the terminal, as JSON, or in the daemon's log. */
 import type { LoadedConfig } from '../../config/load/load.ts';
-import type { FlagsFor } from '../../doctor/advice/commands.ts';
+import type { FlagsFor } from '../../suggest/complete.ts';
 import { asError, ERRORS } from '../../errors.ts';
 import { type Logger, observeCreatedStores, silentLogger, waitLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -168,7 +168,7 @@ async function loadLogger({ isDaemon }: CommandRequest, { config, origins }: Loa
 }
 
 async function loadSuggestions({ definition, options }: CommandRequest, { config, selected }: LoadedConfig): Promise<Suggestions> {
-  const { flagsOf, withFlags } = await import('../suggested-commands.ts');
+  const { flagsOf, withFlags } = await import('../../suggest/current-flags.ts');
   // Keep only `--config` for `init`: its other flags end up in the configuration file.
   const carried = definition.loadsOwnConfig === true ? { config: options['config'] } : options;
   const flagsFor = flagsOf({ options: carried, config, cluster: selected.cluster, directory: process.cwd() });

@@ -1,7 +1,7 @@
 /** Implements `member replace`. */
 import { resolve } from 'node:path';
 import { lineOf } from '../../step.ts';
-import { completeCommand, withCommands } from '../../doctor/advice/commands.ts';
+import { completeCommand, withCommands } from '../../suggest/complete.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';

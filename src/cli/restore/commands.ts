@@ -1,5 +1,5 @@
 /** Builds the commands that a plan prints, with the flags of the current invocation. */
-import { withStoreDirection } from '../../doctor/advice/commands.ts';
+import { withStoreDirection } from '../../suggest/complete.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';

@@ -6,7 +6,7 @@ import { azureEndpoint } from '../../config/formats/store-address.ts';
 import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { type NamedSecret, secretsOf } from '../../config/store-secrets.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
-import { storeFlags } from '../../doctor/rolling/store-flags.ts';
+import { storeFlags } from '../../suggest/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
 import { optionalFlag } from '../../util/quote.ts';

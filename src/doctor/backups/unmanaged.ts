@@ -16,7 +16,7 @@ import type { Store } from '../../store/types.ts';
 import { count } from '../../util/plural.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { DAY_MS, formatBytes } from '../../util/units.ts';
-import { listCommandOf } from '../rolling/store-flags.ts';
+import { listCommandOf } from '../../suggest/store-flags.ts';
 
 export interface UnmanagedNote {
   readonly code: 'other-cluster-name' | 'change-log-left' | 'unchecked';

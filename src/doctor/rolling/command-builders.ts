@@ -4,9 +4,9 @@ import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { command, hostOf } from '../../restore/plan/shell.ts';
 import { memberLocation } from '../../step.ts';
-import { completeCommand } from '../advice/commands.ts';
+import { completeCommand } from '../../suggest/complete.ts';
 import type { CheckContext } from '../types.ts';
-import { configFlagsOf } from './config-flags.ts';
+import { configFlagsOf } from '../../suggest/config-flags.ts';
 
 export interface CommandTarget extends Pick<CheckContext, 'cluster'> {
   readonly context: Pick<CheckContext['context'], 'config' | 'flagsFor'>;

@@ -3,7 +3,7 @@ import { isImported } from '../../../catalog/types.ts';
 import { promisedWindow } from '../../../changes/store-bases.ts';
 import { clusterText } from '../../../util/names.ts';
 import type { JobContext } from '../../../context.ts';
-import { listCommandOf } from '../../../doctor/rolling/store-flags.ts';
+import { listCommandOf } from '../../../suggest/store-flags.ts';
 import type { Store } from '../../../store/types.ts';
 import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, describeLacks, sameOrEach } from '../../output/backups.ts';
 import { pick } from '../../output/json.ts';

@@ -2,9 +2,9 @@
  * Every command accepts every configuration flag, but acts on only some. This table says which, so that a flag without
  * effect gets a warning. Settings in the file and the environment get none, because all commands share them.
  */
-import { givenNames, type Flags } from '../config/load/given-values.ts';
-import { flagName, type Option } from '../config/options/option.ts';
-import { OPTIONS } from '../config/options/table.ts';
+import { givenNames, type Flags } from '../load/given-values.ts';
+import { flagName, type Option } from './option.ts';
+import { OPTIONS } from './table.ts';
 
 /** These run, write or show the whole configuration. */
 const WHOLE_CONFIG = ['run', 'init', 'config'];

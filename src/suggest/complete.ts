@@ -1,8 +1,8 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
-import { parseStoreAddress } from '../../config/formats/store-address.ts';
-import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
-import { command } from '../../util/quote.ts';
-import type { Command, Note, Step } from '../../step.ts';
+import { parseStoreAddress } from '../config/formats/store-address.ts';
+import { OBJECT_STORE_TYPES } from '../config/options/store.ts';
+import { command } from '../util/quote.ts';
+import type { Command, Note, Step } from '../step.ts';
 
 /**
  * @param present the flags that the command has already

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { completeCommand } from './commands.ts';
+import { completeCommand } from './complete.ts';
 
 test.each([
   ['backup', '--from /a', '--to /a'],

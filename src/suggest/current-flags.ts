@@ -4,14 +4,14 @@
  */
 import { flagOptions } from '../config/options/flags.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
-import { completeCommand, ETCD_ONLY, type FlagsFor } from '../doctor/advice/commands.ts';
-import { configFlagsOf, type FileUse, fileUseOf, takesEndpointsWithFile } from '../doctor/rolling/config-flags.ts';
+import { completeCommand, ETCD_ONLY, type FlagsFor } from './complete.ts';
+import { configFlagsOf, type FileUse, fileUseOf, takesEndpointsWithFile } from './config-flags.ts';
 import { etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
 import { quote } from '../util/quote.ts';
-import { actsOnFlag } from './flag-scope.ts';
-import { flagOf } from './options.ts';
-import { HINT_LABEL } from './output/hint.ts';
-import { givenFlags } from './restore/plan-input.ts';
+import { actsOnFlag } from '../config/options/flag-scope.ts';
+import { flagOf } from '../cli/options.ts';
+import { HINT_LABEL } from '../cli/output/hint.ts';
+import { givenFlags } from '../cli/restore/plan-input.ts';
 
 /**
  * These commands inherit no connection to etcd. `prune` needs it to check the owner of the backups. `accept-cluster`

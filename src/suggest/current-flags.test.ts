@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { completeCommand } from '../doctor/advice/commands.ts';
-import { configFlagsOf, takesEndpointsWithFile } from '../doctor/rolling/config-flags.ts';
-import { listCommandOf } from '../doctor/rolling/store-flags.ts';
+import { completeCommand } from './complete.ts';
+import { configFlagsOf, takesEndpointsWithFile } from './config-flags.ts';
+import { listCommandOf } from './store-flags.ts';
 import type { StoreConfig } from '../config/types.ts';
 import { command } from '../util/quote.ts';
-import { flagsOf, withFlags, type CurrentCommand } from './suggested-commands.ts';
-import { COMMANDS } from './commands.ts';
+import { flagsOf, withFlags, type CurrentCommand } from './current-flags.ts';
+import { COMMANDS } from '../cli/commands.ts';
 
 const FILELESS = {
   options: { from: ['/mnt/my backups'], endpoints: 'https://10.0.0.1:2379', cacert: 'ca.crt', json: false },

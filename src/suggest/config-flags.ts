@@ -1,8 +1,8 @@
 /** Builds the flags with which a printed command gets the configuration of a cluster. */
-import { DEFAULT_FILE } from '../../config/load/default-file.ts';
-import type { ClusterConfig, Config } from '../../config/types.ts';
-import { ETCD_ONLY, type FlagsFor } from '../advice/commands.ts';
-import { optionalFlag } from '../../util/quote.ts';
+import { DEFAULT_FILE } from '../config/load/default-file.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
+import { ETCD_ONLY, type FlagsFor } from './complete.ts';
+import { optionalFlag } from '../util/quote.ts';
 import { storeFlags } from './store-flags.ts';
 
 export function configFlagsOf({ file, clusters, stores }: Pick<Config, 'file' | 'clusters' | 'stores'>, cluster: ClusterConfig): FlagsFor {

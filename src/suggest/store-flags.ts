@@ -1,9 +1,9 @@
 /** Builds the flags that select the same stores without a configuration file. */
-import { flagName } from '../../config/options/option.ts';
-import { OPTIONS } from '../../config/options/table.ts';
-import { storeAddressOf } from '../../config/store-locations.ts';
-import type { Config, StoreConfig } from '../../config/types.ts';
-import { command } from '../../util/quote.ts';
+import { flagName } from '../config/options/option.ts';
+import { OPTIONS } from '../config/options/table.ts';
+import { storeAddressOf } from '../config/store-locations.ts';
+import type { Config, StoreConfig } from '../config/types.ts';
+import { command } from '../util/quote.ts';
 
 /**
  * The options to repeat as flags. A proxy URL may contain a password, and usually comes from the environment. The
