@@ -10,8 +10,8 @@ export interface JobContext {
   readonly progress: (event: ProgressEvent) => void;
   /** Aborted when other daemon jobs are waiting for this job, which should then skip all work that can be deferred. */
   readonly yieldSignal?: AbortSignal | undefined;
-  /** Returns the flags that a suggested command needs to reach the same cluster and stores. Undefined in the daemon. */
-  readonly flagsFor?: ((command: string, present?: readonly string[]) => readonly string[]) | undefined;
+  /** Returns the flags that `etcd-warden ARGS` lacks to reach the same cluster and stores. Undefined in the daemon. */
+  readonly flagsFor?: ((args: readonly string[]) => readonly string[]) | undefined;
   /** Returns the current time. Tests replace it. */
   readonly now: () => Date;
 }

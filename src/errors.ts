@@ -180,3 +180,6 @@ export function mayPass(error: Error | ErrorDetails | undefined): boolean {
 export function withRetryNote(message: string, note: string, error: Error | ErrorDetails | undefined): string {
   return mayPass(error) ? `${message}; ${note}` : message;
 }
+
+/** Starts the line of a hint. */
+export const HINT_LABEL = 'hint: ';

@@ -1,12 +1,13 @@
+import type { CommandName } from '../command-traits.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
-import type { Use } from '../config/options/option.ts';
 import type { JobContext } from '../context.ts';
 import type { Flags, ParsedFlags } from './options.ts';
 import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
 
 export interface CommandEntry {
-  readonly name: string;
+  /** Each name has a row in `command-traits.ts`. */
+  readonly name: CommandName;
   /** Positional arguments in commander's notation: `<id> [key]`. */
   readonly arguments?: string;
   readonly summary: string;
@@ -27,24 +28,18 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   /** The allowed values of the first argument. */
   readonly choices?: readonly string[];
   readonly options?: Own;
-  /** The configuration flags that the help shows, besides those that `uses` and `connects` imply. `to` replaces --from. */
+  /** The configuration flags that the help shows, besides those that the traits of the command imply. `to` replaces --from. */
   readonly shows?: readonly string[] | 'all';
   /** The help of configuration flags that mean something special here. */
   readonly describes?: Readonly<Record<string, string>>;
-  /** The configuration sections whose files and secrets must exist. Default: all. */
-  readonly uses?: readonly Use[];
-  /** Whether this invocation connects to the default cluster. Default: if the command uses `etcd`. */
-  connects?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** Whether this invocation looks for the etcd of this host if none is configured. Default: if it requires or requests etcd. */
+  findsLocalEtcd?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Whether this invocation changes the configured etcd, or is the dry run of such a change. */
   changesEtcd?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Whether this invocation creates its stores if they are missing. */
   createsStores?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The paths that this invocation writes, besides those of the configuration. */
   outputs?(args: readonly string[], options: ParsedFlags<Own>): OutputPaths;
-  /** Maintenance flags override the configuration file. */
-  readonly maintenanceFlags?: true;
-  /** `--endpoints` overrides the file that `--config` names. */
-  readonly endpointsFlag?: true;
   /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
   readonly watchedPrefixes?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
@@ -65,9 +60,13 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   readonly loadsOwnConfig?: true;
 }
 
+export interface NamedCommand extends CommandDefinition {
+  readonly name: CommandName;
+}
+
 export type OutputPaths = Readonly<Partial<Record<'files' | 'directories', readonly (string | undefined)[]>>>;
 
-/** Infers the type of `options` in `run` and `connects` from the command's flags. */
+/** Infers the type of `options` in `run` and the other methods from the command's flags. */
 export function defineCommand<const Own extends Flags = []>(definition: CommandDefinition<Own>): CommandDefinition {
   return definition;
 }

@@ -13,6 +13,7 @@ import { ERRORS } from '../errors.ts';
 import { EXIT_CODES } from './help/text.ts';
 import { buildProgram } from './program.ts';
 import { COMMANDS } from './commands.ts';
+import { commandsWhere, hasTask, requirementsOf } from '../command-traits.ts';
 
 const ROOT = new URL('../../', import.meta.url);
 
@@ -24,7 +25,7 @@ const everything = await program(
   definitions.map(({ name }) => name),
 );
 
-const flagsByCommand = new Map(definitions.map((definition) => [definition.name, shownOptionsOf(definition)]));
+const flagsByCommand = new Map<string, ShownOption[]>(definitions.map((definition) => [definition.name, shownOptionsOf(definition)]));
 const optionsOf = (commandName: string): ShownOption[] => flagsByCommand.get(commandName)!;
 
 /** Splits a command line as a shell does: handles quotes, and drops a trailing comment, pipe or redirection. */
@@ -97,7 +98,7 @@ describe('the commands', () => {
     const showing = (flag: string): string[] =>
       definitions.flatMap(({ name }) => (optionsOf(name).some(({ flags }) => flags.startsWith(`${flag} `)) ? name : []));
     expect(showing('--to').toSorted()).toEqual(['backup', 'config', 'copy', 'import', 'init', 'run']);
-    const withStores = definitions.flatMap(({ name, uses = [] }) => (uses.includes('stores') ? name : []));
+    const withStores = definitions.flatMap(({ name }) => (requirementsOf(name)?.includes('stores') === true ? name : []));
     for (const flag of ['--s3-endpoint', '--s3-region']) expect(showing(flag)).toEqual(expect.arrayContaining(withStores));
     expect(withStores.filter((name) => !showing('--from').includes(name))).toEqual(['backup', 'import']);
   });
@@ -113,7 +114,7 @@ describe('the commands', () => {
   });
 
   test('that accept flags together with a configuration file are named in the configuration reference', () => {
-    const accepting = definitions.filter(({ maintenanceFlags }) => maintenanceFlags === true).map(({ name }) => name);
+    const accepting = commandsWhere((traits) => hasTask(traits, 'maintain'));
     const [, names = ''] = /^\| `--no-coordinate`.*? \| (.*)/m.exec(docsMarkdown()) ?? [];
     expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!).toSorted()).toEqual(accepting.toSorted());
     for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');

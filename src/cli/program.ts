@@ -3,13 +3,9 @@ import { Command } from 'commander';
 import { version } from '../version.ts';
 import type { Output } from './output/terminal.ts';
 import { render } from './output/text.ts';
-import type { CommandDefinition } from './command.ts';
+import type { NamedCommand } from './command.ts';
 import { COMMAND_GROUPS, COMMANDS } from './commands.ts';
 import { commandHelp, programHelp } from './help/text.ts';
-
-export interface NamedCommand extends CommandDefinition {
-  readonly name: string;
-}
 
 export type Dispatch = (definition: NamedCommand, args: readonly string[], options: Readonly<Record<string, unknown>>) => Promise<void>;
 
@@ -35,13 +31,14 @@ export async function buildProgram(output: Output, dispatch: Dispatch, argv: rea
     if (!argv.includes(name)) continue;
     const [{ definition }, { commandFlags }] = await Promise.all([load(), import('./help/flags.ts')]);
     if (definition.choices !== undefined) command.registeredArguments[0]!.choices(definition.choices);
-    const flags = commandFlags(definition);
+    const named = { ...definition, name };
+    const flags = commandFlags(named);
     for (const { option, repeatable, heading } of flags) {
       if (repeatable) option.argParser((value: string, previous: readonly string[] | undefined) => [...(previous ?? []), value]);
       command.addOption(option.hideHelp(heading === undefined));
     }
     command.configureHelp({ formatHelp: () => render(commandHelp(usage, definition, flags), width) });
-    command.action(() => dispatch({ ...definition, name }, command.args, command.opts()));
+    command.action(() => dispatch(named, command.args, command.opts()));
   }
   return program;
 }

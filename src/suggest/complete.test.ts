@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { completeCommand } from './complete.ts';
+import { missingFlagsFrom } from './suggestion.ts';
 
 test.each([
   ['backup', '--from /a', '--to /a'],
@@ -8,5 +9,10 @@ test.each([
   ['verify', '--from /a --to /b', '--from /a --from /b'],
   ['copy --missing', '--from /a --to /b', '--from /a --to /b'],
 ])('a suggested `%s` inherits %s as %s', (args, given, expected) => {
-  expect(completeCommand(`etcd-warden ${args}`, () => given.split(' '))).toBe(`etcd-warden ${args} ${expected}`);
+  expect(
+    completeCommand(
+      `etcd-warden ${args}`,
+      missingFlagsFrom(() => given.split(' ')),
+    ),
+  ).toBe(`etcd-warden ${args} ${expected}`);
 });

@@ -2,54 +2,46 @@
  * Suggested commands must work as printed: they must reach the same cluster and stores as the current command. Static
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
-import { flagOptions } from '../config/options/flags.ts';
-import type { ClusterConfig, Config } from '../config/types.ts';
-import { completeCommand, ETCD_ONLY, type FlagsFor } from './complete.ts';
-import { configFlagsOf, type FileUse, fileUseOf, takesEndpointsWithFile } from './config-flags.ts';
-import { etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
-import { quote } from '../util/quote.ts';
+import { traitsOf } from '../command-traits.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
-import { flagOf } from '../cli/options.ts';
-import { HINT_LABEL } from '../cli/output/hint.ts';
-import { givenFlags } from '../cli/restore/plan-input.ts';
+import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
+import type { ClusterConfig } from '../config/types.ts';
+import type { FlagsFor } from './complete.ts';
+import { configuredFlags, type KnownConfig } from './config-flags.ts';
+import { type FileUse, fileUseOf } from './file-use.ts';
+import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
+import { completeText } from './in-text.ts';
+import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
-/**
- * These commands inherit no connection to etcd. `prune` needs it to check the owner of the backups. `accept-cluster`
- * must not get it, because a message often means another cluster than the one at the current endpoints.
- */
-const STORES_ONLY =
-  'accept-cluster accept-store copy delete diff dismiss drill export get history hold import keys list release show sign verify'.split(' ');
-
-const ETCD_CONNECTION_FLAGS =
-  'endpoints discover cacert cert key tls-server-name insecure-skip-tls-verify user password-file metrics-url quota'.split(' ');
-const ETCDCTL = 'etcdctl';
-/** Only root may change users and roles, and such hints are shown to a user who lacks a permission. */
-const ETCDCTL_AS_ROOT = 'etcdctl as root';
-const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
-const STATEFULSET_FLAGS = ['statefulset', 'context', 'image', 'baseImage', 'credentials', 'owner'];
+const ETCD_CONNECTION_FLAGS = ['discover', ...ETCD_ACCESS_FLAGS, 'metrics-url', 'quota'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
 const STORE_CONNECTION_FLAGS = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
+const POD_RECOVERY_FLAGS = ['statefulset', 'context', 'image', 'base-image', 'credentials', 'owner'];
+const POD_LISTING_FLAGS = ['statefulset', 'cronjob', 'context', 'cluster'];
 
 export interface CurrentCommand {
   readonly options: Readonly<Record<string, unknown>>;
-  readonly config: Pick<Config, 'file' | 'clusters' | 'stores'>;
+  readonly config: KnownConfig;
   /** The cluster selected by a flag or an environment variable. */
   readonly cluster: string | undefined;
   readonly directory: string;
 }
 
-export function flagsOf(current: CurrentCommand): FlagsFor {
+export interface Suggestions {
+  readonly flagsFor: FlagsFor;
+  /** Completes the commands in a message. */
+  readonly addFlags: (text: string) => string;
+}
+
+export function suggestionsOf(current: CurrentCommand): Suggestions {
   const { config } = current;
   const selected = selectedClusterOf(current);
-  return (commandName, present = []) => {
-    if (commandName === ETCDCTL) return selected === undefined ? [] : etcdctlFlags(selected);
-    if (commandName === ETCDCTL_AS_ROOT) return selected === undefined ? [] : etcdctlFlags({ ...selected, user: 'root' });
-
-    const fileUse = fileUseOf(config.file, selected, commandName, present);
-    if (fileUse === 'refused' && selected !== undefined) return configFlagsOf(config, selected)(commandName, present);
-    const options = withSelection(current, fileUse);
-    return repeatedFlags({ ...current, options }, commandName);
-  };
+  const flagsFor = missingFlagsFrom((suggestion) => {
+    const fileUse = fileUseOf(config.file, selected, suggestion);
+    if (fileUse === 'refused' && selected !== undefined) return configuredFlags(config, selected, suggestion);
+    return repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
+  });
+  return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
 }
 
 function selectedClusterOf({ config: { clusters }, cluster }: CurrentCommand): ClusterConfig | undefined {
@@ -69,44 +61,35 @@ function withSelection({ options, config, cluster }: CurrentCommand, fileUse: Fi
 }
 
 /** Returns those flags of the current command that the suggested one needs too. */
-function repeatedFlags({ options, config, directory }: CurrentCommand, commandName: string): string[] {
+function repeatedFlags({ options, config, directory }: CurrentCommand, { name, usesEtcd, usesStores }: Suggestion): string[] {
   const stores = Object.values(config.stores).map((store) => ({
     name: store.name,
     kind: store.type,
     location: store.type === 'local' ? store.path : '',
   }));
-  const isUsed = (flag: string): boolean => actsOnFlag(commandName, flag);
-  const given = (scope: 'call' | 'store' | 'cluster', names: readonly string[]): string[] =>
-    givenFlags(options, scope, names.filter(isUsed), { directory, stores });
-  const valueOf = (name: string): string[] => (typeof options[name] === 'string' ? [`--${flagOf(name)}`, options[name]] : []);
+  const isUsed = (flag: string): boolean => actsOnFlag(name, flag);
+  const given = (scope: FlagScope, flags: readonly string[]): string[] =>
+    givenFlags(options, scope, flags.filter(isUsed), { directory, stores });
 
   const isInPods = 'statefulset' in options || 'cronjob' in options;
-  const listsInPod = commandName === 'list' && isInPods && stores.length === 0;
-  if (listsInPod) return ['statefulset', 'cronjob', 'context', 'cluster'].flatMap(valueOf);
+  const listsInPod = name === 'list' && isInPods && stores.length === 0;
+  if (listsInPod) return ownFlags(options, POD_LISTING_FLAGS);
 
-  const usesStatefulSet = commandName === 'recover' && 'statefulset' in options;
-  const usesStores = !ETCD_ONLY.has(commandName);
-  const usesEtcd = !STORES_ONLY.includes(commandName);
-  const takesEndpoints = config.file === undefined || takesEndpointsWithFile(commandName);
-  const connectionFlags = ETCD_CONNECTION_FLAGS.filter((name) => name !== 'endpoints' || takesEndpoints);
+  const recoversPods = name === 'recover' && 'statefulset' in options;
+  const takesEndpoints = config.file === undefined || traitsOf(name).takesEndpointsWithFile === true;
+  const connectionFlags = takesEndpoints ? ['endpoints', ...ETCD_CONNECTION_FLAGS] : ETCD_CONNECTION_FLAGS;
   return [
-    ...(usesStatefulSet ? STATEFULSET_FLAGS.flatMap(valueOf) : []),
+    ...(recoversPods ? ownFlags(options, POD_RECOVERY_FLAGS) : []),
     ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
     ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
     ...(usesEtcd ? given('cluster', connectionFlags) : []),
   ];
 }
 
-/** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */
-const ETCDCTL_COMMAND = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
-
-/** Adds the missing flags to each command in backticks. */
-export function withFlags(text: string, flagsFor: FlagsFor): string {
-  return text
-    .replaceAll(/`(etcd-warden [^`]+)`/g, (_, line: string) => `\`${completeCommand(line, flagsFor)}\``)
-    .replaceAll(ETCDCTL_COMMAND, (line) => {
-      if (line.includes(' --endpoints=')) return line;
-      const flags = flagsFor(/^etcdctl (?:role|user) /.test(line) ? ETCDCTL_AS_ROOT : ETCDCTL);
-      return unsetConflictingEnv([line, ...flags.map(quote)].join(' '));
-    });
+/** Repeats flags of the command itself, which are not in the table of options. */
+function ownFlags(options: CurrentCommand['options'], flags: readonly string[]): string[] {
+  return flags.flatMap((flag) => {
+    const value = options[camelCase(flag)];
+    return typeof value === 'string' ? [`--${flag}`, value] : [];
+  });
 }

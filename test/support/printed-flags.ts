@@ -20,7 +20,7 @@ let table: Promise<FlagTable> | undefined;
 
 async function loadFlagTable(): Promise<FlagTable> {
   const rows = COMMANDS.map(async ({ name, load }) => {
-    const flags = commandFlags((await load()).definition).map(({ option }) => option.long!);
+    const flags = commandFlags({ ...(await load()).definition, name }).map(({ option }) => option.long!);
     return [name, new Set(flags)] as const;
   });
   return new Map(await Promise.all(rows));

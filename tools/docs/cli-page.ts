@@ -2,7 +2,7 @@
  * Writes docs/cli.md. An option that several commands describe in the same words is printed once, and they link to it.
  * A flag that docs/configuration.md describes links there.
  */
-import type { CommandDefinition, CommandEntry } from '../../src/cli/command.ts';
+import type { CommandDefinition, CommandEntry, NamedCommand } from '../../src/cli/command.ts';
 import { COMMAND_GROUPS } from '../../src/cli/commands.ts';
 import { ETCD_FLAGS, RECEIVER_FLAGS, RETENTION_FLAGS } from '../../src/cli/flags.ts';
 import { commandFlags } from '../../src/cli/help/flags.ts';
@@ -86,7 +86,7 @@ export function cliMarkdown(commands: readonly Command[]): string {
 }
 
 /** Returns the options that the help of a command shows. */
-export function shownOptionsOf(command: CommandDefinition): ShownOption[] {
+export function shownOptionsOf(command: NamedCommand): ShownOption[] {
   return commandFlags(command).flatMap(({ option, describe, heading }) =>
     heading === undefined ? [] : { name: option.name(), flags: option.flags, description: describe(), heading },
   );

@@ -11,7 +11,8 @@ export interface CommandDescription extends CommandEntry, CommandDefinition {
 export function describeCommands(commands: readonly CommandEntry[]): Promise<CommandDescription[]> {
   const described = commands.map(async (entry) => {
     const { definition } = await entry.load();
-    return { ...entry, ...definition, flags: commandFlags(definition).filter(({ heading }) => heading !== undefined) };
+    const command = { ...entry, ...definition };
+    return { ...command, flags: commandFlags(command).filter(({ heading }) => heading !== undefined) };
   });
   return Promise.all(described).then((all) => all.filter(({ hidden }) => hidden !== true));
 }

@@ -1,7 +1,8 @@
 /** Lists the flags that a command accepts, and under which heading its help shows them. */
 import { Option } from 'commander';
+import { hasTask, requirementsOf, traitsOf } from '../../command-traits.ts';
 import { flagOptions } from '../../config/options/flags.ts';
-import type { CommandDefinition } from '../command.ts';
+import type { NamedCommand } from '../command.ts';
 import { ETCD_FLAGS, SHORT_FLAGS } from '../flags.ts';
 
 export interface CommandFlag {
@@ -38,7 +39,7 @@ const OTHER_FLAGS = Object.entries({
 }).map(([name, text]) => ({ name, section: 'call', flags: `--${name}`, describe: () => text, repeatable: false }));
 
 /** The command's own flags come first, and take precedence, as with `defrag --member`. */
-export function commandFlags(definition: CommandDefinition): CommandFlag[] {
+export function commandFlags(definition: NamedCommand): CommandFlag[] {
   const { options = [], shows, describes = {} } = definition;
   const own = options.flatMap((entry, index) => {
     if (typeof entry === 'string') return [];
@@ -60,12 +61,15 @@ export function commandFlags(definition: CommandDefinition): CommandFlag[] {
   return [...own, ...shared.toSorted((a, b) => order.indexOf(a.heading ?? '') - order.indexOf(b.heading ?? ''))];
 }
 
-function shownFlags({ shows = [], uses = [], maintenanceFlags, ...definition }: CommandDefinition): string[] {
+function shownFlags({ name, shows = [], ...definition }: NamedCommand): string[] {
+  const traits = traitsOf(name);
+  const required = requirementsOf(name) ?? [];
+  const mayConnect = required.includes('etcd') || 'requestsEtcd' in traits || 'findsLocalEtcd' in definition;
   return [
     shows,
-    shows.includes('to') ? STORE_FLAGS : uses.includes('stores') ? ['from', ...STORE_FLAGS] : [],
-    uses.includes('etcd') || 'connects' in definition ? ETCD_FLAGS : [],
-    maintenanceFlags === true ? ['coordinate'] : [],
+    shows.includes('to') ? STORE_FLAGS : required.includes('stores') ? ['from', ...STORE_FLAGS] : [],
+    mayConnect ? ETCD_FLAGS : [],
+    hasTask(traits, 'maintain') ? ['coordinate'] : [],
     ['config', 'cluster', 'json', 'quiet'],
   ].flat();
 }

@@ -1,10 +1,12 @@
 /** Loads the configuration of a command, and falls back to the etcd of this host. */
+import { hasTask, requirementsOf, traitsOf } from '../../command-traits.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
+import { flagOf } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
@@ -25,9 +27,6 @@ export interface CommandConfig {
   readonly findSignatureWarning: (cluster: string) => string | undefined;
 }
 
-/** `recover` ends with a backup. */
-const STORE_NEW_BACKUPS: ReadonlySet<string> = new Set(['backup', 'run', 'import', 'recover']);
-
 /**
  * Flags override environment variables, which override the file. With a file, most cluster and store flags are errors,
  * and their environment variables are ignored. An etcd of this host is detected only if no connection is configured.
@@ -45,7 +44,7 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const takesBackups = request.isDaemon || name === 'backup';
   const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
   const loaded = await followService(onHost, input, request);
-  const unprotected = STORE_NEW_BACKUPS.has(name) ? await findUnprotectedBackupWarning(name, loaded, input) : undefined;
+  const unprotected = traitsOf(name).writesBackups === true ? await findUnprotectedBackupWarning(name, loaded, input) : undefined;
   // A reload and the suggested commands must use the file too, whatever their directory and environment.
   const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };
   return {
@@ -78,15 +77,17 @@ async function followService(loaded: LoadedConfig, input: LoadInput, { definitio
   return { ...loaded, warnings: [...loaded.warnings, ...stale.map(({ message }) => message)] };
 }
 
-function loadInputOf({ definition, args, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {
+export function loadInputOf({ definition, args, options, env, isDaemon, skipsConfig }: CommandRequest): LoadInput {
+  const traits = traitsOf(definition.name);
+  const uses = requirementsOf(definition.name);
   const needs = {
-    copy: definition.name === 'copy',
+    copy: traits.stores === 'from-and-to',
     createsStores: definition.createsStores?.(args, options) === true,
     prunes: options['prune'] === true || options['once'] === true,
     followsSchedule: isDaemon && options['once'] !== true,
-    maintenanceFlags: definition.maintenanceFlags === true,
-    endpointsFlag: definition.endpointsFlag === true,
-    ...(definition.uses !== undefined && { uses: definition.uses }),
+    maintenanceFlags: hasTask(traits, 'maintain'),
+    endpointsFlag: traits.takesEndpointsWithFile === true,
+    ...(uses !== undefined && { uses }),
   };
   if (!skipsConfig) return { ...needs, flags: withoutOwnFlags(definition, options), env };
   const withoutDefaultFile = { ...realFiles, stat: () => undefined };
@@ -95,13 +96,19 @@ function loadInputOf({ definition, args, options, env, isDaemon, skipsConfig }: 
 
 /** Searches this host for an etcd, if the command needs one and none is configured. */
 async function detectEtcd(request: CommandRequest, loaded: LoadedConfig): Promise<LocalEtcd> {
-  const { definition, args, options } = request;
-  const connects = definition.connects?.(args, options) ?? definition.uses?.includes('etcd') === true;
-  const lacksConnection = connects && !request.skipsConfig && !loaded.hasConnection;
+  const lacksConnection = findsLocalEtcd(request) && !request.skipsConfig && !loaded.hasConnection;
   const mayDetect = request.detectsEtcd === true && loaded.config.detectEtcd;
   if (!lacksConnection || !mayDetect) return {};
   const { findLocalEtcd } = await import('../local-etcd.ts');
   return findLocalEtcd(loaded);
+}
+
+function findsLocalEtcd({ definition, args, options }: CommandRequest): boolean {
+  if (definition.findsLocalEtcd !== undefined) return definition.findsLocalEtcd(args, options);
+  if (requirementsOf(definition.name)?.includes('etcd') === true) return true;
+  const givenKeys = Object.keys(options).filter((key) => options[key] !== false);
+  const flags = new Set(givenKeys.map((key) => `--${flagOf(key)}`));
+  return traitsOf(definition.name).requestsEtcd?.({ args, flags }) === true;
 }
 
 /** Makes suggested commands name the file. Another shell may lack the environment variable that selected it. */

@@ -49,7 +49,9 @@ test('a command acts on every flag that its help shows', async () => {
   for (const { name, load } of COMMANDS) {
     const { definition } = await load();
     const own = (definition.options ?? []).flatMap((flag) => (typeof flag === 'string' ? [] : flag[0]));
-    const shown = commandFlags(definition).filter(({ heading, option }) => heading !== undefined && !own.includes(option.flags));
+    const shown = commandFlags({ ...definition, name }).filter(
+      ({ heading, option }) => heading !== undefined && !own.includes(option.flags),
+    );
     const ignored = shown.map(({ option }) => option.name().replace(/^no-/, '')).filter((flag) => !actsOnFlag(name, flag));
     expect({ name, ignored }).toEqual({ name, ignored: [] });
   }

@@ -1,6 +1,8 @@
 /** Warns about flags that a command accepts, but does not act on. */
+import type { CommandName } from '../../command-traits.ts';
+import { type Flags, givenNames } from '../../config/load/given-values.ts';
 import { plural } from '../../util/plural.ts';
-import { ignoredFlagsOf } from '../../config/options/flag-scope.ts';
+import { actsOnFlag, SCOPED_OPTIONS } from '../../config/options/flag-scope.ts';
 import { flagOf } from '../options.ts';
 import { type CommandRequest, withoutOwnFlags } from './request.ts';
 
@@ -13,4 +15,16 @@ export function ignoredFlagWarningsOf({ definition, args, options }: Pick<Comman
   const typed = new Set(Object.entries(options).map(([key, value]) => `${value === false ? 'no-' : ''}${flagOf(key)}`));
   const ignoredInMode = (inMode?.flags ?? []).filter((name) => typed.has(name)).map((name) => `--${name}`);
   return [...warningOf(ignored, `on the command ${definition.name}`), ...warningOf(ignoredInMode, inMode?.when ?? '')];
+}
+
+/**
+ * @param flags without the command's own flags
+ * @returns the given flags that the command does not act on, as they are typed
+ */
+function ignoredFlagsOf(command: CommandName, flags: Flags): string[] {
+  return SCOPED_OPTIONS.flatMap((option) => {
+    const [name] = givenNames([option], {}, flags).flags;
+    if (name === undefined || actsOnFlag(command, name)) return [];
+    return [option.format === 'boolean' && option.default === true ? `--no-${name}` : `--${name}`];
+  });
 }

@@ -1,6 +1,7 @@
 /** Reports the progress and the outcome of a command: on the terminal, as JSON, or in the daemon's log. */
+import { requirementsOf } from '../../command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
-import type { FlagsFor } from '../../suggest/complete.ts';
+import type { Suggestions } from '../../suggest/current-flags.ts';
 import { asError, ERRORS } from '../../errors.ts';
 import { type Logger, observeCreatedStores, silentLogger, waitLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -12,12 +13,6 @@ import { type Output, printNote } from '../output/terminal.ts';
 import { render } from '../output/text.ts';
 import type { CommandConfig } from './configure.ts';
 import type { CommandRequest } from './request.ts';
-
-/** Gives the commands that the output suggests the flags of this command, so that they reach the same cluster and stores. */
-interface Suggestions {
-  readonly flagsFor: FlagsFor;
-  readonly addFlags: (text: string) => string;
-}
 
 export class Reporter {
   readonly logger: Logger;
@@ -77,9 +72,10 @@ export class Reporter {
   reportWaiting(): void {
     const { definition, skipsConfig } = this.#request;
     if (skipsConfig) return;
+    const required = requirementsOf(definition.name) ?? [];
     const targets: string[] = [];
-    if (definition.uses?.includes('etcd')) targets.push('the members');
-    if (definition.uses?.includes('stores')) targets.push('the stores');
+    if (required.includes('etcd')) targets.push('the members');
+    if (required.includes('stores')) targets.push('the stores');
     if (targets.length > 0) this.progress.update({ step: 'ask', message: `querying ${targets.join(' and ')}` });
   }
 
@@ -168,9 +164,8 @@ async function loadLogger({ isDaemon }: CommandRequest, { config, origins }: Loa
 }
 
 async function loadSuggestions({ definition, options }: CommandRequest, { config, selected }: LoadedConfig): Promise<Suggestions> {
-  const { flagsOf, withFlags } = await import('../../suggest/current-flags.ts');
+  const { suggestionsOf } = await import('../../suggest/current-flags.ts');
   // Keep only `--config` for `init`: its other flags end up in the configuration file.
   const carried = definition.loadsOwnConfig === true ? { config: options['config'] } : options;
-  const flagsFor = flagsOf({ options: carried, config, cluster: selected.cluster, directory: process.cwd() });
-  return { flagsFor, addFlags: (text) => withFlags(text, flagsFor) };
+  return suggestionsOf({ options: carried, config, cluster: selected.cluster, directory: process.cwd() });
 }

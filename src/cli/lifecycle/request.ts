@@ -1,8 +1,7 @@
 /** What is known about a command before its configuration is loaded. */
 import { Option } from 'commander';
-import type { Invocation } from '../command.ts';
+import type { Invocation, NamedCommand } from '../command.ts';
 import type { Output } from '../output/terminal.ts';
-import type { NamedCommand } from '../program.ts';
 
 export interface CliEnvironment {
   readonly env: NodeJS.ProcessEnv;

@@ -1,12 +1,11 @@
 /** Runs one command: loads its configuration, calls it, and reports its outcome. */
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
-import type { Invocation } from '../command.ts';
+import type { Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
 import type { Flags } from '../options.ts';
 import { describeFailure } from '../output/failure.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
-import type { NamedCommand } from '../program.ts';
 import type { CommandConfig } from './configure.ts';
 import { withFileHint } from './file-hint.ts';
 import { Reporter } from './reporter.ts';

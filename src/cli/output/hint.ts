@@ -1,5 +1,4 @@
-/** The prefix of a hint line. `withFlags` completes a command that directly follows it. */
-export const HINT_LABEL = 'hint: ';
+import { HINT_LABEL } from '../../errors.ts';
 
 export function hintLine(hint: string): string {
   return `${HINT_LABEL}${hint}`;

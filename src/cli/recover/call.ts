@@ -17,7 +17,7 @@ import { flagOf } from '../options.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
 import { briefStepsText } from '../output/steps.ts';
 import { fields, labelled, render, type Text, unwrapped } from '../output/text.ts';
-import { ETCD_ACCESS_FLAGS, givenFlags } from '../restore/plan-input.ts';
+import { ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 
 export interface Call extends HostRun {

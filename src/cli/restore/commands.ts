@@ -1,10 +1,10 @@
 /** Builds the commands that a plan prints, with the flags of the current invocation. */
-import { withStoreDirection } from '../../suggest/complete.ts';
+import { withStoreDirection } from '../../suggest/suggestion.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';
 import type { Invocation } from '../command.ts';
-import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
+import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
 
 export function storeFlags({ options }: Invocation, { stores }: RestoreInputs): string[] {
   const given = { directory: process.cwd(), stores };

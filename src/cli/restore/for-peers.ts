@@ -10,7 +10,7 @@ import type { PeerSource } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { RestoreInvocation } from './flags.ts';
-import { givenFlags } from './plan-input.ts';
+import { givenFlags } from '../../suggest/given-flags.ts';
 import { type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
 
 interface PlanCall {

@@ -14,7 +14,7 @@ import { hintLine } from '../output/hint.ts';
 import { type Column, table } from '../output/table.ts';
 import { indented, render, type Text, verbatim } from '../output/text.ts';
 import type { RestoreInvocation } from './flags.ts';
-import { givenFlags } from './plan-input.ts';
+import { givenFlags } from '../../suggest/given-flags.ts';
 import { narrow } from './plan-text.ts';
 import type { Invocation } from '../command.ts';
 import { nullable } from '../../util/values.ts';

@@ -26,7 +26,7 @@ import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { commandBuilderFor } from './commands.ts';
-import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from './plan-input.ts';
+import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
 import { backupsReadBy, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
 
 export interface GivenStatefulSet {

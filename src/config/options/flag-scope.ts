@@ -2,27 +2,25 @@
  * Every command accepts every configuration flag, but acts on only some. This table says which, so that a flag without
  * effect gets a warning. Settings in the file and the environment get none, because all commands share them.
  */
-import { givenNames, type Flags } from '../load/given-values.ts';
+import { type CommandName, commandsWhere, hasTask, type Task, traitsOf } from '../../command-traits.ts';
 import { flagName, type Option } from './option.ts';
 import { OPTIONS } from './table.ts';
 
-/** These run, write or show the whole configuration. */
-const WHOLE_CONFIG = ['run', 'init', 'config'];
+const commandsWith = (task: Task): CommandName[] => commandsWhere((traits) => hasTask(traits, task));
 
-/** `recover` ends with a backup. */
-const TAKE_BACKUPS = ['backup', 'recover'];
-const ASSESS = ['status', 'doctor'];
-const MAINTAIN = ['maintain', 'compact', 'defrag', 'disarm', 'member'];
-const RESTORE = ['restore', 'recover', 'export'];
-const INSPECT = ['get', 'keys', 'history', 'changes', 'diff'];
+const TAKE_BACKUPS = commandsWith('back-up');
+const ASSESS = commandsWith('assess');
+const MAINTAIN = commandsWith('maintain');
+const RESTORE = commandsWith('restore');
 /** These apply the retention rules, or show what the rules decide. */
-const RETAIN = [...TAKE_BACKUPS, ...ASSESS, 'prune', 'list', 'show', 'copy', 'delete'];
-const CONNECT = [...TAKE_BACKUPS, ...ASSESS, ...MAINTAIN, ...RESTORE, 'get', 'changes', 'diff', 'accept-cluster', 'prune', 'copy'];
-const DECRYPT = [...CONNECT, ...INSPECT, 'verify', 'drill', 'import'];
-const WRITE_OBJECTS = [...TAKE_BACKUPS, 'import', 'copy', 'verify'];
+const RETAIN = [...TAKE_BACKUPS, ...ASSESS, ...commandsWith('retain')];
+const CONNECT = commandsWhere(({ etcd }) => etcd !== 'unused');
+const DECRYPT = [...CONNECT, ...commandsWith('decrypt')];
+const WRITE_BACKUPS = commandsWhere(({ writesBackups }) => writesBackups === true);
+const ENCRYPT = [...WRITE_BACKUPS, ...commandsWith('encrypt')];
 
 /** The commands that act on an option, or on a section of options. The longest match applies. Without one, all commands do. */
-const COMMANDS_BY_OPTION: Readonly<Record<string, readonly string[]>> = {
+const COMMANDS_BY_OPTION: Readonly<Record<string, readonly CommandName[]>> = {
   http: [],
   'http.listen': ['healthcheck', ...ASSESS, ...MAINTAIN],
   api: [],
@@ -54,7 +52,7 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly string[]>> = {
   'backup.retryDelay': [],
   'backup.catchUp': [],
   'backup.heartbeatUrlFile': ['backup'],
-  index: [...TAKE_BACKUPS, 'import'],
+  index: WRITE_BACKUPS,
   kubernetes: [...TAKE_BACKUPS, ...ASSESS, 'restore'],
   proof: [...TAKE_BACKUPS, ...ASSESS],
   changes: [],
@@ -62,7 +60,7 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly string[]>> = {
   'changes.every': [...RETAIN, ...MAINTAIN, ...RESTORE, 'accept-cluster'],
   'changes.folder': [...RETAIN, ...MAINTAIN, ...RESTORE, 'accept-cluster'],
   retention: RETAIN,
-  'encryption.recipients': [...WRITE_OBJECTS, ...ASSESS, 'list'],
+  'encryption.recipients': [...ENCRYPT, ...ASSESS, 'list'],
   'encryption.identityFile': DECRYPT,
 
   maintenance: [...MAINTAIN, ...ASSESS],
@@ -82,28 +80,17 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly string[]>> = {
   'drill.folder': ['drill', ...RESTORE],
 };
 
-const SCOPED_OPTIONS: readonly Option[] = [...OPTIONS.daemon, ...OPTIONS.cluster];
+export const SCOPED_OPTIONS: readonly Option[] = [...OPTIONS.daemon, ...OPTIONS.cluster];
 
 /** @returns undefined if every command acts on the flag */
-function commandsFor(flag: string): readonly string[] | undefined {
+function commandsFor(flag: string): readonly CommandName[] | undefined {
   const path = SCOPED_OPTIONS.find((option) => flagName(option) === flag)?.path;
   if (path === undefined) return undefined;
   return COMMANDS_BY_OPTION[path] ?? COMMANDS_BY_OPTION[path.split('.')[0]!];
 }
 
 /** @param flag a name without dashes, and without `no-` */
-export function actsOnFlag(command: string, flag: string): boolean {
-  return WHOLE_CONFIG.includes(command) || (commandsFor(flag)?.includes(command) ?? true);
-}
-
-/**
- * @param flags without the command's own flags
- * @returns the given flags that the command does not act on, as they are typed
- */
-export function ignoredFlagsOf(command: string, flags: Flags): string[] {
-  return SCOPED_OPTIONS.flatMap((option) => {
-    const [name] = givenNames([option], {}, flags).flags;
-    if (name === undefined || actsOnFlag(command, name)) return [];
-    return [option.format === 'boolean' && option.default === true ? `--no-${name}` : `--${name}`];
-  });
+export function actsOnFlag(command: CommandName, flag: string): boolean {
+  const usesWholeConfig = hasTask(traitsOf(command), 'configure');
+  return usesWholeConfig || (commandsFor(flag)?.includes(command) ?? true);
 }

@@ -45,7 +45,7 @@ export async function perform<Journal extends SavedJournal>(
     await retireJournal(last);
   }
   journal.loss = loss;
-  journal.flags ??= context.flagsFor?.('recover');
+  journal.flags ??= context.flagsFor?.(['recover']);
   const target = { name: journal.member.name, journal, save: saveJournal };
   return runSteps(steps, target, { ...context, progress: stepProgress }).catch(async (error: unknown) => {
     throw await withHostState(error, journal.member, journal, true);

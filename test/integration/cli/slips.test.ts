@@ -53,7 +53,9 @@ async function listSlots(): Promise<Slot[]> {
     const { definition } = await load();
     const notation = args?.split(' ') ?? [];
     const own = (definition.options ?? []).flatMap((flag) => (typeof flag === 'string' ? [] : flag[0]));
-    const stores = commandFlags(definition).flatMap(({ option }) => (option.flags.endsWith('<store>') ? option.flags : []));
+    const stores = commandFlags({ ...definition, name: command }).flatMap(({ option }) =>
+      option.flags.endsWith('<store>') ? option.flags : [],
+    );
     for (const spelling of [...notation, ...own, ...stores]) {
       const name = /--[\w-]+/.exec(spelling)?.[0] ?? spelling;
       const placeholder = /[<[](\w+)/.exec(spelling)?.[1] ?? '';

@@ -20,8 +20,7 @@ export const definition = defineCommand({
     PREVIEW_ACCEPTANCE,
     ['--voters <count>', 'after a restore: accept that the cluster has only this many voters'],
   ],
-  uses: ['stores'],
-  connects: () => true,
+  findsLocalEtcd: () => true,
   hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) => {

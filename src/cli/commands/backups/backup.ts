@@ -64,8 +64,6 @@ export const definition = defineCommand({
     ...RETENTION_FLAGS,
     'time-zone',
   ],
-  uses: ['etcd', 'stores'],
-  endpointsFlag: true,
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
   createsStores: () => true,

@@ -17,7 +17,6 @@ export const definition = defineCommand({
   ],
   options: [['--missing', 'copy every backup that the destination lacks']],
   shows: ['from', 'to'],
-  uses: ['stores'],
   hasSideEffects: true,
   createsStores: () => true,
   async run(invocation) {

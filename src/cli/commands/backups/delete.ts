@@ -10,7 +10,6 @@ export const definition = defineCommand({
     ['--store <name>', 'delete the backup only from this store'],
     ['--dry-run', 'show which backup would be deleted, and from which stores'],
   ],
-  uses: ['stores'],
   hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>

@@ -18,7 +18,6 @@ export const definition = defineCommand({
     ['etcd-warden dismiss payments --reason "moved to another region"', 'takes effect within 15 minutes, or when the daemons reload'],
   ],
   options: [['--reason <text>', 'why the cluster was decommissioned']],
-  uses: ['stores'],
   hasSideEffects: true,
   async run(invocation) {
     const { selected, wholeConfig = invocation.loaded.config } = invocation.loaded;

@@ -50,7 +50,6 @@ export const definition = defineCommand({
   ],
   options: FLAGS,
   shows: ['include-deleted', 'identity-file', 'signing-trusted'],
-  uses: ['stores'],
   outputs: ([, file], { files }) => ({ files: [file], directories: files === STDOUT ? [] : [files] }),
   async run(invocation) {
     const { json, output, context, loaded } = invocation;

@@ -10,7 +10,6 @@ export const definition = defineCommand({
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden hold latest --reason "before upgrade to 3.6"', '`list` shows the reason']],
   options: [['--reason <text>', 'why the backup must be kept']],
-  uses: ['stores'],
   hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>

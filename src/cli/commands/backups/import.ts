@@ -24,7 +24,6 @@ export const definition = defineCommand({
     ['--label <text>', 'text to store with each backup'],
   ],
   shows: ['to', 'recipients', 'identity-file', 'signing-key-file'],
-  uses: ['stores'],
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
   createsStores: () => true,

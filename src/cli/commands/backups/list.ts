@@ -48,7 +48,6 @@ export const definition = defineCommand({
   ],
   options: LIST_FLAGS,
   shows: ['include-deleted'],
-  uses: ['stores'],
   ignoresConfig: (_, options) => usesKubectl(options),
   async run(invocation) {
     if (usesKubectl(invocation.options)) return (await import('../../list/in-pod.ts')).listThroughKubectl(invocation);

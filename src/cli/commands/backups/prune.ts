@@ -31,7 +31,6 @@ export const definition = defineCommand({
     'time-zone': 'time zone in which the rules count days, weeks, months and years (default: UTC)',
     endpoints: 'comma-separated client URLs of the members. If they lead to an unrelated cluster, nothing is removed',
   },
-  uses: ['stores'],
   hasSideEffects: true,
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {

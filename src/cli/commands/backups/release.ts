@@ -13,7 +13,6 @@ export const definition = defineCommand({
     'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, that generation is no longer protected either.',
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden release 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
-  uses: ['stores'],
   hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>

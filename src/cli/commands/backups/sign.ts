@@ -21,7 +21,6 @@ export const definition = defineCommand({
   ],
   options: [['--dry-run', 'only show which backups would be signed'], YES],
   shows: ['signing-key-file', 'signing-trusted'],
-  uses: ['stores'],
   hasSideEffects: true,
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {

@@ -46,7 +46,6 @@ export const definition = defineCommand({
   ],
   options: FLAGS,
   shows: ['identity-file'],
-  uses: ['stores'],
   hasSideEffects: true,
   watchedPrefixes: true,
   async run(invocation) {

@@ -15,8 +15,6 @@ export const definition = defineCommand({
   ],
   options: [['--keep <history>', 'number of revisions to keep, or a duration such as 10m (default: --keep-history)'], DRY_RUN, YES],
   shows: ['metrics-url', 'quota'],
-  uses: ['etcd'],
-  maintenanceFlags: true,
   hasSideEffects: true,
   changesEtcd: () => true,
   async run(invocation) {

@@ -24,8 +24,6 @@ export const definition = defineCommand({
     ],
   ],
   shows: ['metrics-url', 'quota', 'max-freeze', 'settle', 'restart-quiet', 'emergency-keep', 'emergency-keep-revisions', 'quota-share'],
-  uses: ['etcd'],
-  maintenanceFlags: true,
   hasSideEffects: true,
   changesEtcd: () => true,
   async run(invocation) {

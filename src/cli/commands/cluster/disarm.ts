@@ -12,8 +12,6 @@ export const definition = defineCommand({
   ],
   options: [DRY_RUN, YES],
   shows: ['metrics-url', 'quota', 'quota-share'],
-  uses: ['etcd'],
-  maintenanceFlags: true,
   hasSideEffects: true,
   changesEtcd: () => true,
   async run(invocation) {

@@ -14,7 +14,6 @@ export const definition = defineCommand({
     ['etcd-warden doctor --upgrade 3.6', 'before an etcd upgrade'],
   ],
   options: DOCTOR_FLAGS,
-  uses: ['etcd', 'stores'],
   // Its test of a store writes an object.
   createsStores: () => true,
   ignoresConfig: (_, { log }) => log !== undefined,

@@ -12,8 +12,6 @@ export const definition = defineCommand({
   ],
   options: [DRY_RUN, TERMINATION_MESSAGE],
   shows: ['metrics-url', 'quota', 'keep-history', 'allow-single-member', 'maintenance-window', 'time-zone'],
-  uses: ['etcd'],
-  maintenanceFlags: true,
   hasSideEffects: true,
   changesEtcd: () => true,
   outputs: (_, { terminationMessage }) => ({ files: [terminationMessage] }),

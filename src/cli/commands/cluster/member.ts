@@ -51,8 +51,6 @@ export const definition = defineCommand({
   ],
   choices: ACTIONS,
   options: MEMBER_FLAGS,
-  uses: ['etcd'],
-  maintenanceFlags: true,
   hasSideEffects: true,
   changesEtcd: ([action]) => action !== 'list',
   async run(invocation) {

@@ -62,7 +62,7 @@ export const definition = defineCommand({
   changesEtcd: () => true,
   createsStores: () => true,
   outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
-  connects: () => true,
+  findsLocalEtcd: () => true,
   ignoresFlags: (_, { once }) => (once === true ? { flags: SHARED_WITH_DAEMON, when: 'with --once' } : undefined),
   async run(invocation) {
     const { loaded, options, context, json } = invocation;

@@ -13,7 +13,6 @@ export const definition = defineCommand({
   ],
   options: CHANGES_FLAGS,
   shows: ['identity-file'],
-  uses: ['stores'],
-  connects: (_, { summary }) => summary === true,
+  findsLocalEtcd: (_, { summary }) => summary === true,
   run: async (invocation) => (await import('../../inspect/changes.ts')).changes(invocation),
 });

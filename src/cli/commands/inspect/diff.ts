@@ -14,7 +14,5 @@ export const definition = defineCommand({
   ],
   options: DIFF_FLAGS,
   shows: ['identity-file'],
-  uses: ['stores'],
-  connects: (args) => args.slice(0, 2).includes('live'),
   run: async (invocation) => (await import('../../inspect/diff.ts')).diff(invocation),
 });

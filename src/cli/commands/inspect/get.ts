@@ -23,8 +23,6 @@ export const definition = defineCommand({
   ],
   options: GET_FLAGS,
   shows: ['identity-file', 'signing-trusted'],
-  uses: ['stores'],
-  connects: ([source], { put, putPrefix }) => source === 'live' || put === true || putPrefix === true,
   changesEtcd: (_, { put, putPrefix }) => put === true || putPrefix === true,
   run: async (invocation) => (await import('../../inspect/get.ts')).get(invocation),
 });

@@ -12,6 +12,5 @@ export const definition = defineCommand({
   ],
   options: HISTORY_FLAGS,
   shows: ['identity-file'],
-  uses: ['stores'],
   run: async (invocation) => (await import('../../inspect/history.ts')).history(invocation),
 });

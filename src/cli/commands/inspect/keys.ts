@@ -12,6 +12,5 @@ export const definition = defineCommand({
   ],
   options: KEYS_FLAGS,
   shows: ['identity-file'],
-  uses: ['stores'],
   run: async (invocation) => (await import('../../inspect/keys.ts')).keys(invocation),
 });

@@ -25,7 +25,6 @@ export const definition = defineCommand({
     ['--shared-disk', 'allow a disk that another etcd uses, even though the drill slows that etcd down'],
   ],
   shows: ['identity-file', 'signing-trusted', 'drill-folder', 'drill-sample', 'drill-timeout'],
-  uses: ['stores'],
   hasSideEffects: true,
   watchedPrefixes: true,
   run: async (invocation) =>

@@ -26,9 +26,8 @@ export const definition = defineCommand({
   ],
   options: RECOVER_FLAGS,
   shows: ['identity-file', 'signing-trusted', 'initial-cluster'],
-  uses: ['stores'],
   // It finds the connection itself, for the member that it works on.
-  connects: () => false,
+  findsLocalEtcd: () => false,
   hasSideEffects: true,
   changesEtcd: (_, { statefulset }) => statefulset === undefined,
   createsStores: () => true,

@@ -48,9 +48,8 @@ export const definition = defineCommand({
   ],
   options: RESTORE_FLAGS,
   shows: ['include-deleted', 'identity-file', 'signing-trusted'],
-  uses: ['stores'],
   // The certificates of this host's etcd must not go to the endpoints that --check names.
-  connects: (_, { check }) => typeof check !== 'string',
+  findsLocalEtcd: (_, { check }) => typeof check !== 'string',
   hasSideEffects: true,
   outputs: (_, { dataDir, walDir, check, plan, preview }) => ((check ?? plan ?? preview) ? {} : { directories: [dataDir, walDir] }),
   stopsOnHangup: true,

@@ -33,5 +33,5 @@ export function olderVersionsWarningOf(invocation: RecoverInvocation, claim: str
 
 function exportCommandOf({ context }: RecoverInvocation, claim: string, { dataDir, walDir }: DataPaths, file: string): string {
   const source = ['--from-data-dir', `${claim}:${dataDir}`, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir])];
-  return command('etcd-warden', 'recover', '--export', file, ...source, ...(context.flagsFor?.('recover') ?? []));
+  return command('etcd-warden', 'recover', '--export', file, ...source, ...(context.flagsFor?.(['recover']) ?? []));
 }

@@ -38,7 +38,7 @@ export async function repair(call: SetCall, plan: SetRepair): Promise<CommandRes
   const others = pods.filter((other) => other !== pod && other.volume.kind !== 'data').map((other) => other.name);
   const again = {
     title: `repair ${others.join(', ')} too`,
-    commands: [command('etcd-warden', 'recover', ...(invocation.context.flagsFor?.('recover') ?? []))],
+    commands: [command('etcd-warden', 'recover', ...(invocation.context.flagsFor?.(['recover']) ?? []))],
   };
   return resultOf(subject, screen, outcome, {
     summary: `REPAIRED: ${name} was replaced, and is a member of cluster ${clusterId} again.`,

@@ -1,0 +1,25 @@
+/** Finds the suggested commands in a message, and completes them. */
+import { HINT_LABEL } from '../errors.ts';
+import { type ConnectionSettings, etcdctlFlags, unsetConflictingEnv } from '../etcd/client/etcdctl.ts';
+import { command } from '../util/quote.ts';
+import { completeCommand, type FlagsFor } from './complete.ts';
+
+const OWN_COMMAND = /`(etcd-warden [^`]+)`/g;
+/** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */
+const ETCDCTL_COMMAND = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
+
+/** Adds the missing flags to each command in backticks. */
+export function completeText(text: string, flagsFor: FlagsFor, cluster: ConnectionSettings | undefined): string {
+  return text
+    .replaceAll(OWN_COMMAND, (_, line: string) => `\`${completeCommand(line, flagsFor)}\``)
+    .replaceAll(ETCDCTL_COMMAND, (line) => completeEtcdctl(line, cluster));
+}
+
+function completeEtcdctl(line: string, cluster: ConnectionSettings | undefined): string {
+  if (line.includes(' --endpoints=')) return line;
+  if (cluster === undefined) return unsetConflictingEnv(line);
+  // Only root may change users and roles, and such hints are shown to a user who lacks a permission.
+  const needsRoot = /^etcdctl (?:role|user) /.test(line);
+  const flags = etcdctlFlags(needsRoot ? { ...cluster, user: 'root' } : cluster);
+  return unsetConflictingEnv(`${line} ${command(...flags)}`);
+}
