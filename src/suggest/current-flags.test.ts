@@ -134,3 +134,10 @@ describe.each(['/etc/etcd-warden/config.yaml', '/srv/warden.yaml'])('with the co
     expect(flagsFor(['doctor'])).toEqual(['--config', file]);
   });
 });
+
+test.each(['/a`b', '/`a` `etcd-warden list`', "/it's`", '/a`\n"b'])('the key %j stays whole in a message', (key) => {
+  const line = command('etcd-warden', 'keys', '2026', key);
+  expect(suggestionsOf(FILELESS).addFlags(`\`${line}\` lists them, and \`etcd-warden list\` the backups`)).toBe(
+    `\`${line} ${STORES}\` lists them, and \`etcd-warden list ${STORES}\` the backups`,
+  );
+});

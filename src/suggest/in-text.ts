@@ -4,14 +4,16 @@ import { type ConnectionSettings, etcdctlFlags, unsetConflictingEnv } from '../e
 import { command } from '../util/quote.ts';
 import { completeCommand, type FlagsFor } from './complete.ts';
 
-const OWN_COMMAND = /`(etcd-warden [^`]+)`/g;
+/** The arguments end with the line, or at a backtick that is not quoted. A key may contain one. */
+const ARGS = /(?:'[^'\n]*'|\\.|[^`\n])+/.source;
+const OWN_COMMAND = new RegExp(`(?<=\`)etcd-warden ${ARGS}`, 'g');
 /** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */
-const ETCDCTL_COMMAND = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) [^\`\\n]+`, 'gm');
+const ETCDCTL_COMMAND = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) ${ARGS}`, 'gm');
 
 /** Adds the missing flags to each command in backticks. */
 export function completeText(text: string, flagsFor: FlagsFor, cluster: ConnectionSettings | undefined): string {
   return text
-    .replaceAll(OWN_COMMAND, (_, line: string) => `\`${completeCommand(line, flagsFor)}\``)
+    .replaceAll(OWN_COMMAND, (line) => completeCommand(line, flagsFor))
     .replaceAll(ETCDCTL_COMMAND, (line) => completeEtcdctl(line, cluster));
 }
 
