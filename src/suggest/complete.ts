@@ -1,7 +1,7 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
 import type { Command, Note, Step } from '../step.ts';
 import { command } from '../util/quote.ts';
-import { splitWords } from './words.ts';
+import { splitCommand } from './words.ts';
 
 /** Returns the flags that `etcd-warden ARGS` lacks to reach the intended cluster and stores. */
 export type FlagsFor = (args: readonly string[]) => readonly string[];
@@ -9,8 +9,9 @@ export type FlagsFor = (args: readonly string[]) => readonly string[];
 /** Adds the missing flags to an `etcd-warden COMMAND ...` line. Other lines are returned unchanged. */
 export function completeCommand(line: string, flagsFor: FlagsFor): string {
   if (!line.startsWith('etcd-warden ')) return line;
-  const missing = flagsFor(splitWords(line).slice(1));
-  return missing.length === 0 ? line : `${line} ${command(...missing)}`;
+  const { words, end } = splitCommand(line);
+  const missing = flagsFor(words.slice(1));
+  return missing.length === 0 ? line : `${line.slice(0, end)} ${command(...missing)}${line.slice(end)}`;
 }
 
 /**

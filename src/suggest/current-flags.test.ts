@@ -24,6 +24,8 @@ test.each([
   ['`etcd-warden status` shows more', `\`etcd-warden status ${STORES} ${ETCD}\` shows more`],
   ['`etcd-warden accept-cluster`', `\`etcd-warden accept-cluster ${STORES}\``],
   ['`etcd-warden prune`', `\`etcd-warden prune ${STORES} ${ETCD}\``],
+  ['`etcd-warden list | head -1`', `\`etcd-warden list ${STORES} | head -1\``],
+  ["`etcd-warden get 2026 'a|b' > value`", `\`etcd-warden get 2026 'a|b' ${STORES} > value\``],
   ['run `etcd-warden verify 2026 --from /mnt`', undefined],
   ['let no client in before `etcd-warden restore --check` succeeds', undefined],
   ['all is well; `etcdctl alarm list` agrees', undefined],

@@ -36,7 +36,7 @@ export function getCommand(invocation: GetInvocation, variant: GetVariant): stri
     ...action,
     ...optionalFlag('--store', invocation.options.store),
   );
-  // Flags that are added at print time would land behind a pipe.
+  // A hint in JSON gets no flags at print time.
   return completeCommand(line, invocation.context.flagsFor ?? (() => []));
 }
 
