@@ -8,9 +8,9 @@ export type FlagsFor = (args: readonly string[]) => readonly string[];
 
 /** Adds the missing flags to an `etcd-warden COMMAND ...` line. Other lines are returned unchanged. */
 export function completeCommand(line: string, flagsFor: FlagsFor): string {
-  if (!line.startsWith('etcd-warden ')) return line;
   const { words, end } = splitCommand(line);
-  const missing = flagsFor(words.slice(1));
+  const [program, ...args] = words[0] === 'sudo' ? words.slice(1) : words;
+  const missing = program === 'etcd-warden' ? flagsFor(args) : [];
   return missing.length === 0 ? line : `${line.slice(0, end)} ${command(...missing)}${line.slice(end)}`;
 }
 

@@ -26,6 +26,8 @@ test.each([
   ['`etcd-warden prune`', `\`etcd-warden prune ${STORES} ${ETCD}\``],
   ['`etcd-warden list | head -1`', `\`etcd-warden list ${STORES} | head -1\``],
   ["`etcd-warden get 2026 'a|b' > value`", `\`etcd-warden get 2026 'a|b' ${STORES} > value\``],
+  ['no\nhint: etcd-warden export 2026 - > snapshot.db', `no\nhint: etcd-warden export 2026 - ${STORES} > snapshot.db`],
+  ['no\nhint: etcd-warden has no permission', undefined],
   ['run `etcd-warden verify 2026 --from /mnt`', undefined],
   ['let no client in before `etcd-warden restore --check` succeeds', undefined],
   ['all is well; `etcdctl alarm list` agrees', undefined],
@@ -142,4 +144,8 @@ test.each(['/a`b', '/`a` `etcd-warden list`', "/it's`", '/a`\n"b'])('the key %j 
   expect(suggestionsOf(FILELESS).addFlags(`\`${line}\` lists them, and \`etcd-warden list\` the backups`)).toBe(
     `\`${line} ${STORES}\` lists them, and \`etcd-warden list ${STORES}\` the backups`,
   );
+});
+
+test('a command that is repeated as root keeps the flags', () => {
+  expect(completeCommand('sudo etcd-warden doctor', flagsOf(FILELESS))).toBe(`sudo etcd-warden doctor ${STORES} ${ETCD}`);
 });

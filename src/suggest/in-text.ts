@@ -4,13 +4,14 @@ import { type ConnectionSettings, etcdctlFlags, unsetConflictingEnv } from '../e
 import { command } from '../util/quote.ts';
 import { completeCommand, type FlagsFor } from './complete.ts';
 
+/** A command is in backticks, or is all that a hint consists of. */
+const START = `(?<=\`|^${HINT_LABEL})`;
 /** The arguments end with the line, or at a backtick that is not quoted. A key may contain one. */
 const ARGS = /(?:'[^'\n]*'|\\.|[^`\n])+/.source;
-const OWN_COMMAND = new RegExp(`(?<=\`)etcd-warden ${ARGS}`, 'g');
-/** Matches etcdctl commands that connect to a cluster. A hint may consist of just such a command. */
-const ETCDCTL_COMMAND = new RegExp(`(?<=\`|^${HINT_LABEL})etcdctl (?:alarm|del|get|member|role|user) ${ARGS}`, 'gm');
+const OWN_COMMAND = new RegExp(`${START}etcd-warden ${ARGS}`, 'gm');
+/** Matches etcdctl commands that connect to a cluster. */
+const ETCDCTL_COMMAND = new RegExp(`${START}etcdctl (?:alarm|del|get|member|role|user) ${ARGS}`, 'gm');
 
-/** Adds the missing flags to each command in backticks. */
 export function completeText(text: string, flagsFor: FlagsFor, cluster: ConnectionSettings | undefined): string {
   return text
     .replaceAll(OWN_COMMAND, (line) => completeCommand(line, flagsFor))

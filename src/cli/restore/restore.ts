@@ -146,7 +146,7 @@ async function restoreMembers(
         if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
         if (newer !== undefined) {
           const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--plan');
-          printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: ${line}`);
+          printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: \`${line}\``);
         }
       },
       confirm: (old, source) => confirmReplacement(invocation, old, source),

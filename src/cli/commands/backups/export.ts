@@ -61,7 +61,7 @@ export const definition = defineCommand({
     if (path === '')
       throw usageError(
         'the name of the output file is missing',
-        `for example: ${command('etcd-warden', 'export', reference, './snapshot.db')}`,
+        `for example: \`${command('etcd-warden', 'export', reference, './snapshot.db')}\``,
       );
     if (path === STDOUT && json)
       throw usageError('--json does not work with `-`', 'standard output can carry either the snapshot or the JSON document');

@@ -82,7 +82,7 @@ function undatedText(lines: readonly Line[]): Text {
   if (first === undefined) return [];
   return [
     `${count(undated.length, 'snapshot')} without a date: the files have the same modification time, probably from being copied, and their names contain no time. \`prune\` never removes them`,
-    `hint: to date a snapshot, import it again with --time, then delete the undated backup: etcd-warden import ${quote(first.file)} --time 2026-11-22T10:00:00Z`,
+    `hint: to date a snapshot, import it again with --time, then delete the undated backup: \`etcd-warden import ${quote(first.file)} --time 2026-11-22T10:00:00Z\``,
   ];
 }
 
