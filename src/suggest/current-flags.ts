@@ -13,7 +13,7 @@ import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.
 import { completeText } from './in-text.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
-const ETCD_CONNECTION_FLAGS = ['discover', ...ETCD_ACCESS_FLAGS, 'metrics-url', 'quota'];
+const ETCD_CONNECTION_FLAGS = ['discover', ...ETCD_ACCESS_FLAGS, 'key-prefix', 'metrics-url', 'quota'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */
 const STORE_CONNECTION_FLAGS = flagOptions('store').flatMap(({ name }) => (name.endsWith('-proxy') ? [] : [name]));
 const POD_RECOVERY_FLAGS = ['statefulset', 'context', 'image', 'base-image', 'credentials', 'owner'];
