@@ -14,7 +14,7 @@ export function configFlagsOf(config: KnownConfig, cluster: ClusterConfig): Flag
 
 export function configuredFlags({ file, clusters, stores }: KnownConfig, cluster: ClusterConfig, suggestion: Suggestion): string[] {
   if (file === undefined) return settingsAsFlags(stores, cluster, suggestion);
-  const fileUse = fileUseOf(file, cluster, suggestion);
+  const fileUse = fileUseOf(file, suggestion);
   if (fileUse === 'refused') return ['--cluster', cluster.name, ...settingsAsFlags(stores, cluster, suggestion)];
   const namesCluster = Object.keys(clusters).length > 1;
   return [...(fileUse === 'named' ? ['--config', file] : []), ...(namesCluster ? ['--cluster', cluster.name] : [])];

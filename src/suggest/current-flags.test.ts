@@ -116,20 +116,13 @@ describe.each(['/etc/etcd-warden/config.yaml', '/srv/warden.yaml'])('with the co
 
   test.each([
     ['etcd-warden copy --missing --to s3', `--config ${file}`],
+    ['etcd-warden backup --to /mnt', `--config ${file}`],
     ['etcd-warden backup --endpoints https://b:2379', `--config ${file}`],
     ['etcd-warden doctor --endpoints https://b:2379', '--cluster prod --from /backups --cacert /ca.crt'],
   ])('`%s` keeps the stores and certificates', (line, added) => {
     const completed = `${line} ${added}`;
     expect(inCommandAndDaemon(line)).toEqual([completed, completed]);
     expect(inCommandAndDaemon(completed)).toEqual([completed, completed]);
-  });
-
-  test('a backup of a cluster without stores keeps the connection', () => {
-    const completed = `etcd-warden backup --to /mnt --config ${file}`;
-    expect(inCommandAndDaemon('etcd-warden backup --to /mnt', configOf({ ...prod, backup: { stores: [] } }))).toEqual([
-      completed,
-      completed,
-    ]);
   });
 
   test('the endpoints of a backup are passed on only to a backup', () => {

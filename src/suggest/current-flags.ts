@@ -37,7 +37,7 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
   const { config } = current;
   const selected = selectedClusterOf(current);
   const flagsFor = missingFlagsFrom((suggestion) => {
-    const fileUse = fileUseOf(config.file, selected, suggestion);
+    const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'refused' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     return repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
   });
