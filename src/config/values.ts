@@ -9,6 +9,10 @@ export interface Secret {
   readonly origin: string;
   /** The path, if the user named a file. Not set for a systemd credential. */
   readonly file?: string | undefined;
+  /** The file or the credential, if a printed command may name it. */
+  readonly printablePath?: string | undefined;
+  /** The environment variable that holds the secret. */
+  readonly variable?: string | undefined;
   /** A warning, if this process can read the credential, but the running service has not received it. */
   readonly undelivered?: string | undefined;
   /** Set if another process can read the secret from the same file. */

@@ -2,8 +2,9 @@
 import { flagName } from '../config/options/option.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import { storeAddressOf } from '../config/store-locations.ts';
+import { FROM_ENVIRONMENT, secretsOf } from '../config/store-secrets.ts';
 import type { Config, StoreConfig } from '../config/types.ts';
-import { command } from '../util/quote.ts';
+import { command, optionalFlag } from '../util/quote.ts';
 
 /**
  * The options to repeat as flags. A proxy URL may contain a password, and usually comes from the environment. The
@@ -14,16 +15,36 @@ const REPEATED: ReadonlySet<string> = new Set(
 );
 
 export function storeFlags(stores: readonly StoreConfig[]): string[] {
-  // Stores of the same type share their flags.
-  const kinds = new Map(stores.map((store) => [store.type, store]));
-  return [...stores.flatMap((store) => ['--to', storeAddressOf(store)]), ...[...kinds.values()].flatMap(settingsOf)];
+  return [...stores.flatMap((store) => ['--to', storeAddressOf(store)]), ...oneOfEachType(stores).flatMap(settingsOf)];
 }
 
-/** In backticks, a command inherits the flags of this run, such as credentials. It must not inherit a file, which refuses other clusters. */
+/** Names the files of the credentials, which only this host has. */
+export function credentialFlags(stores: readonly StoreConfig[]): string[] {
+  const secrets = oneOfEachType(stores).flatMap(secretsOf);
+  return secrets.flatMap(({ flag, secret }) => optionalFlag(flag, secret.printablePath));
+}
+
+/** Stores of the same type share their flags. */
+function oneOfEachType(stores: readonly StoreConfig[]): StoreConfig[] {
+  return [...new Map(stores.map((store) => [store.type, store])).values()];
+}
+
+/** Returns the command that lists the backups of a cluster that the configuration does not have. */
 export function listCommandOf({ file, stores }: Pick<Config, 'file' | 'stores'>, storeName: string, cluster: string): string {
   const store = stores[storeName]!;
-  const line = command('etcd-warden', 'list', '--from', storeAddressOf(store), ...settingsOf(store), '--cluster', cluster);
-  return file === undefined ? `\`${line}\`` : line;
+  const args = ['etcd-warden', 'list', '--from', storeAddressOf(store), ...settingsOf(store), '--cluster', cluster];
+  // In backticks, the command inherits the flags of this run, such as its credentials.
+  if (file === undefined) return `\`${command(...args)}\``;
+  // It must not inherit the file, which refuses other clusters.
+  return command(...args, ...credentialFlags([store]), ...credentialPlaceholders(store));
+}
+
+/** No flag takes the text of a secret, so the operator must save one that has no file. The SDKs find their own environment variables. */
+function credentialPlaceholders(store: StoreConfig): string[] {
+  return secretsOf(store).flatMap(({ credential, flag, secret: { printablePath, variable } }) => {
+    const isFoundBySdk = variable !== undefined && variable === FROM_ENVIRONMENT[store.type][credential];
+    return printablePath !== undefined || isFoundBySdk ? [] : [flag, 'FILE'];
+  });
 }
 
 function settingsOf(store: StoreConfig): string[] {

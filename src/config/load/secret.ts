@@ -118,7 +118,8 @@ function find(request: SecretRequest, context: SecretContext): { secret: Secret;
   if (path !== undefined && (text === undefined || rank(byFile.origin) > rank(direct.origin))) {
     if (context.check) warnWhenReadable(path, byFile.path, context);
     const hiddenOrigin = mayBePastedSecret(byFile, context.files) ? `${byFile.path} (${HIDDEN_PATH_NOTE})` : undefined;
-    return { secret: { ...fileSecret(path, context.files, hiddenOrigin), file: path }, entry: byFile };
+    const secret = { ...fileSecret(path, context.files, hiddenOrigin), file: path };
+    return { secret: hiddenOrigin === undefined ? secret : { ...secret, printablePath: undefined }, entry: byFile };
   }
   if (text !== undefined) {
     const secret = reference(text, direct, context);
@@ -168,11 +169,13 @@ const PER_PROCESS_PATH = /^\/(?:proc\/|dev\/fd\/|dev\/stdin$)/;
 
 function fileSecret(path: string, files: FileAccess, credentialOrigin?: string): Secret {
   const origin = credentialOrigin ?? `file ${path}`;
+  const isShared = !PER_PROCESS_PATH.test(path);
   let cached: string | undefined;
   return {
     origin,
+    printablePath: isShared ? path : undefined,
     file: credentialOrigin === undefined ? path : undefined,
-    source: PER_PROCESS_PATH.test(path) ? undefined : { path },
+    source: isShared ? { path } : undefined,
     read() {
       if (cached !== undefined) return cached;
       let text: string;
@@ -270,7 +273,7 @@ function podCredentialSecret(name: string, path: string | undefined, files: File
 /** @param text the secret, if it is only part of the environment variable (`ETCDCTL_USER=root:secret`) */
 function environmentSecret(name: string, env: SecretContext['env'], text?: string): Secret {
   const origin = `environment ${name}`;
-  return { origin, read: () => text ?? env[name] ?? fail(origin, 'the environment variable is not set') };
+  return { origin, variable: name, read: () => text ?? env[name] ?? fail(origin, 'the environment variable is not set') };
 }
 
 function fail(origin: string, reason: string): never {
