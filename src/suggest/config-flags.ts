@@ -1,9 +1,12 @@
 /** Completes suggested commands from the configuration of a cluster. The daemon has no command line to repeat. */
+import { UNNAMED_CLUSTER } from '../config/load/load.ts';
+import { DEFAULT_KEY_PREFIX } from '../config/options/cluster.ts';
+import { actsOnFlag } from '../config/options/flag-scope.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { fileUseOf } from './file-use.ts';
-import { storeFlags } from './store-flags.ts';
+import { credentialFlags, storeFlags } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
 export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'>;
@@ -13,20 +16,30 @@ export function configFlagsOf(config: KnownConfig, cluster: ClusterConfig): Flag
 }
 
 export function configuredFlags({ file, clusters, stores }: KnownConfig, cluster: ClusterConfig, suggestion: Suggestion): string[] {
-  if (file === undefined) return settingsAsFlags(stores, cluster, suggestion);
   const fileUse = fileUseOf(file, suggestion);
-  if (fileUse === 'refused') return ['--cluster', cluster.name, ...settingsAsFlags(stores, cluster, suggestion)];
+  if (file === undefined || fileUse === 'refused') {
+    const isNamed = file !== undefined || cluster.name !== UNNAMED_CLUSTER;
+    return [...(isNamed ? ['--cluster', cluster.name] : []), ...settingsAsFlags(stores, cluster, suggestion)];
+  }
   const namesCluster = Object.keys(clusters).length > 1;
   return [...(fileUse === 'named' ? ['--config', file] : []), ...(namesCluster ? ['--cluster', cluster.name] : [])];
 }
 
-function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, { usesStores }: Suggestion): string[] {
-  const used = usesStores ? cluster.backup.stores.flatMap((name) => stores[name] ?? []) : [];
-  return [...storeFlags(used), ...accessFlags(cluster)];
+function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, { name, usesStores }: Suggestion): string[] {
+  const connection = actsOnFlag(name, 'endpoints') ? connectionFlags(cluster) : [];
+  if (!usesStores) return connection;
+  const used = cluster.backup.stores.flatMap((store) => stores[store] ?? []);
+  const identity = actsOnFlag(name, 'identity-file') ? cluster.encryption.identity : undefined;
+  return [
+    ...storeFlags(used),
+    ...credentialFlags(used),
+    ...optionalFlag('--identity-file', identity?.printablePath),
+    ...cluster.signing.trusted.flatMap((key) => ['--signing-trusted', key]),
+    ...connection,
+  ];
 }
 
-function accessFlags({ endpoints, tls, user, password }: ClusterConfig): string[] {
-  const passwordFile = password?.file;
+function connectionFlags({ endpoints, tls, user, password, keyPrefix }: ClusterConfig): string[] {
   return [
     '--endpoints',
     endpoints.join(','),
@@ -36,6 +49,7 @@ function accessFlags({ endpoints, tls, user, password }: ClusterConfig): string[
     ...optionalFlag('--tls-server-name', tls.serverName),
     ...(tls.insecureSkipVerify ? ['--insecure-skip-tls-verify'] : []),
     ...optionalFlag('--user', user),
-    ...optionalFlag('--password-file', passwordFile),
+    ...optionalFlag('--password-file', password?.printablePath),
+    ...(keyPrefix === DEFAULT_KEY_PREFIX ? [] : ['--key-prefix', keyPrefix]),
   ];
 }

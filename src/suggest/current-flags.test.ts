@@ -106,9 +106,17 @@ test('user and role commands run as root, because the current user may lack the 
 });
 
 describe.each(['/etc/etcd-warden/config.yaml', '/srv/warden.yaml'])('with the configuration file %s', (file) => {
-  const prod = { name: 'prod', endpoints: ['https://a:2379'], tls: { caFile: '/ca.crt' }, backup: { stores: ['disk'] } };
+  const prod = {
+    name: 'prod',
+    endpoints: ['https://a:2379'],
+    tls: { caFile: '/ca.crt' },
+    backup: { stores: ['disk'] },
+    keyPrefix: '/etcd-warden/',
+    encryption: {},
+    signing: { trusted: [] },
+  };
   const stores = { disk: { name: 'disk', type: 'local', path: '/backups' } };
-  const configOf = (cluster = prod) => ({ file, clusters: { prod: cluster }, stores }) as unknown as CurrentCommand['config'];
+  const configOf = () => ({ file, clusters: { prod }, stores }) as unknown as CurrentCommand['config'];
   const inCommandAndDaemon = (line: string, config = configOf()) =>
     [flagsOf({ ...FILELESS, options: {}, config }), configFlagsOf(config, config.clusters['prod']!)].map((flagsFor) =>
       completeCommand(line, flagsFor),

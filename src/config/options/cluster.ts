@@ -6,6 +6,8 @@ import { MAINTENANCE_OPTIONS } from './maintenance.ts';
 import { RESTORE_OPTIONS } from './restore.ts';
 import { SIGNING_OPTIONS } from './signing.ts';
 
+export const DEFAULT_KEY_PREFIX = '/etcd-warden/';
+
 /** Node.js timers are limited to 2^31 - 1 ms, which is 24.8 days. */
 const MAX_TIMER = '24d';
 
@@ -122,7 +124,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'keyPrefix',
     format: 'key-prefix',
-    default: '/etcd-warden/',
+    default: DEFAULT_KEY_PREFIX,
     doc: 'Prefix of the few keys that etcd-warden stores in etcd.',
     flag: 'key-prefix',
   },

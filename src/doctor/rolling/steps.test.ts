@@ -35,7 +35,7 @@ describe('a rolling change', () => {
     expect(checks).toHaveLength(3);
     expect(checks[0]).toEqual({
       title: 'continue only when all 3 members respond and there is a leader',
-      commands: ['etcd-warden status --cluster-only --endpoints http://127.0.0.1:2379'],
+      commands: ['etcd-warden status --cluster-only --cluster prod --endpoints http://127.0.0.1:2379'],
     });
   });
 
@@ -80,7 +80,7 @@ describe('a rolling change', () => {
   });
 
   test('needs only `member restart` on each member, the leader last, where that command works', () => {
-    const commands = ['etcd-warden member restart --set quota-backend-bytes=4294967296 --endpoints http://127.0.0.1:2379'];
+    const commands = ['etcd-warden member restart --set quota-backend-bytes=4294967296 --cluster prod --endpoints http://127.0.0.1:2379'];
     expect(steps({ on: 'systemd' })).toMatchObject(['m2', 'm3', 'm1'].map((name) => ({ where: expect.stringContaining(name), commands })));
     const [alone] = steps({ on: 'systemd', view: clusterViewOf([memberView(1n)]) });
     expect(alone).toMatchObject({ title: expect.stringContaining('accepts no writes'), commands: [expect.stringContaining(' --yes')] });

@@ -199,9 +199,9 @@ describe('steps', () => {
     const plain = 'etcd-warden backup --label before-upgrade';
     const reach = '--endpoints http://127.0.0.1:2379';
     expect(commandIn(undefined, ['bucket', 'nas'])).toBe(
-      `${plain} --to s3://etcd-backups/prod --to '/mnt/my backups' --s3-endpoint https://s3.example.org --s3-path-style true ${reach}`,
+      `${plain} --cluster prod --to s3://etcd-backups/prod --to '/mnt/my backups' --s3-endpoint https://s3.example.org --s3-path-style true ${reach}`,
     );
-    expect(commandIn(undefined, [])).toBe(`${plain} --to /var/backups/etcd ${reach}`);
+    expect(commandIn(undefined, [])).toBe(`${plain} --to /var/backups/etcd --cluster prod ${reach}`);
     expect(commandIn('/etc/etcd-warden/config.yaml', ['nas'])).toBe(plain);
   });
 
