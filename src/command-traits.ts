@@ -40,15 +40,16 @@ const hasAny = ({ flags }: Call, ...wanted: readonly string[]): boolean => wante
 
 const CONFIGURES = { etcd: 'required', stores: 'to', tasks: ['configure'], checksWholeConfig: true } as const;
 const MAINTAINS = { etcd: 'required', stores: 'unused', tasks: ['maintain'] } as const;
+const NEITHER = { etcd: 'unused', stores: 'unused', checksWholeConfig: true } as const;
 const STORES_ONLY = { etcd: 'unused', stores: 'from' } as const;
 
 const TRAITS = {
   init: CONFIGURES,
   run: { ...CONFIGURES, writesBackups: true },
   config: CONFIGURES,
-  notify: { ...STORES_ONLY, checksWholeConfig: true },
-  completion: { ...STORES_ONLY, checksWholeConfig: true },
-  healthcheck: { ...STORES_ONLY, checksWholeConfig: true },
+  notify: NEITHER,
+  completion: NEITHER,
+  healthcheck: NEITHER,
 
   status: { etcd: 'required', stores: 'from', tasks: ['assess'], skipsStoresWith: ['--cluster-only'] },
   // `--log` contacts nothing, but passes its connection flags on to the commands that it prints.

@@ -23,7 +23,7 @@ export function missingFlagsFrom(availableFor: (suggestion: Suggestion) => reado
     const suggestion = suggestionOf(args);
     if (suggestion === undefined || isSelfContained(suggestion.name, suggestion)) return [];
     const available = groupFlags(availableFor(suggestion));
-    const missing = available.filter(([flag]) => !hasFlag(suggestion, flag) && !isForOtherStores(suggestion, flag));
+    const missing = available.filter(([flag]) => !hasFlag(suggestion, flag) && isUseful(suggestion, flag));
     return withStoreDirection(suggestion.name, missing.flat());
   };
 }
@@ -69,9 +69,10 @@ function hasFlag({ flags, stores }: Suggestion, flag: string): boolean {
   return STORE_FLAGS.has(flag) ? stores.length > 0 : flags.has(flag);
 }
 
-/** A command refuses `--s3-region` without an S3 address. */
-function isForOtherStores({ stores }: Suggestion, flag: string): boolean {
+function isUseful({ stores, ...suggestion }: Suggestion, flag: string): boolean {
+  if (flag === '--cluster') return suggestion.usesEtcd || suggestion.usesStores;
+  // A command refuses `--s3-region` without an S3 address.
   const type = OBJECT_STORE_TYPES.find((each) => flag.startsWith(`--${each}-`));
-  if (type === undefined || stores.length === 0) return false;
-  return stores.every((address) => parseStoreAddress(address, '/').kind !== type);
+  if (type === undefined || stores.length === 0) return true;
+  return stores.some((address) => parseStoreAddress(address, '/').kind === type);
 }
