@@ -33,6 +33,7 @@ const UNIT_TIMEOUT_MS = 60_000;
 const PATIENT_POLL = { poll: { timeout: 20_000 } };
 const SEEDS = ['test/support/setup/seeds.ts'];
 const PROCESS_STATE = ['test/support/setup/process-state.ts'];
+const SUGGESTIONS = ['test/support/setup/suggestions.ts'];
 const PROGRAMS = ['test/support/setup/named-programs.ts'];
 /** With a large initial heap, V8 rarely collects garbage. GC helper threads would only take cores from other test files. */
 const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=256', '--single-threaded-gc'];
@@ -42,7 +43,7 @@ const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=
  */
 const MALLOC_TUNABLES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=268435456';
 const UNIT_OPTIONS = {
-  setupFiles: [...PROCESS_STATE, ...SEEDS],
+  setupFiles: [...PROCESS_STATE, ...SEEDS, ...SUGGESTIONS],
   // Test files share modules. The modules hold no state between tests, and reloading them for each file took a third
   // of the time.
   isolate: false,
@@ -85,7 +86,13 @@ export default defineConfig({
           name: 'integration',
           include: ['test/integration/**/*.test.ts', PROCESS_TESTS],
           globalSetup: 'test/support/setup/build-cli.ts',
-          setupFiles: ['test/support/setup/file-isolation.ts', ...PROCESS_STATE, ...PROGRAMS, 'test/support/setup/worker-heap.ts'],
+          setupFiles: [
+            'test/support/setup/file-isolation.ts',
+            ...PROCESS_STATE,
+            ...PROGRAMS,
+            ...SUGGESTIONS,
+            'test/support/setup/worker-heap.ts',
+          ],
           // As with unit tests, a short file spent most of its time reloading and recompiling the same modules.
           isolate: false,
           execArgv: LARGE_HEAP_FLAGS,

@@ -1,6 +1,7 @@
 /** Fails a test whose command prints a bare flag that it does not accept. The operator would add it, and get a usage error. */
 import { COMMANDS } from '../../src/cli/commands.ts';
 import { commandFlags } from '../../src/cli/help/flags.ts';
+import { printsReference } from './suggestions/printed.ts';
 
 type FlagTable = ReadonlyMap<string, ReadonlySet<string>>;
 
@@ -32,9 +33,8 @@ async function loadFlagTable(): Promise<FlagTable> {
  */
 export async function checkPrintedFlags(args: readonly string[], stdout: string, stderr: string): Promise<void> {
   const command = args.find((arg) => COMMANDS.some(({ name }) => name === arg));
-  const printsReference = args.some((arg) => ['--help', '-h', 'help', 'completion', 'docs'].includes(arg));
   const text = `${args.includes('--json') ? jsonErrorOf(stdout) : stdout}\n${stderr}`;
-  if (command === undefined || printsReference || !text.includes('--')) return;
+  if (command === undefined || printsReference(args) || !text.includes('--')) return;
 
   const accepted = await (table ??= loadFlagTable());
   const anyAccepts = (names: readonly string[], flag: string): boolean => names.some((name) => accepted.get(name)?.has(flag));

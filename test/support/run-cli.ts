@@ -2,8 +2,9 @@ import type { CliEnvironment } from '../../src/cli/lifecycle/request.ts';
 import type { Output } from '../../src/cli/output/terminal.ts';
 import { runCli as runUnchecked } from '../../src/cli/run.ts';
 import { checkPrintedFlags } from './printed-flags.ts';
+import { collectSuggestions } from './suggestions/printed.ts';
 
-/** Runs a command line in this process, and checks the flags that it prints. */
+/** Runs a command line in this process, and checks the flags and the commands that it prints. */
 export async function runCli(args: readonly string[], environment: CliEnvironment): Promise<number> {
   const stdout: string[] = [];
   const stderr: string[] = [];
@@ -19,6 +20,7 @@ export async function runCli(args: readonly string[], environment: CliEnvironmen
     },
   };
   const code = await runUnchecked(args, { ...environment, output });
+  collectSuggestions(args, stdout.join('\n'), stderr.join('\n'));
   await checkPrintedFlags(args, stdout.join('\n'), stderr.join('\n'));
   return code;
 }

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { freePorts, until } from './processes.ts';
+import { collectSuggestions } from './suggestions/printed.ts';
 import { guardProcess, removeDirectory, stateDirectory, temporaryDirectory } from './watchdog.ts';
 
 /** How long a daemon may take to exit after SIGTERM. */
@@ -87,6 +88,7 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
     const out = text(stdout);
     // Another executable may be an earlier release, and benchmarks do not load the commands.
     const isTestedBuild = executable === BUILT_CLI && options.program === undefined;
+    if (isTestedBuild) collectSuggestions(args, out, text(stderr));
     if (isTestedBuild) await (await import('./printed-flags.ts')).checkPrintedFlags(args, out, text(stderr));
     return {
       code,
