@@ -1,4 +1,4 @@
-import type { CommandName } from '../command-traits.ts';
+import type { CommandName } from '../config/command-traits.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { JobContext } from '../context.ts';
 import type { Flags, ParsedFlags } from './options.ts';
@@ -6,7 +6,7 @@ import type { Output } from './output/terminal.ts';
 import type { Text } from './output/text.ts';
 
 export interface CommandEntry {
-  /** Each name has a row in `command-traits.ts`. */
+  /** Each name has a row in `config/command-traits.ts`. */
   readonly name: CommandName;
   /** Positional arguments in commander's notation: `<id> [key]`. */
   readonly arguments?: string;

@@ -13,7 +13,7 @@ import { ERRORS } from '../errors.ts';
 import { EXIT_CODES } from './help/text.ts';
 import { buildProgram } from './program.ts';
 import { COMMANDS } from './commands.ts';
-import { commandsWhere, hasTask, requirementsOf } from '../command-traits.ts';
+import { commandsWhere, hasTask, requirementsOf } from '../config/command-traits.ts';
 
 const ROOT = new URL('../../', import.meta.url);
 

@@ -2,7 +2,7 @@
  * Suggested commands must work as printed: they must reach the same cluster and stores as the current command. Static
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
-import { traitsOf } from '../command-traits.ts';
+import { traitsOf } from '../config/command-traits.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
 import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';

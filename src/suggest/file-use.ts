@@ -1,5 +1,5 @@
 /** Decides how a suggested command gets the configuration file. */
-import { traitsOf } from '../command-traits.ts';
+import { traitsOf } from '../config/command-traits.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import type { Suggestion } from './suggestion.ts';
 

@@ -1,5 +1,5 @@
 /** Decides which of the available flags a suggested command lacks. */
-import { type Call, type CommandName, isCommandName, isSelfContained, traitsOf, usesEtcd, usesStores } from '../command-traits.ts';
+import { type Call, type CommandName, isCommandName, isSelfContained, traitsOf, usesEtcd, usesStores } from '../config/command-traits.ts';
 import { parseStoreAddress } from '../config/formats/store-address.ts';
 import { OBJECT_STORE_TYPES } from '../config/options/store.ts';
 import type { FlagsFor } from './complete.ts';

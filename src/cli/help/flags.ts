@@ -1,6 +1,6 @@
 /** Lists the flags that a command accepts, and under which heading its help shows them. */
 import { Option } from 'commander';
-import { hasTask, requirementsOf, traitsOf } from '../../command-traits.ts';
+import { hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
 import { flagOptions } from '../../config/options/flags.ts';
 import type { NamedCommand } from '../command.ts';
 import { ETCD_FLAGS, SHORT_FLAGS } from '../flags.ts';

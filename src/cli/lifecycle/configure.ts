@@ -1,5 +1,5 @@
 /** Loads the configuration of a command, and falls back to the etcd of this host. */
-import { hasTask, requirementsOf, traitsOf } from '../../command-traits.ts';
+import { hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';

@@ -1,5 +1,5 @@
 /** Warns about flags that a command accepts, but does not act on. */
-import type { CommandName } from '../../command-traits.ts';
+import type { CommandName } from '../../config/command-traits.ts';
 import { type Flags, givenNames } from '../../config/load/given-values.ts';
 import { plural } from '../../util/plural.ts';
 import { actsOnFlag, SCOPED_OPTIONS } from '../../config/options/flag-scope.ts';

@@ -1,5 +1,5 @@
 /** Reports the progress and the outcome of a command: on the terminal, as JSON, or in the daemon's log. */
-import { requirementsOf } from '../../command-traits.ts';
+import { requirementsOf } from '../../config/command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { Suggestions } from '../../suggest/current-flags.ts';
 import { asError, ERRORS } from '../../errors.ts';

@@ -2,7 +2,7 @@
  * Every command accepts every configuration flag, but acts on only some. This table says which, so that a flag without
  * effect gets a warning. Settings in the file and the environment get none, because all commands share them.
  */
-import { type CommandName, commandsWhere, hasTask, type Task, traitsOf } from '../../command-traits.ts';
+import { type CommandName, commandsWhere, hasTask, type Task, traitsOf } from '../command-traits.ts';
 import { flagName, type Option } from './option.ts';
 import { OPTIONS } from './table.ts';
 

@@ -7,7 +7,7 @@ import { CommanderError } from 'commander';
 import { loadInputOf } from '../../../src/cli/lifecycle/configure.ts';
 import { ignoredFlagWarningsOf } from '../../../src/cli/lifecycle/ignored-flags.ts';
 import type { CommandRequest } from '../../../src/cli/lifecycle/request.ts';
-import { type Call, isCommandName, isSelfContained, usesEtcd, usesStores } from '../../../src/command-traits.ts';
+import { type Call, isCommandName, isSelfContained, usesEtcd, usesStores } from '../../../src/config/command-traits.ts';
 import { loadConfig, type LoadedConfig } from '../../../src/config/load/load.ts';
 import { actsOnFlag } from '../../../src/config/options/flag-scope.ts';
 import { type FlagOption, flagOptions } from '../../../src/config/options/flags.ts';
