@@ -71,7 +71,6 @@ const PLAIN_FILES = new Set([
   'format/succession-graph.ts',
   'restore/candidates/rank.ts',
   'restore/candidates/types.ts',
-  'restore/plan/shell.ts',
 ]);
 /** Matches the source and data files of this project. */
 const PROJECT_FILE = /\.(?:ts|json)$/;

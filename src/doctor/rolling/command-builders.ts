@@ -2,7 +2,8 @@
 import type { Member } from '../../etcd/types.ts';
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { command, hostOf } from '../../restore/plan/shell.ts';
+import { hostOf } from '../../util/net/host.ts';
+import { command } from '../../util/quote.ts';
 import { memberLocation } from '../../step.ts';
 import { completeCommand } from '../../suggest/complete.ts';
 import type { CheckContext } from '../types.ts';

@@ -3,7 +3,6 @@ import type { Command } from '../../step.ts';
 import { quote } from '../../util/quote.ts';
 import { runBy } from '../../util/script.ts';
 
-export { hostOf } from '../../util/net/host.ts';
 export { command } from '../../util/quote.ts';
 
 /** Builds a command that runs a script on another host. The arguments in the script must already be quoted. */
