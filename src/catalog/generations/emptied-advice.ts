@@ -11,6 +11,8 @@ export interface EmptiedCluster {
   readonly lastGoodId: string;
   /** A cluster that has kept its revisions may have been restored, and have lost only keys whose leases expired since. */
   readonly mayBeExpiredLeases: boolean;
+  /** What an operator had restored before the cluster started empty. `args` name it for `recover` and `restore`. */
+  readonly restoredPoint?: { readonly backupId: string; readonly args: readonly string[] } | undefined;
 }
 
 export const EXPIRED_KEYS = 'keys whose leases have expired, such as Kubernetes Events after a restore';

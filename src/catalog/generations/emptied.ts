@@ -93,6 +93,15 @@ export function emptiedClusterOf({ cluster, emptied, lastWithData }: DataLoss): 
   return { cluster, emptiedId: emptied.id, lastGoodId: lastWithData.id, mayBeExpiredLeases };
 }
 
+/** @returns undefined unless the cluster started without the data of a restore from the last good backup */
+export function restoredPointOf(facts: readonly GenerationFact[], { emptied, lastWithData }: DataLoss): EmptiedCluster['restoredPoint'] {
+  const { id: backupId, manifest } = lastWithData;
+  const restored = restoredDataOf(facts, emptied.manifest.clusterId).at(-1);
+  if (!hasLostRestoredData(emptied.manifest) || restored?.sourceId !== backupId) return undefined;
+  const revision = String(restored.sourceRevision);
+  return { backupId, args: revision === manifest.revision ? [backupId] : [backupId, '--revision', revision] };
+}
+
 export function describeDataLoss({ emptied, lastWithData }: DataLoss): string {
   const keys = `backup ${describeKeys(emptied)}, but the earlier backup ${describeKeys(lastWithData)}`;
   return hasLostRestoredData(emptied.manifest) ? `the cluster started without the restored data, and ${keys}` : keys;

@@ -46,7 +46,8 @@ export const leftBehindSteps: Adviser = ({ subject = 'BACKUP_ID', newerData, bac
 /** @param newerData the way back with its change log, if the cluster is known to lack it */
 function emptiedSteps(emptied: EmptiedCluster, newerData: WayBack | undefined, facts: AdviceFacts): Step[] {
   const { diff, backup, accept } = emptiedCommandsOf(emptied);
-  const wayBack = newerData ?? { backupId: emptied.lastGoodId, args: [emptied.lastGoodId] };
+  // Newer data may have the mistake that the restore was meant to undo.
+  const wayBack = emptied.restoredPoint ?? newerData ?? { backupId: emptied.lastGoodId, args: [emptied.lastGoodId] };
   const compareStep: Step = {
     title: 'see which keys are missing',
     commands: [diff],

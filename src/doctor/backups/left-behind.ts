@@ -1,7 +1,7 @@
 /** Finds writes that the stores have and the running cluster lacks, as after a rollback of all its VMs. */
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { isAnnounced } from '../../catalog/generations/announcements.ts';
-import { isEmptyAfterData, newestDataLossOf } from '../../catalog/generations/emptied.ts';
+import { emptiedClusterOf, isEmptyAfterData, newestDataLossOf, restoredPointOf } from '../../catalog/generations/emptied.ts';
 import { describeHosts } from '../../catalog/generations/hosts.ts';
 import { emptiedMismatchOf } from '../../catalog/generations/mismatch.ts';
 import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.ts';
@@ -99,7 +99,8 @@ function adviceFactsOf(backup: Backup, { catalog, segments }: StoredData, view: 
 
   const loss = newestDataLossOf(catalog);
   if (loss !== undefined) {
-    const { remedy, emptied } = emptiedMismatchOf(loss);
+    const { remedy } = emptiedMismatchOf(loss);
+    const emptied = { ...emptiedClusterOf(loss), restoredPoint: restoredPointOf(catalog.facts, loss) };
     return { newerData, remedy: `${remedy}.`, emptied };
   }
   if (isEmptied) return { remedy: EMPTIED_BACKUP_REMEDY };

@@ -81,6 +81,13 @@ test("an empty start is noticed after etcd-warden's own writes have passed the r
   expect((await list()).backups.at(-1)?.emptiedAfter).toBeUndefined();
 });
 
+test('the next step after a lost restore leads to the restored revision, and not to the writes that the restore had undone', async () => {
+  const { dataDir, good, target, own } = await restoreAfter((etcd) => etcd.fill(30), ['--revision', '20']);
+  const empty = await own(startEmptyLike('3.6', dataDir));
+  expect((await runInProcess(['backup', ...target(empty)])).stdout).toContain('RESTORED DATA IS GONE');
+  expect((await runInProcess(['status', ...target(empty)])).stdout).toMatch(new RegExp(`(restore|recover) ${good} --revision 20 `));
+});
+
 interface CorrectRestore {
   readonly name: string;
   readonly flags?: readonly string[];
