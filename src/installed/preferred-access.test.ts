@@ -36,7 +36,7 @@ test.each<[string, string | undefined, string, Flags, Environment]>([
   ['has no endpoint for Google', 'another endpoint', 'type: gs, bucket: backups', { from: ['gs://backups'], gsEndpoint: SERVER }, {}],
   ['has another Azure account', 'another endpoint', `${AZURE}, account: second`, TO_AZURE, {}],
   ['has the same Azure account', undefined, `${AZURE}, account: first`, TO_AZURE, {}],
-  ['names other keys than the exported ones', 'other keys', withKeys('/revoked'), PRINTED, EXPORTED],
+  ['names other keys than the exported ones', '`unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`', withKeys('/revoked'), PRINTED, EXPORTED],
   ['names other keys than the flags', 'other keys', withKeys('/revoked'), keyFlags('/good'), {}],
   ['names the exported keys', undefined, withKeys('/good'), PRINTED, EXPORTED],
   ['names a profile with other keys than the exported ones', 'other keys', withProfile('revoked'), PRINTED, EXPORTED],

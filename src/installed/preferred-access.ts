@@ -9,6 +9,7 @@ import { storeAddressOf } from '../config/store-locations.ts';
 import { FROM_ENVIRONMENT, secretsOf } from '../config/store-secrets.ts';
 import type { StoreConfig } from '../config/types.ts';
 import { orUndefined } from '../util/fallback.ts';
+import { command } from '../util/quote.ts';
 
 export async function choosePreference(input: LoadInput): Promise<Preference> {
   const preference = readPreference(input);
@@ -32,7 +33,12 @@ async function findDifference(own: StoreConfig, printed: StoreConfig, input: Loa
   const given = await readGivenKeys(printed, input);
   const configured = await readConfiguredKeys(own, env);
   const namesOtherKeys = given.length > 0 && configured.some((key) => key === undefined || !given.includes(key));
-  return namesOtherKeys ? `it names other keys for ${storeAddressOf(own)}` : undefined;
+  if (!namesOtherKeys) return undefined;
+  const difference = `it names other keys for ${storeAddressOf(own)}`;
+  // The shell may have keys that have nothing to do with the plan.
+  const exported = Object.values(FROM_ENVIRONMENT[printed.type]).filter((variable) => env[variable]);
+  const usesExportedKeys = (await readConfiguredKeys(printed, env)).length === 0;
+  return usesExportedKeys ? `${difference} than the exported ones. To use the file, run \`${command('unset', ...exported)}\`` : difference;
 }
 
 /** @returns an empty string for the provider's own endpoint, and undefined if the settings are incomplete */
