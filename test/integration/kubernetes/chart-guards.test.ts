@@ -103,6 +103,10 @@ describe('the notes', () => {
     expect(await readNotes({ ...settings, ...followed })).not.toMatch(/WARNING|--set/);
   });
 
+  test.each(variants<unknown>(['off'], [false]))('do not announce compaction with maintenance.compaction=%j', async (compaction) => {
+    expect(await readNotes({ mode: 'deployment', 'clusterDefaults.maintenance.compaction': compaction })).not.toMatch(/compact/i);
+  });
+
   test.each(
     variants<Values>(
       [{ mode: 'deployment' }],

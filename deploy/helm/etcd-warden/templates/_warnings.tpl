@@ -46,8 +46,9 @@
 {{- if and $isApplied $hasRules (not (hasKey $retention "keepWithin")) (not (include "etcd-warden.backupsOff" $cluster)) }}true{{ end -}}
 {{- end -}}
 
-{{- /* Takes the options of a cluster. Is not empty if a daemon maintains it, although the Jobs of the same values would not. */ -}}
-{{- define "etcd-warden.onlyDaemonMaintains" -}}
+{{- /* Takes the options of a cluster. Is not empty if a daemon may compact it, although the Jobs of the same values would not. */ -}}
+{{- define "etcd-warden.onlyDaemonCompacts" -}}
 {{- $maintenance := .maintenance | default dict -}}
-{{- if not (or (hasKey $maintenance "enabled") (include "etcd-warden.wantsMaintenance" .)) }}true{{ end -}}
+{{- $isCompactionOff := and (hasKey $maintenance "compaction") (not (include "etcd-warden.isOn" $maintenance.compaction)) -}}
+{{- if not (or $isCompactionOff (hasKey $maintenance "enabled") (include "etcd-warden.wantsMaintenance" .)) }}true{{ end -}}
 {{- end -}}
