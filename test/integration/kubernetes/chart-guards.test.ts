@@ -103,6 +103,10 @@ describe('the notes', () => {
     expect(await readNotes({ ...settings, ...followed })).not.toMatch(/WARNING|--set/);
   });
 
+  test('compare own keep rules with the defaults, because the rules of an earlier revision are unknown', async () => {
+    expect(await readNotes({ 'clusterDefaults.retention.keepLast': 3 })).toMatch(/pruned sooner\s+than with the default rules/);
+  });
+
   test.each(variants<unknown>(['off'], [false]))('do not announce compaction with maintenance.compaction=%j', async (compaction) => {
     expect(await readNotes({ mode: 'deployment', 'clusterDefaults.maintenance.compaction': compaction })).not.toMatch(/compact/i);
   });
