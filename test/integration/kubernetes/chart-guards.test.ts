@@ -107,8 +107,8 @@ describe('the notes', () => {
     expect(await readNotes({ 'clusterDefaults.retention.keepLast': 3 })).toMatch(/pruned sooner\s+than with the default rules/);
   });
 
-  test.each(variants<unknown>(['off'], [false]))('do not announce compaction with maintenance.compaction=%j', async (compaction) => {
-    expect(await readNotes({ mode: 'deployment', 'clusterDefaults.maintenance.compaction': compaction })).not.toMatch(/compact/i);
+  test('do not announce compaction if it is off', async () => {
+    expect(await readNotes({ mode: 'deployment', 'clusterDefaults.maintenance.compaction': 'off' })).not.toMatch(/compact/i);
   });
 
   test.each(

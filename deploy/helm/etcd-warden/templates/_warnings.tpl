@@ -49,6 +49,6 @@
 {{- /* Takes the options of a cluster. Is not empty if a daemon may compact it, although the Jobs of the same values would not. */ -}}
 {{- define "etcd-warden.onlyDaemonCompacts" -}}
 {{- $maintenance := .maintenance | default dict -}}
-{{- $isCompactionOff := and (hasKey $maintenance "compaction") (not (include "etcd-warden.isOn" $maintenance.compaction)) -}}
+{{- $isCompactionOff := eq (toString $maintenance.compaction) "off" -}}
 {{- if not (or $isCompactionOff (hasKey $maintenance "enabled") (include "etcd-warden.wantsMaintenance" .)) }}true{{ end -}}
 {{- end -}}
