@@ -1,4 +1,5 @@
 /** Completes suggested commands from the configuration of a cluster. The daemon has no command line to repeat. */
+import { type CommandName, traitsOf } from '../config/command-traits.ts';
 import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { DEFAULT_KEY_PREFIX } from '../config/options/cluster.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
@@ -36,6 +37,16 @@ function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, { nam
     ...optionalFlag('--identity-file', identity?.printablePath),
     ...cluster.signing.trusted.flatMap((key) => ['--signing-trusted', key]),
     ...connection,
+    ...protectionFlags(cluster, name),
+  ];
+}
+
+/** Without these flags, a suggested backup would be stored in plaintext, and unsigned. */
+export function protectionFlags(cluster: ClusterConfig, name: CommandName): string[] {
+  if (traitsOf(name).writesBackups !== true) return [];
+  return [
+    ...cluster.encryption.recipients.flatMap((key) => ['--recipients', key]),
+    ...optionalFlag('--signing-key-file', cluster.signing.key?.printablePath),
   ];
 }
 

@@ -7,7 +7,7 @@ import { actsOnFlag } from '../config/options/flag-scope.ts';
 import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { FlagsFor } from './complete.ts';
-import { configuredFlags, type KnownConfig } from './config-flags.ts';
+import { configuredFlags, type KnownConfig, protectionFlags } from './config-flags.ts';
 import { type FileUse, fileUseOf } from './file-use.ts';
 import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
 import { completeText } from './in-text.ts';
@@ -39,7 +39,9 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
   const flagsFor = missingFlagsFrom((suggestion) => {
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'refused' && selected !== undefined) return configuredFlags(config, selected, suggestion);
-    return repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
+    const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
+    const protection = fileUse === 'none' && selected !== undefined ? protectionFlags(selected, suggestion.name) : [];
+    return [...repeated, ...protection];
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
 }

@@ -7,7 +7,7 @@ import { CommanderError } from 'commander';
 import { loadInputOf } from '../../../src/cli/lifecycle/configure.ts';
 import { ignoredFlagWarningsOf } from '../../../src/cli/lifecycle/ignored-flags.ts';
 import type { CommandRequest } from '../../../src/cli/lifecycle/request.ts';
-import { type Call, isCommandName, isSelfContained, usesEtcd, usesStores } from '../../../src/config/command-traits.ts';
+import { type Call, isCommandName, isSelfContained, traitsOf, usesEtcd, usesStores } from '../../../src/config/command-traits.ts';
 import { loadConfig, type LoadedConfig } from '../../../src/config/load/load.ts';
 import { actsOnFlag } from '../../../src/config/options/flag-scope.ts';
 import { type FlagOption, flagOptions } from '../../../src/config/options/flags.ts';
@@ -114,6 +114,7 @@ function reachOf({ config, selected }: LoadedConfig, { definition: { name } }: C
     ...(needsEtcd && { tls: cluster.tls, user: cluster.user, password: cluster.password?.read(), keyPrefix: cluster.keyPrefix }),
     ...(needsStores && { trusted: cluster.signing.trusted }),
     ...(needsStores && actsOnFlag(name, 'identity-file') && { identity: cluster.encryption.identity?.origin }),
+    ...(traitsOf(name).writesBackups && { recipients: cluster.encryption.recipients, signingKey: cluster.signing.key?.origin }),
     ...(needsStores && !namesStores && { stores: stores.map(accessOf) }),
   };
 }

@@ -1,4 +1,5 @@
 /** Three ways to configure the same cluster and stores, on hosts whose files exist only in memory. */
+import { generateKeyPairSync } from 'node:crypto';
 import { DEFAULT_FILE } from '../../../src/config/load/default-file.ts';
 import type { FileAccess } from '../../../src/config/load/file-access.ts';
 
@@ -10,7 +11,11 @@ export interface Installation {
 }
 
 export const CLUSTER = 'prod';
-const TRUSTED = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB';
+const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p';
+const KEYS = generateKeyPairSync('ed25519');
+const SIGNING_KEY = KEYS.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+const PUBLIC_KEY = KEYS.publicKey.export({ type: 'spki', format: 'pem' }).toString();
+const TRUSTED = '/keys/trusted';
 
 const CONFIG = `
 stores:
@@ -24,8 +29,8 @@ clusters:
     user: ops
     passwordFile: /keys/password
     keyPrefix: /ops/
-    encryption: {identityFile: /keys/identity}
-    signing: {trusted: ["${TRUSTED}"]}
+    encryption: {identityFile: /keys/identity, recipients: [${RECIPIENT}]}
+    signing: {trusted: ["${TRUSTED}"], keyFile: /keys/signing}
   test: {endpoints: ["http://10.0.1.1:2379"], backup: {stores: [disk]}}
 `;
 
@@ -45,7 +50,9 @@ const FLAGS = Object.entries({
   'password-file': '/keys/password',
   'key-prefix': '/ops/',
   'identity-file': '/keys/identity',
+  recipients: RECIPIENT,
   'signing-trusted': TRUSTED,
+  'signing-key-file': '/keys/signing',
   's3-endpoint': 'https://s3.example',
   's3-region': 'eu-1',
   's3-access-key-id-file': '/keys/id',
@@ -73,6 +80,8 @@ function filesWith(configs: Readonly<Record<string, string>>): FileAccess {
       '/keys/ca.crt': '-----BEGIN CERTIFICATE-----',
       '/keys/password': 'password',
       '/keys/identity': 'AGE-SECRET-KEY-1EGTZVFFV20835NWYV6270LXYVK2VKNX2MMDKWYKLMGR48UAWX40Q2P2LM0',
+      '/keys/signing': SIGNING_KEY,
+      [TRUSTED]: PUBLIC_KEY,
       '/keys/id': 'id',
       [S3_CREDENTIAL]: 'secret',
     }),
