@@ -40,8 +40,6 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   createsStores?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The paths that this invocation writes, besides those of the configuration. */
   outputs?(args: readonly string[], options: ParsedFlags<Own>): OutputPaths;
-  /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
-  readonly watchedPrefixes?: true;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly hasSideEffects?: true;
   /** The loss of the terminal stops the command gracefully, as Ctrl-C does. */

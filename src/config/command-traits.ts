@@ -18,7 +18,7 @@ export interface CommandTraits {
   /**
    * * `required`: its work is on etcd.
    * * `consulted`: it works on the stores, and also queries etcd, for example for the owner of the backups.
-   * * `on-request`: it queries etcd only if its command line asks for that.
+   * * `on-request`: it acts on connection flags, but a suggestion inherits them only if `requestsEtcd` says so.
    */
   readonly etcd: 'required' | 'consulted' | 'on-request' | 'unused';
   /** The flag with which its help names a store. Only with `from-and-to` do the two flags differ. */
@@ -27,9 +27,11 @@ export interface CommandTraits {
   readonly writesBackups?: true;
   /** `--endpoints` overrides the file that `--config` names. Other commands refuse that flag beside a file. */
   readonly takesEndpointsWithFile?: true;
+  /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
+  readonly takesClusterPrefix?: true;
   /** The files and secrets of all sections must exist, also those of the daemon. */
   readonly checksWholeConfig?: true;
-  /** Whether the arguments make an `on-request` command query etcd. */
+  /** Whether the arguments make an `on-request` command need etcd. */
   readonly requestsEtcd?: (call: Call) => boolean;
   readonly skipsStoresWith?: readonly string[];
   /** With one of these flags, the command finds the cluster without the configuration of this host. */
@@ -51,7 +53,7 @@ const TRAITS = {
   completion: NEITHER,
   healthcheck: NEITHER,
 
-  status: { etcd: 'required', stores: 'from', tasks: ['assess'], skipsStoresWith: ['--cluster-only'] },
+  status: { etcd: 'required', stores: 'from', tasks: ['assess'], skipsStoresWith: ['--cluster-only'], takesClusterPrefix: true },
   // `--log` contacts nothing, but passes its connection flags on to the commands that it prints.
   doctor: { etcd: 'required', stores: 'from', tasks: ['assess'], skipsStoresWith: ['--log'] },
 
@@ -64,20 +66,21 @@ const TRAITS = {
   backup: { etcd: 'required', stores: 'to', tasks: ['back-up'], writesBackups: true, takesEndpointsWithFile: true },
   import: { etcd: 'unused', stores: 'to', tasks: ['decrypt'], writesBackups: true },
   list: { ...STORES_ONLY, tasks: ['retain'], selfContainedWith: ['--statefulset'] },
-  show: { ...STORES_ONLY, tasks: ['retain'] },
-  verify: { ...STORES_ONLY, tasks: ['decrypt', 'encrypt'] },
-  drill: { ...STORES_ONLY, tasks: ['decrypt'] },
+  show: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },
+  verify: { ...STORES_ONLY, tasks: ['decrypt', 'encrypt'], takesClusterPrefix: true },
+  drill: { ...STORES_ONLY, tasks: ['decrypt'], takesClusterPrefix: true },
   prune: { etcd: 'consulted', stores: 'from', tasks: ['retain'] },
   copy: { etcd: 'on-request', stores: 'from-and-to', tasks: ['retain', 'encrypt'] },
-  delete: { ...STORES_ONLY, tasks: ['retain'] },
-  hold: STORES_ONLY,
-  release: STORES_ONLY,
+  delete: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },
+  hold: { ...STORES_ONLY, takesClusterPrefix: true },
+  release: { ...STORES_ONLY, takesClusterPrefix: true },
   sign: STORES_ONLY,
   dismiss: STORES_ONLY,
   'accept-store': { ...STORES_ONLY, checksWholeConfig: true },
   'accept-cluster': {
     etcd: 'on-request',
     stores: 'from',
+    takesClusterPrefix: true,
     // Without these flags, an acceptance is often for another cluster than the one at the current endpoints.
     requestsEtcd: (call) => hasAny(call, '--cluster-id', '--voters', '--reason'),
   },

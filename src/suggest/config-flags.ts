@@ -18,7 +18,7 @@ export function configFlagsOf(config: KnownConfig, cluster: ClusterConfig): Flag
 
 export function configuredFlags({ file, clusters, stores }: KnownConfig, cluster: ClusterConfig, suggestion: Suggestion): string[] {
   const fileUse = fileUseOf(file, suggestion);
-  if (file === undefined || fileUse === 'refused') {
+  if (file === undefined || fileUse === 'as-flags') {
     const isNamed = file !== undefined || cluster.name !== UNNAMED_CLUSTER;
     return [...(isNamed ? ['--cluster', cluster.name] : []), ...settingsAsFlags(stores, cluster, suggestion)];
   }

@@ -38,7 +38,7 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
   const selected = selectedClusterOf(current);
   const flagsFor = missingFlagsFrom((suggestion) => {
     const fileUse = fileUseOf(config.file, suggestion);
-    if (fileUse === 'refused' && selected !== undefined) return configuredFlags(config, selected, suggestion);
+    if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
     const protection = fileUse === 'none' && selected !== undefined ? protectionFlags(selected, suggestion.name) : [];
     return [...repeated, ...protection];

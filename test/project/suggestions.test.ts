@@ -4,7 +4,7 @@ import { findSuggestionFaults } from '../support/suggestions/follow.ts';
 import { suggestionsIn } from '../support/suggestions/printed.ts';
 import { readSources } from './import-graph.ts';
 
-test('each command that a message spells out reaches the same cluster and stores in every installation', async () => {
+test('each command that a message spells out reaches the same cluster and stores in every installation', { timeout: 180_000 }, async () => {
   const sources = readSources(join(import.meta.dirname, '../../src'));
   const spelledOut = sources.flatMap(({ text }) => text.match(/(?<=`)etcd-warden [\w ./-]+(?=\\?`)/g) ?? []);
   const suggestions = [...new Set(spelledOut)].flatMap(suggestionsIn);

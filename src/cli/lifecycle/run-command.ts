@@ -1,4 +1,5 @@
 /** Runs one command: loads its configuration, calls it, and reports its outcome. */
+import { traitsOf } from '../../config/command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
 import type { Invocation, NamedCommand } from '../command.ts';
@@ -28,7 +29,7 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
     await onLoggedFailure(error);
     return logInvalidConfig(error);
   }
-  if (definition.watchedPrefixes !== true) refusePrefix(definition, config.loaded);
+  if (traitsOf(definition.name).takesClusterPrefix !== true) refusePrefix(definition, config.loaded);
 
   const reporter = await Reporter.open(request, config);
   reporter.reportConfigNotes();

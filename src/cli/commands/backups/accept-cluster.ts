@@ -22,7 +22,6 @@ export const definition = defineCommand({
   ],
   findsLocalEtcd: () => true,
   hasSideEffects: true,
-  watchedPrefixes: true,
   run: async (invocation) => {
     const { loaded } = invocation;
     const [voters, chosen] = [invocation.options.voters, invocation.options.clusterId];

@@ -11,7 +11,6 @@ export const definition = defineCommand({
     ['--dry-run', 'show which backup would be deleted, and from which stores'],
   ],
   hasSideEffects: true,
-  watchedPrefixes: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog, settings }) => {
       const from = storesNamed(invocation, stores);

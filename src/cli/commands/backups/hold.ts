@@ -11,7 +11,6 @@ export const definition = defineCommand({
   examples: [['etcd-warden hold latest --reason "before upgrade to 3.6"', '`list` shows the reason']],
   options: [['--reason <text>', 'why the backup must be kept']],
   hasSideEffects: true,
-  watchedPrefixes: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog }) => {
       const { holdBackup } = await import('../../../catalog/removal/hold.ts');

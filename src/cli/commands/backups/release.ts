@@ -14,7 +14,6 @@ export const definition = defineCommand({
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden release 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
   hasSideEffects: true,
-  watchedPrefixes: true,
   run: async (invocation) =>
     withCatalog(invocation, async ({ stores, catalog }) => {
       const { releaseBackup } = await import('../../../catalog/facts.ts');

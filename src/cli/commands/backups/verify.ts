@@ -47,7 +47,6 @@ export const definition = defineCommand({
   options: FLAGS,
   shows: ['identity-file'],
   hasSideEffects: true,
-  watchedPrefixes: true,
   async run(invocation) {
     const { options } = invocation;
     const [reference] = invocation.arguments;

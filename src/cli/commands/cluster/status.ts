@@ -14,6 +14,5 @@ export const definition = defineCommand({
     ['etcd-warden status --endpoints 127.0.0.1:2379 --cluster-only', 'show only the cluster'],
   ],
   options: STATUS_FLAGS,
-  watchedPrefixes: true,
   run: async (invocation) => (await import('../../status/status.ts')).status(invocation),
 });

@@ -26,7 +26,6 @@ export const definition = defineCommand({
   ],
   shows: ['identity-file', 'signing-trusted', 'drill-folder', 'drill-sample', 'drill-timeout'],
   hasSideEffects: true,
-  watchedPrefixes: true,
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { arguments: args, options, context, loaded } = invocation;
