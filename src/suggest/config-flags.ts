@@ -10,7 +10,7 @@ import { fileUseOf } from './file-use.ts';
 import { credentialFlags, storeFlags } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
-export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'>;
+export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'> & Partial<Pick<Config, 'watched' | 'storePrefix'>>;
 
 export function configFlagsOf(config: KnownConfig, cluster: ClusterConfig): FlagsFor {
   return missingFlagsFrom((suggestion) => configuredFlags(config, cluster, suggestion));
@@ -26,8 +26,10 @@ export function configuredFlags({ file, clusters, stores }: KnownConfig, cluster
   return [...(fileUse === 'named' ? ['--config', file] : []), ...(namesCluster ? ['--cluster', cluster.name] : [])];
 }
 
-function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, { name, usesStores }: Suggestion): string[] {
-  const connection = actsOnFlag(name, 'endpoints') ? connectionFlags(cluster) : [];
+export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, { name, usesStores }: Suggestion): string[] {
+  // A watched cluster has no endpoints.
+  const connects = actsOnFlag(name, 'endpoints') && cluster.endpoints.length > 0;
+  const connection = connects ? connectionFlags(cluster) : [];
   if (!usesStores) return connection;
   const used = cluster.backup.stores.flatMap((store) => stores[store] ?? []);
   const identity = actsOnFlag(name, 'identity-file') ? cluster.encryption.identity : undefined;

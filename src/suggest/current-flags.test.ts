@@ -5,6 +5,7 @@ import { listCommandOf } from './store-flags.ts';
 import type { StoreConfig } from '../config/types.ts';
 import { command } from '../util/quote.ts';
 import { suggestionsOf, type CurrentCommand } from './current-flags.ts';
+import { loadConfig } from '../config/load/load.ts';
 
 const FILELESS = {
   options: { from: ['/mnt/my backups'], endpoints: 'https://10.0.0.1:2379', cacert: 'ca.crt', json: false },
@@ -149,4 +150,16 @@ test.each(['/a`b', '/`a` `etcd-warden list`', "/it's`", '/a`\n"b'])('the key %j 
 
 test('a command that is repeated as root keeps the flags', () => {
   expect(completeCommand('sudo etcd-warden doctor', flagsOf(FILELESS))).toBe(`sudo etcd-warden doctor ${STORES} ${ETCD}`);
+});
+
+test.each([
+  ['verify b1', '--config /w.yaml --cluster team/pay'],
+  ['list', '--cluster pay --from /backups/team'],
+  ['get b1 key', '--cluster pay --from /backups/team'],
+  ['backup', '--config /w.yaml --cluster team/pay'],
+])('for a watched cluster below a prefix, a suggested `%s` gets %s', (args, flags) => {
+  const files = { read: () => '{watch: true, stores: {disk: {type: local, path: /backups}}}', stat: () => undefined };
+  const options = { config: '/w.yaml', cluster: 'team/pay' };
+  const { config, selected } = loadConfig({ flags: options, env: {}, files, uses: [] });
+  expect(flagsOf({ options, config, cluster: selected.cluster, directory: '/' })(args.split(' ')).join(' ')).toBe(flags);
 });

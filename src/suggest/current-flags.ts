@@ -7,7 +7,7 @@ import { actsOnFlag } from '../config/options/flag-scope.ts';
 import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { FlagsFor } from './complete.ts';
-import { configuredFlags, type KnownConfig, protectionFlags } from './config-flags.ts';
+import { configuredFlags, type KnownConfig, protectionFlags, settingsAsFlags } from './config-flags.ts';
 import { type FileUse, fileUseOf } from './file-use.ts';
 import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
 import { completeText } from './in-text.ts';
@@ -37,6 +37,8 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
   const { config } = current;
   const selected = selectedClusterOf(current);
   const flagsFor = missingFlagsFrom((suggestion) => {
+    const belowPrefix = flagsBelowPrefix(current, suggestion);
+    if (belowPrefix !== undefined) return belowPrefix;
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
@@ -44,6 +46,17 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     return [...repeated, ...protection];
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
+}
+
+/** A command that refuses `--cluster PREFIX/NAME` gets the prefix in the addresses of the stores, unless it would need that cluster's etcd. */
+function flagsBelowPrefix(
+  { config: { storePrefix, watched, stores }, cluster }: CurrentCommand,
+  suggestion: Suggestion,
+): string[] | undefined {
+  if (storePrefix === undefined || watched === undefined || cluster === undefined) return undefined;
+  const { name, usesEtcd, usesStores } = suggestion;
+  if (traitsOf(name).takesClusterPrefix === true || usesEtcd || !usesStores) return undefined;
+  return ['--cluster', cluster, ...settingsAsFlags(stores, watched, suggestion)];
 }
 
 function selectedClusterOf({ config: { clusters }, cluster }: CurrentCommand): ClusterConfig | undefined {
