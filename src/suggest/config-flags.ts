@@ -1,5 +1,5 @@
 /** Completes suggested commands from the configuration of a cluster. The daemon has no command line to repeat. */
-import { type CommandName, traitsOf } from '../config/command-traits.ts';
+import { type CommandName, hasTask, traitsOf } from '../config/command-traits.ts';
 import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { DEFAULT_KEY_PREFIX } from '../config/options/cluster.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
@@ -43,13 +43,13 @@ export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig
   ];
 }
 
-/** Without these flags, a suggested backup would be stored in plaintext, and unsigned. */
+/** Without these flags, a suggested backup would be stored in plaintext, and unsigned. `status` and `doctor` pass them on. */
 export function protectionFlags(cluster: ClusterConfig, name: CommandName): string[] {
-  if (traitsOf(name).writesBackups !== true) return [];
-  return [
-    ...cluster.encryption.recipients.flatMap((key) => ['--recipients', key]),
-    ...optionalFlag('--signing-key-file', cluster.signing.key?.printablePath),
-  ];
+  const traits = traitsOf(name);
+  const recipients = cluster.encryption.recipients.flatMap((key) => ['--recipients', key]);
+  const signing = optionalFlag('--signing-key-file', cluster.signing.key?.printablePath);
+  const leadsToBackup = traits.writesBackups === true || hasTask(traits, 'assess');
+  return leadsToBackup ? [...recipients, ...signing] : [];
 }
 
 function connectionFlags({ endpoints, tls, user, password, keyPrefix }: ClusterConfig): string[] {

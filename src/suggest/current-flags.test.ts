@@ -113,7 +113,7 @@ describe.each(['/etc/etcd-warden/config.yaml', '/srv/warden.yaml'])('with the co
     tls: { caFile: '/ca.crt' },
     backup: { stores: ['disk'] },
     keyPrefix: '/etcd-warden/',
-    encryption: {},
+    encryption: { recipients: [] },
     signing: { trusted: [] },
   };
   const stores = { disk: { name: 'disk', type: 'local', path: '/backups' } };

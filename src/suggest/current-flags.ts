@@ -42,7 +42,8 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
-    const protection = fileUse === 'none' && selected !== undefined ? protectionFlags(selected, suggestion.name) : [];
+    const needsProtection = fileUse === 'none' && selected !== undefined && suggestion.usesStores;
+    const protection = needsProtection ? protectionFlags(selected, suggestion.name) : [];
     return [...repeated, ...protection];
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };

@@ -104,6 +104,7 @@ function reachOf({ config, selected }: LoadedConfig, { definition: { name } }: C
   const needsEtcd = usesEtcd(name, call);
   const needsStores = usesStores(name, call);
   if (!needsEtcd && !needsStores) return {};
+  const leadsToBackup = traitsOf(name).writesBackups === true || name === 'status' || name === 'doctor';
   const clusterName = selected.cluster ?? Object.keys(config.clusters).join();
   const cluster = config.clusters[clusterName]!;
   const namesStores = call.flags.has('--from') || call.flags.has('--to');
@@ -114,7 +115,7 @@ function reachOf({ config, selected }: LoadedConfig, { definition: { name } }: C
     ...(needsEtcd && { tls: cluster.tls, user: cluster.user, password: cluster.password?.read(), keyPrefix: cluster.keyPrefix }),
     ...(needsStores && { trusted: cluster.signing.trusted }),
     ...(needsStores && actsOnFlag(name, 'identity-file') && { identity: cluster.encryption.identity?.origin }),
-    ...(traitsOf(name).writesBackups && { recipients: cluster.encryption.recipients, signingKey: cluster.signing.key?.origin }),
+    ...(needsStores && leadsToBackup && { recipients: cluster.encryption.recipients, signingKey: cluster.signing.key?.origin }),
     ...(needsStores && !namesStores && { stores: stores.map(accessOf) }),
   };
 }
