@@ -60,7 +60,7 @@ export const SCRAPING_ALERTS: readonly Alert[] = [
     check:
       '`systemctl status etcd-warden`, the daemon log, and the target in Prometheus. If `http.listen` is 127.0.0.1, it is reachable only from the same host.',
     act: 'Start the daemon. If its log shows exit code 2, `etcd-warden config check` lists the configuration errors.',
-    ends: 'It lasts as long as the target is down. **If the target has left service discovery, as a deleted pod does, it ends after a day, even without a daemon.** After you uninstall a daemon, rename its job, or switch between a daemon and a timer, silence it for that day. Do so too if new pods return to a cluster name of the last day. If Prometheus sees no daemon at all, the alert has no labels, and lasts until one returns.',
+    ends: 'It lasts as long as the target is down. **If the target has left service discovery, as a deleted pod does, it ends after a day, even without a daemon.** After you uninstall a daemon, rename its job, or switch between a daemon and a timer, silence it for that day. Do so too if new pods return to a cluster name of the last day. A cluster counts as removed, and does not fire, if its target has left and another cluster of that target still has a daemon in the same job. If Prometheus sees no daemon at all, the alert has no labels, and lasts until one returns.',
   },
   {
     name: 'EtcdWardenTargetDown',
