@@ -12,7 +12,7 @@ export const RELEASE_1_6 = '7df86024';
 /** Its chart has no readiness probe, and its values lack `podDisruptionBudget`, `commonLabels` and others. */
 export const RELEASE_1_8 = '9f2aa246';
 /** 1.8.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
-export const LAST_RELEASE = RELEASE_1_8;
+export const LAST_RELEASE = '9f2aa246';
 
 /** @param path relative to the root of the repository */
 export async function readFromCommit(commit: string, path: string): Promise<string> {
