@@ -7,7 +7,7 @@ import type { ClusterConfig, Config } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { fileUseOf } from './file-use.ts';
-import { credentialFlags, storeFlags } from './store-flags.ts';
+import { credentialFlags, nameableStores, storeFlags } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
 export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'> & Partial<Pick<Config, 'watched' | 'storePrefix'>>;
@@ -31,7 +31,7 @@ export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig
   const connects = actsOnFlag(name, 'endpoints') && cluster.endpoints.length > 0;
   const connection = connects ? connectionFlags(cluster) : [];
   if (!usesStores) return connection;
-  const used = cluster.backup.stores.flatMap((store) => stores[store] ?? []);
+  const used = nameableStores(cluster.backup.stores.flatMap((store) => stores[store] ?? []));
   const identity = actsOnFlag(name, 'identity-file') ? cluster.encryption.identity : undefined;
   return [
     ...storeFlags(used),

@@ -158,8 +158,29 @@ test.each([
   ['get b1 key', '--cluster pay --from /backups/team'],
   ['backup', '--config /w.yaml --cluster team/pay'],
 ])('for a watched cluster below a prefix, a suggested `%s` gets %s', (args, flags) => {
-  const files = { read: () => '{watch: true, stores: {disk: {type: local, path: /backups}}}', stat: () => undefined };
-  const options = { config: '/w.yaml', cluster: 'team/pay' };
+  const text = '{watch: true, stores: {disk: {type: local, path: /backups}}}';
+  expect(flagsWithFile(text, { config: '/w.yaml', cluster: 'team/pay' }, args)).toBe(flags);
+});
+
+const TWO_SERVERS =
+  "{a: {type: s3, bucket: one, endpoint: 'https://a.example'}, b: {type: s3, bucket: two, endpoint: 'https://b.example'}}";
+
+function flagsWithFile(text, options, args) {
+  const files = { read: () => text, stat: () => undefined };
   const { config, selected } = loadConfig({ flags: options, env: {}, files, uses: [] });
-  expect(flagsOf({ options, config, cluster: selected.cluster, directory: '/' })(args.split(' ')).join(' ')).toBe(flags);
+  return flagsOf({ options, config, cluster: selected.cluster, directory: '/' })(args.split(' ')).join(' ');
+}
+
+test.each([
+  ['are on two servers', TWO_SERVERS],
+  ['have their keys in the file', '{a: {type: s3, bucket: one, accessKeyId: AKID, secretAccessKey: hunter2}}'],
+])('a suggested `list` below a prefix keeps the file if the stores %s', (_, stores) => {
+  const flags = flagsWithFile(`{watch: true, stores: ${stores}}`, { config: '/w.yaml', cluster: 'team/pay' }, 'list');
+  expect(flags).toBe('--config /w.yaml --cluster team/pay');
+});
+
+test('a suggestion that excludes the file never asks one server for the bucket of another', () => {
+  const text = `{stores: ${TWO_SERVERS}, clusters: {main: {endpoints: ['http://10.0.0.1:2379']}}}`;
+  const flags = flagsWithFile(text, { config: '/w.yaml' }, 'doctor --endpoints http://10.0.0.2:2379');
+  expect(flags).toBe('--cluster main --from s3://one --s3-endpoint https://a.example --s3-path-style true');
 });

@@ -11,6 +11,7 @@ import { configuredFlags, type KnownConfig, protectionFlags, settingsAsFlags } f
 import { type FileUse, fileUseOf } from './file-use.ts';
 import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
 import { completeText } from './in-text.ts';
+import { canFlagsReach } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
 const ETCD_CONNECTION_FLAGS = ['discover', ...ETCD_ACCESS_FLAGS, 'key-prefix', 'metrics-url', 'quota'];
@@ -57,6 +58,8 @@ function flagsBelowPrefix(
   if (storePrefix === undefined || watched === undefined || cluster === undefined) return undefined;
   const { name, usesEtcd, usesStores } = suggestion;
   if (traitsOf(name).takesClusterPrefix === true || usesEtcd || !usesStores) return undefined;
+  // A refusal is better than a listing that lacks a store.
+  if (!canFlagsReach(watched.backup.stores.flatMap((store) => stores[store] ?? []))) return undefined;
   return ['--cluster', cluster, ...settingsAsFlags(stores, watched, suggestion)];
 }
 

@@ -24,7 +24,22 @@ export function credentialFlags(stores: readonly StoreConfig[]): string[] {
   return secrets.flatMap(({ flag, secret }) => optionalFlag(flag, secret.printablePath));
 }
 
-/** Stores of the same type share their flags. */
+/** Stores of one type share their flags, so only those with the settings of the first can be named. */
+export function nameableStores(stores: readonly StoreConfig[]): StoreConfig[] {
+  const firstOfType = (store: StoreConfig): StoreConfig => stores.find(({ type }) => type === store.type)!;
+  return stores.filter((store) => connectionOf(store) === connectionOf(firstOfType(store)));
+}
+
+/** Whether flags can name all of these stores, with their credentials. */
+export function canFlagsReach(stores: readonly StoreConfig[]): boolean {
+  const lacksCredentials = stores.some((store) => credentialPlaceholders(store).length > 0);
+  return nameableStores(stores).length === stores.length && !lacksCredentials;
+}
+
+function connectionOf(store: StoreConfig): string {
+  return [...settingsOf(store), ...secretsOf(store).map(({ secret }) => secret.origin)].join(' ');
+}
+
 function oneOfEachType(stores: readonly StoreConfig[]): StoreConfig[] {
   return [...new Map(stores.map((store) => [store.type, store])).values()];
 }

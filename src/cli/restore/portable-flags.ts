@@ -6,7 +6,7 @@ import { azureEndpoint } from '../../config/formats/store-address.ts';
 import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { type NamedSecret, secretsOf } from '../../config/store-secrets.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
-import { storeFlags } from '../../suggest/store-flags.ts';
+import { nameableStores, storeFlags } from '../../suggest/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
 import { optionalFlag } from '../../util/quote.ts';
@@ -50,8 +50,7 @@ export async function readPortableSource(
 ): Promise<PortableSource> {
   const names = new Set(listed);
   const resolved = await Promise.all([...names].flatMap((name) => loaded.config.stores[name] ?? []).map(resolveStore));
-  // Stores of one type share their flags, so only those with the settings of the first can be named.
-  const stores = resolved.filter((store) => connectionOf(store) === connectionOf(resolved.find(({ type }) => type === store.type)!));
+  const stores = nameableStores(resolved);
   const identity = isEncrypted || settings?.encryption.identity?.file !== undefined ? settings?.encryption.identity : undefined;
   const secrets = [
     ...stores.flatMap(secretsOf),
@@ -84,8 +83,4 @@ async function resolveStore(store: StoreConfig): Promise<StoreConfig> {
   const endpoint = store.endpoint ?? shared.endpoint;
   const pathStyle = isPathStyle(store, shared);
   return { ...store, profile: undefined, region: store.region ?? shared.region, endpoint, pathStyle };
-}
-
-function connectionOf(store: StoreConfig): string {
-  return [...storeFlags([store]).slice(2), ...secretsOf(store).map(({ secret }) => secret.origin)].join(' ');
 }
