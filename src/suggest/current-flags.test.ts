@@ -165,7 +165,7 @@ test.each([
 const TWO_SERVERS =
   "{a: {type: s3, bucket: one, endpoint: 'https://a.example'}, b: {type: s3, bucket: two, endpoint: 'https://b.example'}}";
 
-function flagsWithFile(text, options, args) {
+function flagsWithFile(text: string, options: Record<string, string>, args: string): string {
   const files = { read: () => text, stat: () => undefined };
   const { config, selected } = loadConfig({ flags: options, env: {}, files, uses: [] });
   return flagsOf({ options, config, cluster: selected.cluster, directory: '/' })(args.split(' ')).join(' ');
