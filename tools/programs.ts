@@ -104,7 +104,7 @@ export const PROVIDED_BY: Partial<Record<OtherCommand, string>> = {
 export function program(command: EtcdCommand, minor: EtcdMinor): string;
 export function program(command: OtherCommand): string;
 export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor): string {
-  const name = minor === undefined ? (PROVIDED_BY[command as OtherCommand] ?? command) : nameOfEtcd(minor);
+  const name = minor === undefined ? selectedVariantOf(PROVIDED_BY[command as OtherCommand] ?? command) : nameOfEtcd(minor);
   assertDeclared(name);
   const path = readManifest()[name]?.paths[command];
   if (path !== undefined) return path;
@@ -120,6 +120,17 @@ export function minorOfAnyEtcd(): EtcdMinor {
   const minor = ETCD_MINORS.find((each) => version.startsWith(`${each}.`));
   if (minor !== undefined) return minor;
   throw new Error(`the tests do not know etcd ${version}; add a directory with etcd ${NEWEST_STABLE_MINOR} to ETCD_WARDEN_TOOLS`);
+}
+
+/** Returns the Debian release that the test hosts with systemd boot: 12, or 13 with `ETCD_WARDEN_TEST_DEBIAN=13`. */
+function debianUnderTest(): '12' | '13' {
+  const release = process.env['ETCD_WARDEN_TEST_DEBIAN'] || '12';
+  if (release !== '12' && release !== '13') throw new Error(`ETCD_WARDEN_TEST_DEBIAN must be 12 or 13, not ${release}`);
+  return release;
+}
+
+function selectedVariantOf(name: string): string {
+  return name === 'debian-root' && debianUnderTest() === '13' ? 'debian-13-root' : name;
 }
 
 function nameOfEtcd(minor: EtcdMinor): string {
@@ -151,7 +162,7 @@ export function declaredPrograms(text: string): readonly string[] {
 }
 
 export function expandPrograms(names: readonly string[]): readonly string[] {
-  return names.flatMap((name) => (name === 'etcd' ? minorsUnderTest().map((minor) => `etcd-${minor}`) : name));
+  return names.flatMap((name) => (name === 'etcd' ? minorsUnderTest().map((minor) => `etcd-${minor}`) : selectedVariantOf(name)));
 }
 
 /** Returns an etcd for demos: its version, the server and etcdctl. Without `minor`, it returns any that is set up and can be defragmented. */

@@ -92,12 +92,17 @@ function olderThan(version, wanted) {
   return at !== undefined && (a[at] || 0) < (b[at] || 0);
 }
 
-/** The name includes a hash of the pinned versions, so a changed go.sum causes a new build next to the old one. */
 function cachedToolDirectory(name) {
-  const { conda } = PROGRAMS[name];
+  return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[5-8]$/, '')}-${buildIdOf(name)}`);
+}
+
+/** Identifies the inputs of a build, so a changed go.sum or package list causes a new build next to the old one. */
+function buildIdOf(name) {
+  const { conda, rootFileSystem } = PROGRAMS[name];
   const pinned = pinnedVersion(name);
-  const suffix = pinned ? `${pinned}-${hashPins(moduleOf(name))}` : conda ? conda.version : 'debian';
-  return path.join(cacheFolder(), 'tools', `${name.replace(/-3\.[5-8]$/, '')}-${suffix}`);
+  if (pinned) return `${pinned}-${hashPins(moduleOf(name))}`;
+  if (rootFileSystem) return crypto.createHash('sha256').update(JSON.stringify(rootFileSystem)).digest('hex').slice(0, 8);
+  return conda ? conda.version : 'debian';
 }
 
 /** Returns the directory in tools/go that pins a tool's version. */
@@ -132,11 +137,18 @@ function readManifest() {
   try {
     const { chosenFolders, programs } = JSON.parse(fs.readFileSync(manifestFile(), 'utf8'));
     if (chosenFolders !== (process.env.ETCD_WARDEN_TOOLS || '')) return {};
-    const isOutdated = ([name, { from, version }]) => from === 'cache' && PROGRAMS[name]?.conda && PROGRAMS[name].conda.version !== version;
-    return Object.fromEntries(Object.entries(programs).filter((entry) => !isOutdated(entry) && !isUnsuitableEtcd(...entry)));
+    return Object.fromEntries(Object.entries(programs).filter((entry) => !isOutdated(...entry) && !isUnsuitableEtcd(...entry)));
   } catch {
     return {};
   }
+}
+
+/** Whether the table now asks for another build than the recorded one. */
+function isOutdated(name, { from, version, paths }) {
+  if (from !== 'cache') return false;
+  const { conda, rootFileSystem } = PROGRAMS[name] ?? {};
+  if (rootFileSystem) return Object.values(paths).some((file) => path.dirname(file) !== cachedToolDirectory(name));
+  return conda !== undefined && conda.version !== version;
 }
 
 function usable(entry) {

@@ -68,14 +68,14 @@ async function ensurePrograms(wanted) {
 }
 
 async function make(name) {
-  const { go, goFiles, debian, conda, rootFileSystem } = PROGRAMS[name];
+  const { commands, go, goFiles, debian, conda, rootFileSystem } = PROGRAMS[name];
   const directory = cachedToolDirectory(name);
   const methods = [
     go && ['with Go', (partial) => buildWithGo(name, partial)],
     goFiles && ['with Go', (partial) => copyFromGoModule(name, partial)],
     debian && ['with apt', (partial) => fromDebian(name, partial)],
     conda && ['from conda-forge', (partial) => installFromConda(conda, partial, directory)],
-    rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(name, rootFileSystem, partial)],
+    rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(commands[0], rootFileSystem, partial)],
     name === 'etcd-any' && ['with Go', (partial) => buildWithGo(FASTEST_BUILD, partial)],
   ].filter(Boolean);
   return withLock(`${directory}.lock`, async () => {

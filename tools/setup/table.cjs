@@ -49,6 +49,11 @@ const DEBIAN_BASE = [
   'base-files base-passwd bash bsdutils coreutils dash debianutils diffutils dpkg findutils grep gzip hostname',
   'init-system-helpers libc-bin libstdc++6 mawk perl-base sed tar usr-is-merged util-linux',
 ].flatMap((line) => line.split(' '));
+// Node 26 needs libatomic1.
+const SYSTEMD_HOST = [
+  ...DEBIAN_BASE,
+  ...'systemd systemd-sysv libnss-systemd dbus procps iproute2 curl etcd-server etcd-client libatomic1'.split(' '),
+];
 const DOCKER_LIBRARIES = ['libdevmapper1.02.1', 'libip6tc2', 'libnetfilter-conntrack3', 'libnfnetlink0', 'libnftnl11'];
 const RPM = {
   debian: ['rpm', 'rpm-common'],
@@ -203,14 +208,9 @@ const PROGRAMS = {
     install: 'the package chromium',
   },
   // The root file system of the test hosts that boot systemd. The command prints it as a tar archive.
-  'debian-root': {
-    commands: ['debian-root'],
-    rootFileSystem: {
-      suite: 'bookworm',
-      packages: [...DEBIAN_BASE, ...'systemd systemd-sysv libnss-systemd dbus procps iproute2 curl etcd-server etcd-client'.split(' ')],
-    },
-    install: APT,
-  },
+  'debian-root': { commands: ['debian-root'], rootFileSystem: { suite: 'bookworm', packages: SYSTEMD_HOST }, install: APT },
+  // ETCD_WARDEN_TEST_DEBIAN=13 selects this one instead.
+  'debian-13-root': { commands: ['debian-root'], rootFileSystem: { suite: 'trixie', packages: SYSTEMD_HOST }, install: APT },
   // This stands in for the base images of the Dockerfile.
   'debian-slim': { commands: ['debian-slim'], rootFileSystem: { suite: 'bookworm', packages: [...DEBIAN_BASE, 'apt'] }, install: APT },
   rpmbuild: { ...RPM, commands: ['rpmbuild'], install: 'the package rpm or rpm-build' },
