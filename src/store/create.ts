@@ -1,7 +1,14 @@
 import { WardenError } from '../errors.ts';
 import { CallFault } from './calls.ts';
+import { type Fault, responseText } from './faults.ts';
 import { alreadyExists } from './object-errors.ts';
 import type { CallOptions } from './types.ts';
+
+/**
+ * These faults usually mean that the object exists, and callers then discard their own copy. But Google also responds
+ * with 412 if a policy forbids the kind of encryption. So only the object itself is proof.
+ */
+const AMBIGUOUS_FAULTS: ReadonlySet<Fault> = new Set(['changed', 'immutable', 'leased']);
 
 /** The operation that makes an object visible. */
 export interface Creation {
@@ -32,6 +39,11 @@ export async function createObject({ location, key, find, call }: Creation, sign
     });
   } catch (error) {
     signal.throwIfAborted();
+    if (error instanceof CallFault && AMBIGUOUS_FAULTS.has(error.diagnosis.fault)) {
+      const found = await find({ signal });
+      if (found === 'ours' && attempts > 1) return;
+      throw found === undefined ? rejectedError(location, key, error) : alreadyExists(location, key);
+    }
     // Without a response, even a single attempt may have succeeded.
     const mayExist = attempts > 1 || (error instanceof WardenError && ['store-unavailable', 'timeout'].includes(error.code));
     // The original error is more important than an error from this check.
@@ -39,10 +51,17 @@ export async function createObject({ location, key, find, call }: Creation, sign
     signal.throwIfAborted();
     if (!(error instanceof CallFault)) throw error;
     const { fault, code, message } = error.diagnosis;
-    if (fault !== 'no-parts' && fault !== 'missing') throw alreadyExists(location, key);
+    if (fault === 'exists') throw alreadyExists(location, key);
     throw new WardenError(
       'store-misbehaves',
       `${location}: the parts of ${key} disappeared before the upload was complete (${code}: ${message})`,
     );
   }
+}
+
+function rejectedError(location: string, key: string, cause: CallFault): WardenError {
+  return new WardenError('store-denied', `${location}: the upload of ${key} was rejected: ${responseText(cause.diagnosis)}`, {
+    hint: 'the store has no such object, so check the policies of the bucket and its organization, such as the kinds of encryption that they allow',
+    cause,
+  });
 }

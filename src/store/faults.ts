@@ -12,7 +12,7 @@ export type Fault =
   | 'no-container'
   /** An object with this name exists. */
   | 'exists'
-  /** An `If-None-Match` or `If-Match` precondition failed. */
+  /** A precondition failed: `If-None-Match`, `If-Match`, or a policy of the service. */
   | 'changed'
   /** The parts of an upload are gone, because it was completed or aborted. */
   | 'no-parts'

@@ -1,6 +1,7 @@
 /** Reads an object or a range over one connection, and resumes when it breaks. */
 import { WardenError } from '../../errors.ts';
 import { CallFault, truncatedResponseError } from '../calls.ts';
+import type { Fault } from '../faults.ts';
 import { validKey } from '../keys.ts';
 import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../object-errors.ts';
 import type { GetOptions } from '../types.ts';
@@ -91,11 +92,11 @@ export class Download {
     const { signal, version } = this.#options;
     const range = end === undefined ? undefined : { offset: at, length: end - at };
     const isListed = version === undefined ? (inner: AbortSignal) => source.isListed(key, inner) : undefined;
+    const ifMatch = isStrongEtag(etag) ? etag : undefined;
+    // Without a condition of ours, a 412 comes from a policy, and says nothing about the object.
+    const expects: readonly Fault[] = ifMatch === undefined ? ['missing', 'range'] : ['missing', 'range', 'changed'];
     try {
-      return await source.request(
-        { key, version, range, ifMatch: isStrongEtag(etag) ? etag : undefined },
-        { signal, slot, isListed, expects: ['missing', 'range', 'changed'] },
-      );
+      return await source.request({ key, version, range, ifMatch }, { signal, slot, isListed, expects });
     } catch (error) {
       if (!(error instanceof CallFault)) throw error;
       const { diagnosis, cause } = error;

@@ -184,6 +184,11 @@ describe('a blob becomes visible', () => {
     await OPERATIONS[name]!.run();
   });
 
+  test.each(['Put Blob', 'Put Block List'])('and a 412 to %s is a rejection if there is no such blob', async (name) => {
+    proxy.fail({ ...OPERATIONS[name]!.only, times: 99, action: azureError(412, 'ConditionNotMet') });
+    await expect(OPERATIONS[name]!.run()).rejects.toMatchObject({ code: 'store-denied', message: expect.stringContaining('(412)') });
+  });
+
   test('but never replaces a blob that was written first', async () => {
     const key = newKey();
     const accepted = Promise.withResolvers<void>();

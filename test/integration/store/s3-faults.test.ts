@@ -229,6 +229,32 @@ describe('completing an upload', () => {
     },
   );
 
+  describe('a 412 from a policy', () => {
+    const action = { status: 412, code: 'PreconditionFailed', message: 'Requested encryption type is restricted' };
+    const put = (key: string): Promise<unknown> => store.put(key, small, { signal });
+
+    test.each([
+      ['PutObject', put],
+      ['Complete', upload],
+    ] as const)('to %s is a rejection with the reason of the store, because the object does not exist', async (verb, write) => {
+      proxy.fail({ verb, times: 99, action });
+      await expect(write(newKey())).rejects.toMatchObject({ code: 'store-denied', message: expect.stringContaining(action.message) });
+    });
+
+    test('does not count as an existing object while that cannot be checked', async () => {
+      proxy.fail({ verb: 'PutObject', action });
+      proxy.fail({ verb: 'Head', times: 99, action: { status: 503, code: 'ServiceUnavailable' } });
+      await expect(put(newKey())).rejects.toMatchObject({ code: 'store-unavailable' });
+    });
+
+    test('does not make an object that is read look damaged', async () => {
+      const key = newKey();
+      await put(key);
+      proxy.fail({ verb: 'Get', times: 99, action });
+      await expect(collect(key)).rejects.toMatchObject({ code: 'failed', message: expect.stringContaining(action.message) });
+    });
+  });
+
   test('an object that was written first is not replaced', async () => {
     const key = newKey();
     const accepted = Promise.withResolvers<void>();
