@@ -19,11 +19,10 @@ jobs:
   nightly:
     uses: ./.github/workflows/nightly.yml
 
-  release:
+  # This job runs third-party code: npm packages, Go modules and Docker's actions. Its token can only read.
+  # The tests run even more of it, and could replace the artifact, so they must have ended.
+  build:
     needs: [ci, nightly]
-    permissions:
-      contents: write
-      packages: write
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -33,6 +32,8 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 24
+          # A release restores no cache that other runs have written.
+          package-manager-cache: false
       # The smoke test of the arm64 executable builds an etcd.
       - uses: actions/setup-go@v7
         with:
@@ -85,22 +86,66 @@ jobs:
 
       - uses: docker/setup-qemu-action@v4
       - uses: docker/setup-buildx-action@v4
+      - name: Build the image
+        run: |
+          docker buildx build --output type=oci,dest=image.tar --platform linux/amd64,linux/arm64 \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+            --label "org.opencontainers.image.version=$VERSION" \
+            --label "org.opencontainers.image.revision=$GITHUB_SHA" .
+
+      - uses: actions/upload-artifact@v7
+        with:
+          name: release
+          path: |
+            packages
+            image.tar
+          if-no-files-found: error
+          compression-level: 0
+          retention-days: 7
+
+  # This job may publish. It has no checkout, runs only the runner's own tools, and treats the artifact as data.
+  release:
+    needs: [ci, nightly, build]
+    permissions:
+      contents: write
+      packages: write
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      # The names come from the tag, so that the build cannot choose what is overwritten.
+      - name: Choose what to publish
+        run: |
+          printf '%s\n' "VERSION=${GITHUB_REF_NAME#v}" "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_ENV"
+
+      - uses: actions/download-artifact@v8
+        with:
+          name: release
+          path: built
+
+      - name: Check the packages
+        run: |
+          cd built/packages
+          sha256sum --check --strict SHA256SUMS
+          # Helm takes the address of a chart from the chart itself.
+          chart=$(helm show chart "helm-chart-$VERSION.tgz")
+          if ! grep -qxF 'name: etcd-warden' <<< "$chart" || ! grep -qxF "version: $VERSION" <<< "$chart"; then
+            echo "::error::the chart is not etcd-warden $VERSION"
+            exit 1
+          fi
+
       - name: Publish the image and the chart
         env:
           TOKEN: ${{ github.token }}
         run: |
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
-          docker buildx build --push --platform linux/amd64,linux/arm64 --tag "$IMAGE:$VERSION" \
-            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
-            --label "org.opencontainers.image.version=$VERSION" \
-            --label "org.opencontainers.image.revision=$GITHUB_SHA" .
-          helm push "$RUNNER_TEMP/etcd-warden-$VERSION.tgz" "oci://$IMAGE/charts"
+          skopeo copy --all --preserve-digests oci-archive:built/image.tar "docker://$IMAGE:$VERSION"
+          helm push "built/packages/helm-chart-$VERSION.tgz" "oci://$IMAGE/charts"
 
       - name: Publish the release
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --title "etcd-warden $VERSION" --generate-notes \
+          gh release create "$GITHUB_REF_NAME" built/packages/* --verify-tag --title "etcd-warden $VERSION" --generate-notes \
             --notes "Image: \`$IMAGE:$VERSION\`. Chart: \`oci://$IMAGE/charts/etcd-warden\`, version $VERSION. Manifests and Compose file for that image: \`deploy-$VERSION.tar.gz\`. Before an upgrade, read the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."

@@ -1,8 +1,8 @@
 // @programs helm
 /** Runs the steps of the release workflow that need neither GitHub nor a registry. */
-import { cpSync, globSync, mkdirSync, readFileSync } from 'node:fs';
+import { appendFileSync, cpSync, globSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { version } from '../../../src/version.ts';
 import { program } from '../../../tools/programs.ts';
@@ -11,7 +11,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const { jobs } = parse(readFileSync(join(ROOT, '.github/workflows/release.yml'), 'utf8')) as {
-  jobs: { release: { steps: { name?: string; run?: string }[] } };
+  jobs: Record<'build' | 'release', { steps: { name?: string; run?: string }[] }>;
 };
 
 let checkout: string;
@@ -25,7 +25,7 @@ beforeAll(() => {
 afterAll(() => removeDirectory(checkout));
 
 function runStep(name: string, variables: Readonly<Record<string, string>>): Promise<string> {
-  const script = jobs.release.steps.find((step) => step.name === name)!.run!;
+  const script = [...jobs.build.steps, ...jobs.release.steps].find((step) => step.name === name)!.run!;
   const PATH = [dirname(process.execPath), dirname(program('helm')), process.env['PATH']].join(':');
   const env = { PATH, HOME: checkout, RUNNER_TEMP: checkout, GITHUB_ENV: join(checkout, 'env'), ...variables };
   return run('bash', ['-eo', 'pipefail', '-c', script], { cwd: checkout, env });
@@ -62,6 +62,30 @@ describe('the assets of a release', () => {
   test('have checksums', async () => {
     const checked = await run('sha256sum', ['--check', 'SHA256SUMS'], { cwd, env: process.env });
     expect(checked).toBe(`helm-chart-${version}.tgz: OK\ndeploy-${version}.tar.gz: OK\n`);
+  });
+
+  describe('in the job that publishes them', () => {
+    const built = (name = ''): string => join(checkout, 'built/packages', name);
+    const check = (): Promise<string> => runStep('Check the packages', { VERSION: version });
+
+    beforeEach(() => cpSync(cwd, built(), { recursive: true }));
+
+    test('get the names that the build has written into them', async () => {
+      const GITHUB_ENV = join(checkout, 'release-env');
+      await runStep('Choose what to publish', { GITHUB_REF_NAME: `v${version}`, GITHUB_REPOSITORY: 'Team/Backups', GITHUB_ENV });
+      expect(readFileSync(GITHUB_ENV, 'utf8')).toBe(`VERSION=${version}\nIMAGE=ghcr.io/team/backups\n`);
+      await check();
+    });
+
+    test('are refused if one is damaged', async () => {
+      appendFileSync(built(`deploy-${version}.tar.gz`), 'x');
+      await expect(check()).rejects.toThrow('FAILED');
+    });
+
+    test('are refused if the chart would replace that of another version', async () => {
+      cpSync(built(`helm-chart-${version}.tgz`), built('helm-chart-0.0.1.tgz'));
+      await expect(runStep('Check the packages', { VERSION: '0.0.1' })).rejects.toThrow('the chart is not etcd-warden 0.0.1');
+    });
   });
 
   test.each([`./helm-chart-${version}.tgz`, './deploy/helm/etcd-warden'])('%s runs the image of the repository', async (chart) => {
