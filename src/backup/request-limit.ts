@@ -6,10 +6,13 @@ import { type StoreTestResult, testStores } from '../store/connection-test.ts';
 import type { RemoteStore, RequestSizeOptions } from '../store/request-size.ts';
 import type { Store, StoreNote } from '../store/types.ts';
 import { formatBytes } from '../util/units.ts';
+import { notesFor, writersOf } from './readable-warning.ts';
 
 /** Like {@link testStores}. A size limit is a warning, unless the newest backup of a cluster exceeds it. */
 export async function testStoresForBackups(stores: readonly Store[], context: JobContext): Promise<StoreTestResult[]> {
-  const results = await testStores(stores, context);
+  const clusters = Object.values(context.config.clusters);
+  const tested = await testStores(stores, context);
+  const results = tested.map((result) => ({ ...result, remarks: notesFor(result.remarks, writersOf(result.store, clusters)) }));
   return Promise.all(results.map((result, index) => withSizeLimit(result, stores[index]!, stores, context)));
 }
 

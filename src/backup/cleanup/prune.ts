@@ -20,6 +20,7 @@ import type { RetentionInput, RetentionVerdict } from '../../retention/types.ts'
 import type { StoreNote, Store } from '../../store/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
+import { withoutReadableWarning } from '../readable-warning.ts';
 import { askOwner, refuseStranger, uncheckedOwnerNotesOf } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { readShortage } from './reserve.ts';
@@ -114,6 +115,8 @@ export async function pruneCluster(
   const changesConfig = settingsOf(context.config, cluster)?.changes;
   const differingRules = differingRulesNotesOf(catalog, policy, changesConfig?.keepMs);
   const uncheckedOwner = uncheckedOwnerNotesOf(clearance);
+  // The backup has given that warning, unless it was encrypted.
+  const storeNotes = withoutReadableWarning(stores.flatMap(({ remarks }) => remarks ?? []));
   const conflicts = lifecycleConflictsOf(catalog, policy, changesConfig).map(({ code, message }) => ({
     code,
     message,
@@ -123,7 +126,7 @@ export async function pruneCluster(
     dryRun,
     lines,
     skipped,
-    remarks: [...stores.flatMap(({ remarks }) => remarks ?? []), ...dropped, ...conflicts, ...differingRules, ...uncheckedOwner],
+    remarks: [...storeNotes, ...dropped, ...conflicts, ...differingRules, ...uncheckedOwner],
     ...(policy.stores && { rules: rulesByStore(policy) }),
     ...(removed === undefined || removed.length === 0 ? {} : { changes: removed }),
   };

@@ -2,8 +2,8 @@
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { dataKey } from '../../format/object-keys.ts';
-import { READABLE } from '../../store/local/network-share.ts';
 import { storesText } from '../../util/names.ts';
+import { notesFor } from '../readable-warning.ts';
 import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
 import { checkSpool, neededBytes, prepareSpoolDirectory } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
@@ -35,10 +35,8 @@ export async function prepareTarget(
     destinations.dropSlow(run.request.slowStores, throttled);
   }
   const stores = destinations.ready;
-  for (const { code, message } of stores.flatMap(({ remarks }) => remarks ?? [])) {
-    const isHarmless = code === READABLE && isEncrypted;
-    if (!isHarmless) run.warn(code, message);
-  }
+  const notes = stores.flatMap(({ remarks }) => remarks ?? []);
+  for (const { code, message } of notesFor(notes, [cluster])) run.warn(code, message);
 
   const spoolDirectory = await prepareSpoolDirectory(destinations.responsive, config.stateDir);
   const spareBytes = await space.checkSpool(spoolDirectory, expectedBytes);

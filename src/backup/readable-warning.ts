@@ -1,0 +1,19 @@
+/** Decides who gets the warning that other users can read the backups in a store. */
+import type { ClusterConfig } from '../config/types.ts';
+import { READABLE } from '../store/local/network-share.ts';
+import type { StoreNote } from '../store/types.ts';
+
+/** Drops the warning if all clusters that write to the store encrypt their backups. */
+export function notesFor(notes: readonly StoreNote[], writers: readonly Pick<ClusterConfig, 'encryption'>[]): readonly StoreNote[] {
+  const hasPlainText = writers.some(({ encryption }) => encryption.recipients.length === 0);
+  return hasPlainText ? notes : withoutReadableWarning(notes);
+}
+
+export function withoutReadableWarning(notes: readonly StoreNote[]): readonly StoreNote[] {
+  return notes.filter(({ code }) => code !== READABLE);
+}
+
+/** Returns the clusters that write backups or a change log to the store. */
+export function writersOf(store: string, clusters: readonly ClusterConfig[]): readonly ClusterConfig[] {
+  return clusters.filter(({ backup, changes }) => backup.stores.includes(store) || changes.stores.includes(store));
+}
