@@ -2,6 +2,7 @@
 import { dirname } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
+import { errnoOf } from '../util/errno.ts';
 import { permissionHintFor } from '../util/permission.ts';
 import { isImageInPod } from '../util/container.ts';
 import { READ_ONLY_POD_HINT } from '../util/pod-hints.ts';
@@ -16,7 +17,7 @@ const DISK_FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EFBIG
 export async function diskError(thrown: unknown, action: string, path: string, neededBytes: number): Promise<WardenError> {
   if (thrown instanceof WardenError) return thrown;
   const error = asError(thrown);
-  const code = (error as NodeJS.ErrnoException).code ?? '';
+  const code = errnoOf(error) ?? '';
   const [reason, hint] = REASONS[code] ?? [code === '' ? error.message : code];
   if (DISK_FULL_CODES.has(code)) {
     // The error is still useful if the free space is unknown.
@@ -42,6 +43,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, hint?: string]>
   EFBIG: ['the file would be larger than allowed (EFBIG)'],
   EIO: ['the device failed (EIO)', 'written data may be lost: check the kernel log, and do not trust this disk'],
   EROFS: ['the file system is read-only (EROFS)', 'most file systems become read-only after an error: check the kernel log'],
+  ESTALE: ['stale file handle (ESTALE)', 'check that the file server still exports this directory, then mount the share again'],
   EACCES: ['permission denied (EACCES)', ACCESS_HINT],
   EPERM: ['not permitted (EPERM)', ACCESS_HINT],
   ENOENT: ['no such directory (ENOENT)'],

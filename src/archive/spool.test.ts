@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { type ErrnoName, systemError } from '../../test/support/system-error.ts';
 import { createSpool, Spool, type SpoolHandle } from './spool.ts';
 
 const never = new AbortController().signal;
@@ -14,22 +15,21 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 /** A fake disk that accepts `room` bytes, and whose fsync fails if `sync` is set. */
-function disk(options: { room?: number; code?: string; sync?: string; step?: number }): { handle: SpoolHandle; calls: string[] } {
+function disk(options: { room?: number; code?: ErrnoName; sync?: ErrnoName; step?: number }): { handle: SpoolHandle; calls: string[] } {
   let room = options.room ?? Infinity;
   const calls: string[] = [];
-  const failure = (code: string): Error => Object.assign(new Error(`${code}: injected failure`), { code });
   const handle: SpoolHandle = {
     writev<T extends readonly NodeJS.ArrayBufferView[]>(buffers: T) {
       const length = buffers.reduce((sum, buffer) => sum + buffer.byteLength, 0);
       const bytesWritten = Math.min(length, room, options.step ?? Infinity);
       calls.push(`write ${bytesWritten}`);
-      if (bytesWritten === 0 && length > 0) return Promise.reject(failure(options.code ?? 'ENOSPC'));
+      if (bytesWritten === 0 && length > 0) return Promise.reject(systemError(options.code ?? 'ENOSPC'));
       room -= bytesWritten;
       return Promise.resolve({ bytesWritten, buffers });
     },
     datasync() {
       calls.push('sync');
-      return options.sync === undefined ? Promise.resolve() : Promise.reject(failure(options.sync));
+      return options.sync === undefined ? Promise.resolve() : Promise.reject(systemError(options.sync, 'fdatasync'));
     },
     close() {
       calls.push('close');

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { asError } from '../errors.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
 import { copySelinuxLabel } from '../store/local/selinux-label.ts';
-import { ignoreErrno, isErrno } from '../util/errno.ts';
+import { errnoOf, ignoreErrno, isErrno } from '../util/errno.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 
 /** The hint for a missing permission to set the SELinux label of the replaced file. */
@@ -30,7 +30,7 @@ export async function findUnusedName(wanted: string): Promise<string> {
 export async function findWriteObstacle(directory: string): Promise<string | undefined> {
   return access(directory, constants.W_OK | constants.X_OK).then(
     () => undefined,
-    (error: unknown) => (error as NodeJS.ErrnoException).code ?? asError(error).message,
+    (error: unknown) => errnoOf(error) ?? asError(error).message,
   );
 }
 

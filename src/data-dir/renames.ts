@@ -12,7 +12,7 @@ import { findUnusedName } from './files.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 
 /** Error codes of file systems that do not support hard links. */
-const NO_HARD_LINK_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
+const NO_HARD_LINK_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK']);
 
 export class Renames {
   /** The new paths of everything that was moved away. */

@@ -22,6 +22,7 @@ import { findEtcd } from '../restore/build/etcd-binaries.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import { requireAccess } from '../util/access.ts';
+import { errnoOf } from '../util/errno.ts';
 import { CA_VARIABLES, pickVariables } from '../util/net/environment.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { orAbort } from '../util/waiting.ts';
@@ -113,7 +114,7 @@ async function checkWritable(path: string | undefined): Promise<string[]> {
     await requireAccess(path, constants.W_OK | constants.X_OK);
     return [];
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
+    const code = errnoOf(error);
     // The service creates a missing directory.
     if (code === 'ENOENT') return checkWritable(dirname(path));
     return [`cannot write to ${path}: ${code} (check its owner, and ReadWritePaths= of the unit)`];

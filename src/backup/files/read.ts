@@ -6,6 +6,7 @@ import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar.ts';
+import { errnoOf } from '../../util/errno.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError, explained } from '../../errors.ts';
@@ -204,7 +205,7 @@ export class FilesReader {
   /** @throws only when the caller has aborted */
   #fail(path: string, thrown: unknown): void {
     this.#signal.throwIfAborted();
-    const { code } = thrown as NodeJS.ErrnoException;
+    const code = errnoOf(thrown);
     const reason = isTimeUp(this.#limited) ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message);
     this.problems.push({ path, reason, kind: 'unread', advice: accessAdviceOf(path, code, sandboxOf()) });
   }

@@ -4,6 +4,7 @@ import { hintLine } from './hint.ts';
 import { jsonText } from './json.ts';
 import type { Output } from './terminal.ts';
 import { printable } from './text.ts';
+import { errnoMessageOf } from '../../util/errno.ts';
 import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
 export interface CommandFailure {
@@ -41,7 +42,7 @@ function messageWithCause(error: Error): string {
 
 /** When a connection fails on every address, Node's error has a code but no message. */
 function messageOf(error: Error): string {
-  return withoutNodeAdvice(error.message) || ((error as NodeJS.ErrnoException).code ?? error.name);
+  return withoutNodeAdvice(errnoMessageOf(error)) || ((error as NodeJS.ErrnoException).code ?? error.name);
 }
 
 export function printFailure(failure: CommandFailure, output: Output, json: boolean): void {

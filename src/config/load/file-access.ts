@@ -1,7 +1,7 @@
 /** File access for loading the configuration. Tests replace it. */
 import { X509Certificate } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
-import { isErrno } from '../../util/errno.ts';
+import { errnoMessageOf, errnoOf, isErrno } from '../../util/errno.ts';
 
 export interface FileAccess {
   /** @throws the node:fs error */
@@ -99,6 +99,5 @@ export function readCertificates(path: string): string {
 }
 
 export function readFailure(error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException;
-  return (code === undefined ? undefined : REASONS[code]) ?? message;
+  return REASONS[errnoOf(error) ?? ''] ?? errnoMessageOf(error as Error);
 }

@@ -34,7 +34,7 @@ interface ExportFileOptions {
 /** The reader may be an `ssh` that prompts for a password. */
 const STALLED_READER_TIMEOUT_MS = 5 * 60_000;
 
-const LINK_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK']);
+const LINK_UNSUPPORTED_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK']);
 
 /**
  * @throws WardenError `refused` when the file exists and `force` is false, `usage` for a directory,

@@ -48,7 +48,7 @@ export async function resolveObjectPath(root: string, key: string): Promise<stri
 }
 
 /** Linux returns EINVAL if the file system cannot sync directories, as on older SMB mounts. FUSE passes other codes through. */
-const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
+const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS'];
 
 /**
  * Makes created and removed entries in the directory durable across a power loss.

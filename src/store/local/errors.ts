@@ -1,7 +1,7 @@
 /** Translates operating system errors into errors that users understand. */
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
 import { StoreFull } from '../store-full.ts';
-import { isErrno } from '../../util/errno.ts';
+import { errnoMessageOf, errnoOf, isErrno, isSystemError } from '../../util/errno.ts';
 import { deniedHintOf, readDenial } from './denied-hint.ts';
 import { readFreeBytes } from './free-space.ts';
 import { isImageInPod } from '../../util/container.ts';
@@ -14,6 +14,11 @@ const MEANINGS: Readonly<Record<string, { code: ErrorCode; text: string; hint?: 
     code: 'store-unavailable',
     text: 'is on a read-only file system',
     hint: 'mount it read-write; for the systemd service, a drop-in with ReadWritePaths= makes the directory writable',
+  },
+  ESTALE: {
+    code: 'store-unavailable',
+    text: 'has a stale file handle',
+    hint: 'check that the file server still exports this directory, then mount the share again',
   },
   EACCES: { code: 'store-denied', text: 'cannot be accessed by this user' },
   EPERM: { code: 'store-denied', text: 'cannot be changed by this user' },
@@ -35,11 +40,11 @@ export function isFull(error: unknown): boolean {
  * @param needed the number of bytes that the failed call tried to write
  */
 export async function localError(error: unknown, path: string, needed?: number): Promise<unknown> {
-  const errno = (error as NodeJS.ErrnoException | undefined)?.code;
-  if (error instanceof WardenError || typeof errno !== 'string' || !/^E[A-Z0-9]+$/.test(errno)) return error;
+  const errno = errnoOf(error);
+  if (errno === undefined || !isSystemError(error)) return error;
   if (isFull(error)) return diskFull(path, await readNearestFreeBytes(path), needed, error);
   const meaning = MEANINGS[errno];
-  if (meaning === undefined) return new WardenError('disk-failed', `${path} failed: ${asError(error).message}`, { cause: error });
+  if (meaning === undefined) return new WardenError('disk-failed', `${path} failed: ${errnoMessageOf(asError(error))}`, { cause: error });
   const usualHint = errno === 'EROFS' && isImageInPod() ? READ_ONLY_POD_HINT : meaning.hint;
   const hint = meaning.code === 'store-denied' ? deniedHintOf(await readDenial(error as NodeJS.ErrnoException, path)) : usualHint;
   return new WardenError(meaning.code, `${path} ${meaning.text} (${errno})`, { hint, cause: error });

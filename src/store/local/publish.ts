@@ -12,7 +12,7 @@ import { alreadyExists } from '../object-errors.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
 import { createParentDirectories, resolveObjectPath, syncDirectory } from './directories.ts';
 
-const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
+const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK'];
 
 /** @param temporary a synced file, whose temporary name is removed */
 export async function publish(root: string, temporary: string, key: string): Promise<void> {

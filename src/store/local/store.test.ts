@@ -22,6 +22,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, onTestFinished, beforeEach, describe, expect, test, vi } from 'vitest';
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
+import { type ErrnoName, systemError } from '../../../test/support/system-error.ts';
 import { createSpool } from '../../archive/spool.ts';
 import type { Store } from '../types.ts';
 import { localError } from './errors.ts';
@@ -51,11 +52,11 @@ const at = (root: string): Store => openLocalStore({ type: 'local', name: 'local
 const put = (key = 'a/b'): Promise<unknown> => store.put(key, Buffer.from('content'), { signal });
 
 /** Makes a method of all open files fail, like a broken disk. */
-async function failing(method: 'sync' | 'writeFile' | 'write' | 'read' | 'chmod', code: string): Promise<ReturnType<typeof vi.spyOn>> {
+async function failing(method: 'sync' | 'writeFile' | 'write' | 'read' | 'chmod', code: ErrnoName): Promise<ReturnType<typeof vi.spyOn>> {
   const handle = await open(directory);
   await handle.close();
   const prototype = Object.getPrototypeOf(handle) as Record<typeof method, () => Promise<never>>;
-  return vi.spyOn(prototype, method).mockRejectedValue(Object.assign(new Error(`${code}: injected`), { code }));
+  return vi.spyOn(prototype, method).mockRejectedValue(systemError(code, method));
 }
 
 async function names(prefix = ''): Promise<string[]> {
@@ -454,30 +455,33 @@ describe('the root of a local store', () => {
 
 describe('a network share', () => {
   /** Makes only directory syncs fail, as the kernel does on such a share. */
-  async function withoutDirectorySync(code: string): Promise<void> {
+  async function withoutDirectorySync(code: ErrnoName): Promise<void> {
     const handle = await open(directory);
     const prototype = Object.getPrototypeOf(handle) as { sync: () => Promise<void> };
     const { sync } = prototype;
     await handle.close();
     vi.spyOn(prototype, 'sync').mockImplementation(async function (this: typeof handle) {
-      if ((await this.stat()).isDirectory()) throw Object.assign(new Error(code), { code });
+      if ((await this.stat()).isDirectory()) throw systemError(code, 'fsync');
       await sync.call(this);
     });
   }
 
-  test.each(['EPERM', 'EACCES', 'ENOTSUP'])('that rejects chmod with %s accepts backups and leaves no temporary file', async (code) => {
-    await failing('chmod', code);
-    await put();
-    const spool = await createSpool(join(store.spoolDirectory!, 'spool'), 10);
-    await spool.append([Buffer.from('x')]);
-    await spool.close();
-    unlinkSync(spool.path);
-    await store.check(1, { signal });
-    expect(readdirSync(store.spoolDirectory!)).toEqual([]);
-    expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('rejects chmod: backups work') }]);
-  });
+  test.each(['EPERM', 'EACCES', 'EOPNOTSUPP'] as const)(
+    'that rejects chmod with %s accepts backups and leaves no temporary file',
+    async (code) => {
+      await failing('chmod', code);
+      await put();
+      const spool = await createSpool(join(store.spoolDirectory!, 'spool'), 10);
+      await spool.append([Buffer.from('x')]);
+      await spool.close();
+      unlinkSync(spool.path);
+      await store.check(1, { signal });
+      expect(readdirSync(store.spoolDirectory!)).toEqual([]);
+      expect(store.remarks).toMatchObject([{ code: 'limited-share', message: expect.stringContaining('rejects chmod: backups work') }]);
+    },
+  );
 
-  test.each(['EINVAL', 'ENOTSUP'])('that returns %s for a directory sync accepts backups', async (code) => {
+  test.each(['EINVAL', 'EOPNOTSUPP'] as const)('that returns %s for a directory sync accepts backups', async (code) => {
     await withoutDirectorySync(code);
     await put();
     expect(await store.delete('a/b', { signal })).toEqual({ outcome: 'deleted' });
@@ -494,21 +498,49 @@ describe('a network share', () => {
     await expect(put('e/f')).rejects.toMatchObject({ code: 'disk-failed' });
   });
 
-  test('has its limitations reported once, and a warning every time if other users can read the files', async () => {
-    const tools = { stateDir: join(directory, 'state') };
-    const share = (): Store => openLocalStore({ type: 'local', name: 'local', path }, tools);
-    await put();
-    await failing('chmod', 'EPERM');
-    chmodSync(store.spoolDirectory!, 0o755);
+  /** Makes all open files show one mode, as the mount option `file_mode` does. */
+  async function withFileMode(mode: number): Promise<void> {
     const handle = await open(directory);
     await handle.close();
     const prototype = Object.getPrototypeOf(handle) as { stat: () => Promise<Stats> };
     const { stat } = prototype;
     vi.spyOn(prototype, 'stat').mockImplementation(async function (this: typeof handle) {
       const found = await stat.call(this);
-      found.mode |= 0o055;
+      if (found.isFile()) found.mode = (found.mode & ~0o777) | mode;
       return found;
     });
+  }
+
+  test.each([
+    ['755', '755', ['readable-backups']],
+    ['640', '750', ['readable-backups']],
+    ['600', '755', []],
+    ['644', '700', []],
+    ['604', '750', []],
+  ])('that ignores chmod, with file_mode=%s and dir_mode=%s, has the notes %j', async (fileMode, directoryMode, codes) => {
+    await put();
+    chmodSync(store.spoolDirectory!, directoryMode);
+    await withFileMode(Number.parseInt(fileMode, 8));
+    await store.check(1, { signal });
+    expect(store.remarks!.map(({ code }) => code)).toEqual(codes);
+    expect(readdirSync(store.spoolDirectory!)).toEqual([]);
+  });
+
+  test('is not suspected on a local disk whose modes the operator has opened', async () => {
+    await put();
+    for (const name of ['', '.tmp', 'a', 'a/b']) chmodSync(join(path, name), 0o755);
+    await store.check(1, { signal });
+    expect(store.remarks).toEqual([]);
+    expect(statSync(store.spoolDirectory!).mode & 0o777).toBe(0o755);
+  });
+
+  test('has its limitations reported once, and a warning every time if other users can read the files', async () => {
+    const tools = { stateDir: join(directory, 'state') };
+    const share = (): Store => openLocalStore({ type: 'local', name: 'local', path }, tools);
+    await put();
+    await failing('chmod', 'EPERM');
+    chmodSync(store.spoolDirectory!, 0o755);
+    await withFileMode(0o755);
     const codes: string[][] = [];
     for (const one of [share(), share()]) {
       await one.check(1, { signal });
@@ -563,6 +595,15 @@ describe('writing to a broken disk', () => {
     await expect(put()).rejects.toMatchObject({ code: code === 'EIO' ? 'disk-failed' : 'disk-full' });
     expect(readdirSync(join(path, '.tmp'))).toEqual([]);
     expect(await names()).toEqual([]);
+  });
+
+  test.each([
+    ['EDQUOT', 'disk-full'],
+    ['ESTALE', 'store-unavailable'],
+    ['ENOLCK', 'disk-failed'],
+  ] as const)('%s, for which Node has no name, is reported by name and with the path', async (name, code) => {
+    await failing('writeFile', name);
+    await expect(put()).rejects.toMatchObject({ code, message: expect.stringMatching(new RegExp(`^${path} .*${name}`)) });
   });
 
   test('EIO on fsync fails a write without a second fsync', async () => {
