@@ -85,12 +85,22 @@ export async function withSpool<T>(
   accepted?.catch(() => {});
   source.finished.catch(() => {});
   signal.throwIfAborted();
-  // Open the file first, because another store may publish this spool with a hard link and then unlink it.
-  const handle = await withDiskTimeout(source.path, () => open(source.path, constants.O_RDONLY | constants.O_NOFOLLOW));
+  const handle = await withDiskTimeout(source.path, () => openSpool(source));
   try {
     return await work(new SpoolReader(source, handle));
   } finally {
     await handle.close();
+  }
+}
+
+/** An upload that starts late, as after freeing up space, may find that another store has published the spool. */
+async function openSpool(source: GrowingFile): Promise<FileHandle> {
+  const flags = constants.O_RDONLY | constants.O_NOFOLLOW;
+  try {
+    return await open(source.path, flags);
+  } catch (error) {
+    if (source.publishedPath === undefined) throw error;
+    return open(source.publishedPath, flags);
   }
 }
 

@@ -30,6 +30,8 @@ export interface StoredObject {
 /** The spool of a running backup. src/archive appends to it while stores read it. */
 export interface GrowingFile {
   readonly path: string;
+  /** Set by a store that publishes the file itself instead of a copy. `path` then disappears. */
+  publishedPath?: string;
   /** The upper bound of the final length. It determines the part size. */
   readonly maxLength: number;
   /** Bytes that can be read now. */

@@ -606,6 +606,18 @@ describe('writing to a broken disk', () => {
     await expect(put()).rejects.toMatchObject({ code, message: expect.stringMatching(new RegExp(`^${path} .*${name}`)) });
   });
 
+  test('an upload can be repeated after the store that held the spool has published it', async () => {
+    await put();
+    const spool = completeSpool(join(store.spoolDirectory!, 'spool'), Buffer.from('snapshot'));
+    const second = at(join(directory, 'second'));
+    await failing('write', 'EDQUOT');
+    await expect(second.upload('data', spool, { signal })).rejects.toMatchObject({ code: 'disk-full' });
+    await store.upload('data', spool, { signal });
+    vi.restoreAllMocks();
+    await second.upload('data', spool, { signal });
+    expect(String(await second.get('data', { signal }))).toBe('snapshot');
+  });
+
   test('EIO on fsync fails a write without a second fsync', async () => {
     await put('first');
     const sync = await failing('sync', 'EIO');

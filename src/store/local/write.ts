@@ -51,6 +51,7 @@ export async function writeSpool(
     const stored = await followSpool(spool, directory, key, options);
     // The spool may be larger than estimated, and now it is going to stay.
     await requireHeadroom(directory, 'store', 0);
+    spool.source.publishedPath = join(root, key);
     await withDiskTimeout(root, () => publish(root, spool.source.path, key));
     return stored;
   }
