@@ -25,6 +25,10 @@ export interface CommandTraits {
   readonly stores: 'from' | 'to' | 'from-and-to' | 'unused';
   readonly tasks?: readonly Task[];
   readonly writesBackups?: true;
+  /** With one of these flags, it prints steps that take a backup. */
+  readonly plansBackupsWith?: readonly string[];
+  /** It writes no backups, but signs records about them. Under `signing.trusted`, most unsigned records are ignored. */
+  readonly signsRecords?: true;
   /** `--endpoints` overrides the file that `--config` names. Other commands refuse that flag beside a file. */
   readonly takesEndpointsWithFile?: true;
   /** `--cluster` may name a watched cluster below a prefix, as `PREFIX/NAME`. */
@@ -67,19 +71,20 @@ const TRAITS = {
   import: { etcd: 'unused', stores: 'to', tasks: ['decrypt'], writesBackups: true },
   list: { ...STORES_ONLY, tasks: ['retain'], selfContainedWith: ['--statefulset'] },
   show: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },
-  verify: { ...STORES_ONLY, tasks: ['decrypt', 'encrypt'], takesClusterPrefix: true },
-  drill: { ...STORES_ONLY, tasks: ['decrypt'], takesClusterPrefix: true },
+  verify: { ...STORES_ONLY, tasks: ['decrypt', 'encrypt'], signsRecords: true, takesClusterPrefix: true },
+  drill: { ...STORES_ONLY, tasks: ['decrypt'], signsRecords: true, takesClusterPrefix: true },
   prune: { etcd: 'consulted', stores: 'from', tasks: ['retain'] },
   copy: { etcd: 'on-request', stores: 'from-and-to', tasks: ['retain', 'encrypt'] },
   delete: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },
-  hold: { ...STORES_ONLY, takesClusterPrefix: true },
-  release: { ...STORES_ONLY, takesClusterPrefix: true },
-  sign: STORES_ONLY,
-  dismiss: STORES_ONLY,
+  hold: { ...STORES_ONLY, signsRecords: true, takesClusterPrefix: true },
+  release: { ...STORES_ONLY, signsRecords: true, takesClusterPrefix: true },
+  sign: { ...STORES_ONLY, signsRecords: true },
+  dismiss: { ...STORES_ONLY, signsRecords: true },
   'accept-store': { ...STORES_ONLY, checksWholeConfig: true },
   'accept-cluster': {
     etcd: 'on-request',
     stores: 'from',
+    signsRecords: true,
     takesClusterPrefix: true,
     // Without these flags, an acceptance is often for another cluster than the one at the current endpoints.
     requestsEtcd: (call) => hasAny(call, '--cluster-id', '--voters', '--reason'),
@@ -87,7 +92,14 @@ const TRAITS = {
 
   // A recovery ends with a backup.
   recover: { etcd: 'consulted', stores: 'from', tasks: ['restore', 'back-up'], writesBackups: true, selfContainedWith: ['--statefulset'] },
-  restore: { etcd: 'consulted', stores: 'from', tasks: ['restore'], selfContainedWith: ['--check'] },
+  restore: {
+    etcd: 'consulted',
+    stores: 'from',
+    tasks: ['restore'],
+    plansBackupsWith: ['--plan'],
+    signsRecords: true,
+    selfContainedWith: ['--check'],
+  },
   export: { etcd: 'on-request', stores: 'from', tasks: ['restore'] },
 
   get: { etcd: 'on-request', stores: 'from', requestsEtcd: (call) => call.args[0] === 'live' || hasAny(call, '--put', '--put-prefix') },
@@ -136,6 +148,12 @@ export function usesEtcd(name: CommandName, call: Call): boolean {
 export function usesStores(name: CommandName, call: Call): boolean {
   const { stores, skipsStoresWith = [] } = traitsOf(name);
   return stores !== 'unused' && !hasAny(call, ...skipsStoresWith);
+}
+
+/** Whether this call stores a backup, or prints commands that do. */
+export function leadsToBackup(name: CommandName, call: Call): boolean {
+  const traits = traitsOf(name);
+  return traits.writesBackups === true || hasTask(traits, 'assess') || hasAny(call, ...(traits.plansBackupsWith ?? []));
 }
 
 /** Whether this call has its own configuration, or needs none. */

@@ -27,7 +27,9 @@ export async function findStepsAfterJoin(endpoint: string, context: RecoverConte
       title: 'take a backup that lists all members',
       where: succession?.host ?? 'the host that ran `recover`',
       commands: ['etcd-warden backup'],
-      notes: ['if that host has no configuration, use one that has, or add --to with the store'],
+      notes: [
+        'if that host has no configuration, use one that has, or add --to with the store, and the flags that encrypt and sign its backups',
+      ],
     },
   ];
 }

@@ -129,12 +129,12 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
     recipients = await Promise.all(identities.map(identityToRecipient));
   }
   const { cluster } = context;
-  // Without a configuration, it gets the same host files as the earlier backups. Files with stores of their own stay out of these.
+  // Without a configuration, it also gets the host files of the earlier backups. Files with stores of their own stay out of these.
   const earlier = catalog?.backups.findLast(({ manifest }) => manifest.files !== undefined)?.manifest.files;
   const isInherited = context.config.file === undefined && recipients.length > 0;
   const backup =
     isInherited && earlier !== undefined && earlier.stores === undefined
-      ? { ...cluster.backup, files: earlier.paths, filesStores: cluster.backup.stores }
+      ? { ...cluster.backup, files: [...new Set([...earlier.paths, ...cluster.backup.files])], filesStores: cluster.backup.stores }
       : cluster.backup;
   const own = { ...cluster, backup, endpoints, encryption: { ...cluster.encryption, recipients } };
   const request = { cluster: cluster.name, label: 'after recover', onNewGeneration: 'refuse', manual: true, endsRecovery: true } as const;

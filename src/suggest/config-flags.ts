@@ -1,5 +1,4 @@
 /** Completes suggested commands from the configuration of a cluster. The daemon has no command line to repeat. */
-import { type CommandName, hasTask, traitsOf } from '../config/command-traits.ts';
 import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { DEFAULT_KEY_PREFIX } from '../config/options/cluster.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
@@ -7,6 +6,7 @@ import type { ClusterConfig, Config } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { fileUseOf } from './file-use.ts';
+import { protectionFlags } from './protection.ts';
 import { credentialFlags, nameableStores, storeFlags } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
@@ -26,7 +26,8 @@ export function configuredFlags({ file, clusters, stores }: KnownConfig, cluster
   return [...(fileUse === 'named' ? ['--config', file] : []), ...(namesCluster ? ['--cluster', cluster.name] : [])];
 }
 
-export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, { name, usesStores }: Suggestion): string[] {
+export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig, suggestion: Suggestion): string[] {
+  const { name, usesStores } = suggestion;
   // A watched cluster has no endpoints.
   const connects = actsOnFlag(name, 'endpoints') && cluster.endpoints.length > 0;
   const connection = connects ? connectionFlags(cluster) : [];
@@ -39,17 +40,8 @@ export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig
     ...optionalFlag('--identity-file', identity?.printablePath),
     ...cluster.signing.trusted.flatMap((key) => ['--signing-trusted', key]),
     ...connection,
-    ...protectionFlags(cluster, name),
+    ...protectionFlags(cluster, name, suggestion),
   ];
-}
-
-/** Without these flags, a suggested backup would be stored in plaintext, and unsigned. `status` and `doctor` pass them on. */
-export function protectionFlags(cluster: ClusterConfig, name: CommandName): string[] {
-  const traits = traitsOf(name);
-  const recipients = cluster.encryption.recipients.flatMap((key) => ['--recipients', key]);
-  const signing = optionalFlag('--signing-key-file', cluster.signing.key?.printablePath);
-  const leadsToBackup = traits.writesBackups === true || hasTask(traits, 'assess');
-  return leadsToBackup ? [...recipients, ...signing] : [];
 }
 
 function connectionFlags({ endpoints, tls, user, password, keyPrefix }: ClusterConfig): string[] {

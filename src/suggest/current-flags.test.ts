@@ -111,7 +111,7 @@ describe.each(['/etc/etcd-warden/config.yaml', '/srv/warden.yaml'])('with the co
     name: 'prod',
     endpoints: ['https://a:2379'],
     tls: { caFile: '/ca.crt' },
-    backup: { stores: ['disk'] },
+    backup: { stores: ['disk'], files: [], filesStores: ['disk'] },
     keyPrefix: '/etcd-warden/',
     encryption: { recipients: [] },
     signing: { trusted: [] },

@@ -7,10 +7,11 @@ import { actsOnFlag } from '../config/options/flag-scope.ts';
 import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { FlagsFor } from './complete.ts';
-import { configuredFlags, type KnownConfig, protectionFlags, settingsAsFlags } from './config-flags.ts';
+import { configuredFlags, type KnownConfig, settingsAsFlags } from './config-flags.ts';
 import { type FileUse, fileUseOf } from './file-use.ts';
 import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
 import { completeText } from './in-text.ts';
+import { protectionFlagNames, protectionFlags } from './protection.ts';
 import { canFlagsReach } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
@@ -43,11 +44,21 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
-    const needsProtection = fileUse === 'none' && selected !== undefined && suggestion.usesStores;
-    const protection = needsProtection ? protectionFlags(selected, suggestion.name) : [];
-    return [...repeated, ...protection];
+    const needsProtection = fileUse === 'none' && suggestion.usesStores;
+    return needsProtection ? [...repeated, ...inheritedProtection(current, selected, suggestion)] : repeated;
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
+}
+
+/** `doctor --log` loads no settings, so only its flags show how backups are protected. */
+function inheritedProtection(
+  { options, directory }: CurrentCommand,
+  selected: ClusterConfig | undefined,
+  suggestion: Suggestion,
+): string[] {
+  const configured = selected === undefined ? [] : protectionFlags(selected, suggestion.name, suggestion);
+  if (configured.length > 0) return configured;
+  return givenFlags(options, 'cluster', protectionFlagNames(suggestion.name, suggestion), { directory, stores: [] });
 }
 
 /** A command that refuses `--cluster PREFIX/NAME` gets the prefix in the addresses of the stores, unless it would need that cluster's etcd. */

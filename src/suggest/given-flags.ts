@@ -19,6 +19,7 @@ export function givenFlags(
   const absolute = (flags: string, text: string): string => {
     const path = resolve(directory, text);
     if (flags.endsWith('<path>')) return path;
+    if (flags.endsWith('<paths>')) return absoluteItemsOf(text, directory);
     // The name of a configured store takes precedence over a directory name.
     const isDirectory =
       !stores.some(({ name }) => name === text) && stores.some(({ kind, location }) => kind === 'local' && location === path);
@@ -31,6 +32,12 @@ export function givenFlags(
     if (typeof value === 'boolean') return value === flags.startsWith('--no-') ? [] : [flags];
     return (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, absolute(flags, String(each))]);
   });
+}
+
+/** An item without a slash is a preset, such as `kubeadm`. */
+function absoluteItemsOf(list: string, directory: string): string {
+  const items = list.split(',').map((item) => item.trim());
+  return items.map((item) => (item.includes('/') ? resolve(directory, item) : item)).join(',');
 }
 
 /** Such a proxy is never printed. The operator must provide it again, for example in HTTPS_PROXY. */

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { findSuggestionFaults } from '../support/suggestions/follow.ts';
 import { suggestionsIn } from '../support/suggestions/printed.ts';
+import { lostProtectionOf } from '../support/suggestions/protection.ts';
 import { readSources } from './import-graph.ts';
 
 test('each command that a message spells out reaches the same cluster and stores in every installation', { timeout: 180_000 }, async () => {
@@ -14,6 +15,16 @@ test('each command that a message spells out reaches the same cluster and stores
 
 test('a suggestion with a flag that its command lacks is a fault', async () => {
   expect(await findSuggestionFaults(['list', '--yes'])).toEqual([expect.stringContaining("unknown option '--yes'")]);
+});
+
+test.each([
+  ['backup --to /a', ['--signing-key-file', '--recipients']],
+  ['accept-cluster --from /a', ['--signing-key-file']],
+  ['backup --to /a --recipients age1 --signing-key-file /key', []],
+  ['list --from /a', []],
+])('after a plan with keys, a printed `%s` has lost %j', (printed, lost) => {
+  const typed = 'restore --plan --from /a --recipients age1 --signing-key-file=/key';
+  expect(lostProtectionOf(typed.split(' '), printed.split(' '))).toEqual(lost);
 });
 
 test.each([

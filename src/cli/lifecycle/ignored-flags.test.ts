@@ -40,6 +40,7 @@ test.each([
   'restore --latest --data-dir new --member m1',
   'run --http-listen :1 --retries 3',
   'restore --check a:1 --record r.json',
+  'restore --latest --plan --recipients age1 --backup-files kubeadm',
   'list',
 ])('`%s` acts on all its flags', async (line) => {
   expect(await warningsOf(line)).toEqual([]);

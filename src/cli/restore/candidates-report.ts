@@ -48,7 +48,7 @@ export function candidatesText(
     open.map(({ name, place }) => [
       `warning: the disk of ${memberText(name)} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
       '',
-      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', place, '--plan')}`),
+      verbatim(`    ${warden('restore', '--from-data-dir', place, '--plan')}`),
     ]),
     '',
     table(
@@ -77,15 +77,20 @@ export function candidatesText(
   ];
 }
 
-/** The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk. */
+/**
+ * The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk.
+ * @param isProtectedByFlags that plan has a backup step, which then needs the flags of this command
+ */
 export function planOnOtherHost(
   ranked: ReportedSources,
   source: DataSource,
   warden: (...args: readonly string[]) => string,
+  isProtectedByFlags: boolean,
 ): CommandResult {
   const { kind, name, place, host } = source;
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
   const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
+  const planArgs = ['restore', '--from-data-dir', dataDir, '--plan'];
   const steps: Step[] = [
     ...(kind === 'member'
       ? [
@@ -102,10 +107,11 @@ export function planOnOtherHost(
       title: 'print the plan on the host that has the newest data',
       why: 'only that host can read the disk',
       where: `${name} (${hostName})`,
-      commands: [command('etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan')],
+      commands: [isProtectedByFlags ? warden(...planArgs) : command('etcd-warden', ...planArgs)],
       answer: 'the remaining steps; it changes nothing',
       notes: [
         'change the data directory if etcd uses a different one on that host',
+        ...(isProtectedByFlags ? ['the flags have the paths of this host: change those that differ there'] : []),
         noteWith(
           'if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:',
           pipe(

@@ -1,4 +1,5 @@
 /** Builds the commands that a plan prints, with the flags of the current invocation. */
+import { completeCommand } from '../../suggest/complete.ts';
 import { withStoreDirection } from '../../suggest/suggestion.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
@@ -12,9 +13,12 @@ export function storeFlags({ options }: Invocation, { stores }: RestoreInputs): 
   return [...own, ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given)];
 }
 
-/** Returns a function that builds another command of the plan with the flags of the current invocation. */
+/**
+ * Returns a function that builds another command of the plan. Each command gets the stores and the connection, because
+ * all of them mean the cluster of the plan. Its traits decide on the rest, such as the keys that protect a backup.
+ */
 export function commandBuilderFor(
-  { options, loaded }: Invocation,
+  { options, loaded, context: { flagsFor = () => [] } }: Invocation,
   { stores }: RestoreInputs,
   platform?: Platform,
 ): (...args: readonly string[]) => string {
@@ -27,8 +31,8 @@ export function commandBuilderFor(
       : ['--cacert', certificates.ca, '--cert', certificates.cert, '--key', certificates.key];
   const flags = [
     ...(['call', 'store'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given)),
-    ...givenFlags(options, 'cluster', ['endpoints', ...BACKUP_READ_FLAGS], given),
+    ...givenFlags(options, 'cluster', ['endpoints', 'key-prefix', ...BACKUP_READ_FLAGS], given),
     ...(loaded.config.file === undefined && accessFlags.length === 0 ? defaultTlsFlags : accessFlags),
   ];
-  return (name, ...args) => command('etcd-warden', name, ...args, ...withStoreDirection(name, flags));
+  return (name, ...args) => completeCommand(command('etcd-warden', name, ...args, ...withStoreDirection(name, flags)), flagsFor);
 }

@@ -1,9 +1,12 @@
 /** Collects the flags that the commands in a restore plan repeat. */
+import type { CommandName } from '../../config/command-traits.ts';
 import { camelCase, type FlagScope } from '../../config/options/flags.ts';
 import { tlsFlagsOf } from '../../platform/instances/connection.ts';
 import type { PlanFlags } from '../../restore/flows/plan-input.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
+import { protectionFlags } from '../../suggest/protection.ts';
+import { settingsForFile } from '../selection.ts';
 import type { RestoreInvocation } from './flags.ts';
 
 export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>, { stores }: RestoreInputs): PlanFlags {
@@ -18,7 +21,15 @@ export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'option
     ],
     access: [...given('call', ['config', 'cluster']), ...given('cluster', ETCD_ACCESS_FLAGS)],
     detectedTls: loaded.local === undefined ? [] : tlsFlagsOf(loaded.local),
+    signing: protectionFlagsOf(loaded, 'restore'),
+    backup: [...protectionFlagsOf(loaded, 'recover'), ...given('cluster', ['key-prefix'])],
   };
+}
+
+/** Empty with a configuration file, which the commands read themselves. */
+export function protectionFlagsOf(loaded: RestoreInvocation['loaded'], name: CommandName): string[] {
+  const settings = loaded.config.file === undefined ? settingsForFile(loaded) : undefined;
+  return settings === undefined ? [] : protectionFlags(settings, name, { args: [], flags: new Set() });
 }
 
 /** These flags affect the members, their paths, or the data. */

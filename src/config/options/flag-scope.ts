@@ -17,6 +17,8 @@ const RETAIN = [...TAKE_BACKUPS, ...ASSESS, ...commandsWith('retain')];
 const CONNECT = commandsWhere(({ etcd }) => etcd !== 'unused');
 const DECRYPT = [...CONNECT, ...commandsWith('decrypt')];
 const WRITE_BACKUPS = commandsWhere(({ writesBackups }) => writesBackups === true);
+/** These pass the flags that protect a backup on to the steps that they print. */
+const PLAN_BACKUPS = commandsWhere(({ plansBackupsWith }) => plansBackupsWith !== undefined);
 const ENCRYPT = [...WRITE_BACKUPS, ...commandsWith('encrypt')];
 
 /** The commands that act on an option, or on a section of options. The longest match applies. Without one, all commands do. */
@@ -44,6 +46,7 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly CommandName[]>> = {
   dataDir: [...TAKE_BACKUPS, ...ASSESS, ...MAINTAIN, 'drill'],
 
   backup: [...TAKE_BACKUPS, ...ASSESS],
+  'backup.files': [...TAKE_BACKUPS, ...ASSESS, ...PLAN_BACKUPS],
   'backup.schedule': RETAIN,
   'backup.timeZone': [...RETAIN, ...MAINTAIN],
   'backup.maxAge': RETAIN,
@@ -60,7 +63,7 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly CommandName[]>> = {
   'changes.every': [...RETAIN, ...MAINTAIN, ...RESTORE, 'accept-cluster'],
   'changes.folder': [...RETAIN, ...MAINTAIN, ...RESTORE, 'accept-cluster'],
   retention: RETAIN,
-  'encryption.recipients': [...ENCRYPT, ...ASSESS, 'list'],
+  'encryption.recipients': [...ENCRYPT, ...ASSESS, ...PLAN_BACKUPS, 'list'],
   'encryption.identityFile': DECRYPT,
 
   maintenance: [...MAINTAIN, ...ASSESS],

@@ -41,7 +41,12 @@ export async function findNotReplaced(
 export function recoverCommandOf({ source }: RestoreOptions, { platform }: PreparedRestore, input: PlanInput): string | undefined {
   const isMoved = input.targets.some(({ here, movedFrom }) => here === true && movedFrom !== undefined);
   if (!isMoved || platform.doubt !== undefined || !mayRecover(platform)) return undefined;
-  return command('etcd-warden', 'recover', ...sourceArgsOf(source, input), ...input.sourceFlags, ...contentArgs(input.content));
+  return command('etcd-warden', 'recover', ...repeatedArgsOf(source, input));
+}
+
+/** Returns the arguments for the same data, with the flags that protect the backup which the command takes or plans. */
+function repeatedArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
+  return [...sourceArgsOf(source, input), ...input.sourceFlags, ...(input.backupFlags ?? []), ...contentArgs(input.content)];
 }
 
 function sourceArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
@@ -55,7 +60,7 @@ function inPlaceArgv({ source }: RestoreOptions, { platform, summary }: Prepared
   const { dataDir, walDir } = platform;
   const [member, ...others] = summary?.members ?? [];
   if ('member' in source || dataDir === undefined || member === undefined || others.length > 0)
-    return ['etcd-warden', 'restore', ...sourceArgsOf(source, input), ...input.sourceFlags, ...contentArgs(input.content), '--plan'];
+    return ['etcd-warden', 'restore', ...repeatedArgsOf(source, input), '--plan'];
   const cluster = newCluster(new Map([[member.name, member.peerUrls]]), input.cluster.token);
   return restoreArgv({ ...input, cluster }, { members: [member.name], dataDir, walDir, here: true, replace: true });
 }

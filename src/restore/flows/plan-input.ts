@@ -17,6 +17,10 @@ export interface PlanFlags {
   readonly access: readonly string[];
   /** The certificates that were found on this host. Only the members of that cluster may get them. */
   readonly detectedTls: readonly string[];
+  /** For signing the restore record. Only this host is known to have the key. */
+  readonly signing: readonly string[];
+  /** For a command that leads to a backup. */
+  readonly backup: readonly string[];
 }
 
 export function planInputOf(
@@ -61,6 +65,8 @@ export function planInputOf(
     acceptSuspect: options.acceptSuspect,
     skipHashCheck: options.skipHashCheck && request.source.backup === undefined,
     sourceFlags: flags.source,
+    signingFlags: flags.signing,
+    backupFlags: flags.backup,
     configured: context.config.file !== undefined,
     configuredCredentials: hasConfiguredCredentials ? { tls: inputs.access?.tls, user: inputs.access?.user } : undefined,
     accessFlags: [...flags.access, ...(platform.local === undefined ? [] : flags.detectedTls)],

@@ -97,6 +97,7 @@ export function restoreArgv(
     'restore',
     source.name,
     ...source.flags,
+    ...(target.here ? (input.signingFlags ?? []) : []),
     ...target.members.flatMap((name) => ['--member', name]),
     '--initial-cluster',
     initialClusterOf(cluster),

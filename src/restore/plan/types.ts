@@ -140,6 +140,10 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly skipHashCheck?: boolean;
   /** The user's flags for configuration, cluster, store and identity, which every command repeats. */
   readonly sourceFlags: readonly string[];
+  /** The flag with which a restore on this host signs its record. */
+  readonly signingFlags?: readonly string[];
+  /** The flags that protect a backup, for a command on this host that leads to one. */
+  readonly backupFlags?: readonly string[];
   /** The user's flags for access to etcd, such as `--cacert`. */
   readonly accessFlags: readonly string[];
   /** The certificates and the user from this host's configuration file, for etcdctl. */

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { listSegments, type Segment } from '../../../src/changes/segments/segments.ts';
 import { readSignedDigest } from '../../../src/changes/segments/signature.ts';
@@ -11,8 +12,10 @@ import { runCli } from '../../support/run-cli.ts';
 import { signerOfJson } from '../../../src/format/signed-json.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
+import { splitCommand } from '../../../src/suggest/words.ts';
 import { program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import type { PlanJson } from '../../support/command-forms.ts';
 import { freePorts } from '../../support/network/ports.ts';
 import { until } from '../../support/processes.ts';
 import { recordChanges, type WrittenSegment } from '../../support/backups/change-log.ts';
@@ -230,6 +233,28 @@ test.each([
   expect(await exportAt(signedAt)).toMatchObject({ code: 0 });
   for (const command of ['status', 'doctor'])
     expect((await warden(command, '--endpoints', cluster.endpoints[0]!, ...trusting)).text).toContain('--accept-unsigned');
+});
+
+test("without a file, a plan's steps encrypt, sign and keep the host files and the key prefix, as printed", async () => {
+  await using source = await startCluster({ minor: '3.6', members: 1 });
+  await source.etcdctl(['put', 'name', 'planned']);
+  const [planStore, hostFile] = [join(directory, 'planned'), join(directory, 'haproxy.cfg')];
+  writeFileSync(hostFile, 'global');
+  mkdirSync(planStore);
+  const keys = ['--recipients', await identityToRecipient(await generateIdentity()), '--signing-key-file', oldKey];
+  const flags = [...keys, '--backup-files', hostFile, '--key-prefix', '/own/', '--from', planStore, '--endpoints', source.endpoints[0]!];
+  const { dataDir } = source.members[0]!;
+  const planned = await warden('restore', '--plan', '--from-data-dir', dataDir, '--data-dir', dataDir, ...flags, '--json');
+  expect(planned.text).not.toContain('no effect');
+  const commandOf = (step: string): string => planned.json<PlanJson>().steps.find(({ name }) => name === step)!.commands[0]!;
+
+  const taken = await warden(...splitCommand(commandOf('safety-copy')).words.slice(1), '--json');
+  expect(taken.code, taken.text).toBe(0);
+  const manifest = readFileSync(pathOf(taken.json().id, join(planStore, 'prod')));
+  expect(signerOfJson(manifest)).toBe(trustedSigner.publicKey);
+  expect(JSON.parse(manifest.toString())).toMatchObject({ stored: { encryption: 'age' }, files: { paths: [hostFile] } });
+  expect(JSON.stringify(await source.etcdctl(['get', '--prefix', '--keys-only', '/']))).not.toContain('/etcd-warden/');
+  for (const step of ['restore', 'accept']) expect(commandOf(step)).toContain(`--signing-key-file ${oldKey}`);
 });
 
 test('a daemon passes the key to its jobs, which sign backups and the change log', async () => {

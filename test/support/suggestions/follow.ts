@@ -1,13 +1,22 @@
 /**
  * Completes a suggested command as a command and as the daemon would, and gives it to the real parser and loader. It
- * must reach the same cluster and stores in each installation, unless it names others.
+ * must reach the same cluster and stores in each installation, unless it names others. This tests the message, so the
+ * flags of the printed command are replaced. `protection.ts` checks those as they were printed.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CommanderError } from 'commander';
 import { loadInputOf } from '../../../src/cli/lifecycle/configure.ts';
 import { ignoredFlagWarningsOf } from '../../../src/cli/lifecycle/ignored-flags.ts';
 import type { CommandRequest } from '../../../src/cli/lifecycle/request.ts';
-import { type Call, isCommandName, isSelfContained, traitsOf, usesEtcd, usesStores } from '../../../src/config/command-traits.ts';
+import {
+  type Call,
+  isCommandName,
+  isSelfContained,
+  leadsToBackup,
+  traitsOf,
+  usesEtcd,
+  usesStores,
+} from '../../../src/config/command-traits.ts';
 import { loadConfig, type LoadedConfig } from '../../../src/config/load/load.ts';
 import { actsOnFlag } from '../../../src/config/options/flag-scope.ts';
 import { type FlagOption, flagOptions } from '../../../src/config/options/flags.ts';
@@ -104,7 +113,8 @@ function reachOf({ config, selected }: LoadedConfig, { definition: { name } }: C
   const needsEtcd = usesEtcd(name, call);
   const needsStores = usesStores(name, call);
   if (!needsEtcd && !needsStores) return {};
-  const leadsToBackup = traitsOf(name).writesBackups === true || name === 'status' || name === 'doctor';
+  const needsProtection = leadsToBackup(name, call);
+  const signs = needsProtection || traitsOf(name).signsRecords === true;
   const clusterName = selected.cluster ?? Object.keys(config.clusters).join();
   const cluster = config.clusters[clusterName]!;
   const namesStores = call.flags.has('--from') || call.flags.has('--to');
@@ -115,7 +125,9 @@ function reachOf({ config, selected }: LoadedConfig, { definition: { name } }: C
     ...(needsEtcd && { tls: cluster.tls, user: cluster.user, password: cluster.password?.read(), keyPrefix: cluster.keyPrefix }),
     ...(needsStores && { trusted: cluster.signing.trusted }),
     ...(needsStores && actsOnFlag(name, 'identity-file') && { identity: cluster.encryption.identity?.origin }),
-    ...(needsStores && leadsToBackup && { recipients: cluster.encryption.recipients, signingKey: cluster.signing.key?.origin }),
+    ...(needsStores && signs && { signingKey: cluster.signing.key?.origin }),
+    ...(needsStores && needsProtection && { recipients: cluster.encryption.recipients }),
+    ...(needsStores && needsProtection && actsOnFlag(name, 'backup-files') && { files: cluster.backup.files }),
     ...(needsStores && !namesStores && { stores: stores.map(accessOf) }),
   };
 }

@@ -29,6 +29,7 @@ clusters:
     user: ops
     passwordFile: /keys/password
     keyPrefix: /ops/
+    backup: {files: [/etc/haproxy]}
     encryption: {identityFile: /keys/identity, recipients: [${RECIPIENT}]}
     signing: {trusted: ["${TRUSTED}"], keyFile: /keys/signing}
   test: {endpoints: ["http://10.0.1.1:2379"], backup: {stores: [disk]}}
@@ -51,6 +52,7 @@ const FLAGS = Object.entries({
   'key-prefix': '/ops/',
   'identity-file': '/keys/identity',
   recipients: RECIPIENT,
+  'backup-files': '/etc/haproxy',
   'signing-trusted': TRUSTED,
   'signing-key-file': '/keys/signing',
   's3-endpoint': 'https://s3.example',

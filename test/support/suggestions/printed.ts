@@ -1,5 +1,6 @@
 /** Collects the etcd-warden commands in the output of the tests. `setup/suggestions.ts` follows them after each file. */
 import { splitCommand } from '../../../src/suggest/words.ts';
+import { lostProtectionOf } from './protection.ts';
 
 /** A command starts a line, a code span or the text after a colon, or follows a pipe or `sudo`. */
 const COMMAND = /(?<=^\s*|`|: |\| |sudo )etcd-warden (?:'[^'\n]*'|\\.|[^`\n])+/gm;
@@ -7,12 +8,15 @@ const COMMAND = /(?<=^\s*|`|: |\| |sudo )etcd-warden (?:'[^'\n]*'|\\.|[^`\n])+/g
 /** The tests print thousands of commands, and most differ only in their values. */
 const seenShapes = new Set<string>();
 const unchecked: string[][] = [];
+const protectionFaults = new Set<string>();
 
 /** @param typed the arguments of the command that has printed this */
 export function collectSuggestions(typed: readonly string[], ...outputs: readonly string[]): void {
   if (printsReference(typed)) return;
   const relevant = outputs.filter((output) => output.includes('etcd-warden '));
   for (const args of relevant.flatMap(suggestionsIn)) {
+    const lost = lostProtectionOf(typed, args);
+    if (lost.length > 0) protectionFaults.add(`\`${typed.join(' ')}\` prints \`${args.join(' ')}\`, which lacks ${lost.join(', ')}`);
     const shape = shapeOf(args);
     if (!seenShapes.has(shape)) unchecked.push(args);
     seenShapes.add(shape);
@@ -26,6 +30,12 @@ export function printsReference(typed: readonly string[]): boolean {
 
 export function takeCollectedSuggestions(): string[][] {
   return unchecked.splice(0);
+}
+
+export function takeProtectionFaults(): string[] {
+  const faults = [...protectionFaults];
+  protectionFaults.clear();
+  return faults;
 }
 
 /** Keeps the flags, and the words that select a command or its mode, such as `member list` and `live`. */
