@@ -1,5 +1,5 @@
 /** Loads the configuration of a command, and falls back to the etcd of this host. */
-import { hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
+import { type Call, hasTask, leadsToBackup, requirementsOf, traitsOf } from '../../config/command-traits.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
 import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
@@ -42,7 +42,8 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const connected = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
   const { name } = request.definition;
   const takesBackups = request.isDaemon || name === 'backup';
-  const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input);
+  const restoresAndBacksUp = hasTask(traitsOf(name), 'restore') && leadsToBackup(name, callOf(request));
+  const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input, restoresAndBacksUp);
   const loaded = await followService(onHost, input, request);
   const unprotected = traitsOf(name).writesBackups === true ? await findUnprotectedBackupWarning(name, loaded, input) : undefined;
   // A reload and the suggested commands must use the file too, whatever their directory and environment.
@@ -106,9 +107,12 @@ async function detectEtcd(request: CommandRequest, loaded: LoadedConfig): Promis
 function findsLocalEtcd({ definition, args, options }: CommandRequest): boolean {
   if (definition.findsLocalEtcd !== undefined) return definition.findsLocalEtcd(args, options);
   if (requirementsOf(definition.name)?.includes('etcd') === true) return true;
+  return traitsOf(definition.name).requestsEtcd?.(callOf({ args, options })) === true;
+}
+
+function callOf({ args, options }: Pick<CommandRequest, 'args' | 'options'>): Call {
   const givenKeys = Object.keys(options).filter((key) => options[key] !== false);
-  const flags = new Set(givenKeys.map((key) => `--${flagOf(key)}`));
-  return traitsOf(definition.name).requestsEtcd?.({ args, flags }) === true;
+  return { args, flags: new Set(givenKeys.map((key) => `--${flagOf(key)}`)) };
 }
 
 /** Makes suggested commands name the file. Another shell may lack the environment variable that selected it. */

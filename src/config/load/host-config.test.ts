@@ -1,4 +1,4 @@
-import { generateIdentity } from 'age-encryption';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { expect, test } from 'vitest';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { Flags } from './given-values.ts';
@@ -20,8 +20,8 @@ function inputOf(flags: Flags, host: Readonly<Record<string, string>> = HOST): L
   };
 }
 
-function identityOf(input: LoadInput): string | undefined {
-  const { clusters } = withHostIdentity(loadConfig(input), input).config;
+function identityOf(input: LoadInput, areRecipientsForNewBackup?: boolean): string | undefined {
+  const { clusters } = withHostIdentity(loadConfig(input), input, areRecipientsForNewBackup).config;
   return Object.values(clusters)[0]!.encryption.identity?.read();
 }
 
@@ -33,6 +33,12 @@ test('--identity-file wins, and other stores and clusters get no identity', () =
   expect(identityOf(inputOf({ from: '/srv/backups', identityFile: '/other' }))).toBe(OTHER);
   expect(identityOf(inputOf({ from: '/mnt' }))).toBeUndefined();
   expect(identityOf(inputOf({ from: '/srv/backups', cluster: 'staging' }))).toBeUndefined();
+});
+
+test('--recipients hides the identity, unless they are only for the backup after a restore', async () => {
+  const input = inputOf({ from: '/srv/backups', recipients: await identityToRecipient(OTHER) });
+  expect(identityOf(input)).toBeUndefined();
+  expect(identityOf(input, true)).toBe(IDENTITY);
 });
 
 test('--from works with an invalid file, and for a user who cannot read the identity', () => {

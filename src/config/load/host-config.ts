@@ -10,12 +10,14 @@ import { ConfigError } from './problems.ts';
 /**
  * Lets `--from` decrypt what this host's service has stored. The identity is sent to no server. Passwords and store
  * keys would be, and flags can name any address, so nothing else is taken from the file.
+ * @param areRecipientsForNewBackup the command restores a backup, and needs `--recipients` only for the next one
  */
-export function withHostIdentity(loaded: LoadedConfig, input: LoadInput): LoadedConfig {
+export function withHostIdentity(loaded: LoadedConfig, input: LoadInput, areRecipientsForNewBackup = false): LoadedConfig {
   const [cluster] = Object.values(loaded.config.clusters);
   if (cluster === undefined || input.flags?.['from'] === undefined) return loaded;
   const { encryption } = cluster;
-  if (encryption.identity !== undefined || encryption.recipients.length > 0) return loaded;
+  const hasOwnKeys = encryption.identity !== undefined || (encryption.recipients.length > 0 && !areRecipientsForNewBackup);
+  if (hasOwnKeys) return loaded;
   const identity = findHostCluster(loaded, input)?.encryption.identity;
   if (identity === undefined || !isReadable(identity)) return loaded;
   const clusters = { [cluster.name]: { ...cluster, encryption: { ...encryption, identity } } };
