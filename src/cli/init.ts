@@ -17,6 +17,7 @@ import { initRecord } from './init-record.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
 import { probeText } from './output/service-probe.ts';
 import { indented, labelled, render, verbatim, type Text } from './output/text.ts';
+import { maskQueriesIn } from '../util/net/mask-query.ts';
 
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;
@@ -92,7 +93,7 @@ function changesText({ files, directories, createsUser, movesExampleTo, draft }:
 /** Shows the configuration and the drop-in of the daemon. */
 function contentsText({ files, draft }: InitPlan): Text {
   const shown = files.filter(({ path }) => path === draft.path || path.endsWith('/etcd-warden.service.d/init.conf'));
-  return shown.map((file) => 'content' in file && [`${file.path}:`, indented(verbatim(file.content), 4)]);
+  return shown.map((file) => 'content' in file && [`${file.path}:`, indented(verbatim(maskQueriesIn(file.content)), 4)]);
 }
 
 function locationsOf({ config }: InitPlan): string[] {
@@ -122,7 +123,7 @@ function keptOutside(plan: InitPlan): string[] {
       const location = quote(locationsOf(plan)[index]!);
       if (store.type === 'local') return `a copy of the backups in ${location}`;
       const where = store.endpoint ?? regionOrAccountOf(store);
-      return `the address of the store, ${location}${where === undefined ? '' : ` (${where})`}`;
+      return `the address of the store, ${location}${where === undefined ? '' : ` (${maskQueriesIn(where)})`}`;
     }),
     ...(storeKeys.length === 0 ? [] : [`the keys of the store: ${storeKeys.join(', ')}`]),
     ...(signing.key === undefined && signing.trusted.length === 0 ? [] : ['the public key that signs the backups']),
@@ -143,7 +144,7 @@ function planJson(plan: InitPlan): Record<string, unknown> {
     files: files.map((file) => ({
       path: file.path,
       existed: file.exists,
-      ...('target' in file ? { target: file.target } : 'secret' in file ? {} : { content: file.content }),
+      ...('target' in file ? { target: file.target } : 'secret' in file ? {} : { content: maskQueriesIn(file.content) }),
     })),
     exampleMovedTo: movesExampleTo,
     directories,

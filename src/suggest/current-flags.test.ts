@@ -148,6 +148,11 @@ test.each(['/a`b', '/`a` `etcd-warden list`', "/it's`", '/a`\n"b'])('the key %j 
   );
 });
 
+test('a suggested command keeps a URL with a query, but not its values', () => {
+  const options = { metricsUrl: 'http://{host}:2381/metrics?token=hunter2' };
+  expect(flagsOf({ ...FILELESS, options })(['defrag'])).toEqual(['--metrics-url', 'http://{host}:2381/metrics?token=VALUE']);
+});
+
 test('a command that is repeated as root keeps the flags', () => {
   expect(completeCommand('sudo etcd-warden doctor', flagsOf(FILELESS))).toBe(`sudo etcd-warden doctor ${STORES} ${ETCD}`);
 });

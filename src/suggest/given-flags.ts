@@ -2,12 +2,13 @@
 import { resolve } from 'node:path';
 import { flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { Store } from '../store/types.ts';
+import { withQueryPlaceholders } from '../util/net/mask-query.ts';
 
 export const BACKUP_READ_FLAGS = ['identity-file', 'signing-trusted'];
 export const ETCD_ACCESS_FLAGS = ['cacert', 'cert', 'key', 'tls-server-name', 'insecure-skip-tls-verify', 'user', 'password-file'];
 
 /**
- * Paths become absolute, so that the commands work from any directory.
+ * Paths become absolute, so that the commands work from any directory. The query values of URLs become placeholders.
  * @param names defaults to all flags of the scope
  */
 export function givenFlags(
@@ -25,13 +26,14 @@ export function givenFlags(
       !stores.some(({ name }) => name === text) && stores.some(({ kind, location }) => kind === 'local' && location === path);
     return flags.endsWith('<store>') && isDirectory ? path : text;
   };
-  return flagOptions(scope).flatMap(({ name, key, flags }) => {
+  const args = flagOptions(scope).flatMap(({ name, key, flags }) => {
     const value = options[key];
     if (names?.includes(name) === false || value === undefined) return [];
     if (name.endsWith('-proxy') && hasPassword(value)) return [];
     if (typeof value === 'boolean') return value === flags.startsWith('--no-') ? [] : [flags];
     return (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, absolute(flags, String(each))]);
   });
+  return withQueryPlaceholders(args);
 }
 
 /** An item without a slash is a preset, such as `kubeadm`. */

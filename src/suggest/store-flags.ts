@@ -5,6 +5,7 @@ import { storeAddressOf } from '../config/store-locations.ts';
 import { FROM_ENVIRONMENT, secretsOf } from '../config/store-secrets.ts';
 import type { Config, StoreConfig } from '../config/types.ts';
 import { command, optionalFlag } from '../util/quote.ts';
+import { withQueryPlaceholders } from '../util/net/mask-query.ts';
 
 /**
  * The options to repeat as flags. A proxy URL may contain a password, and usually comes from the environment. The
@@ -47,7 +48,7 @@ function oneOfEachType(stores: readonly StoreConfig[]): StoreConfig[] {
 /** Returns the command that lists the backups of a cluster that the configuration does not have. */
 export function listCommandOf({ file, stores }: Pick<Config, 'file' | 'stores'>, storeName: string, cluster: string): string {
   const store = stores[storeName]!;
-  const args = ['etcd-warden', 'list', '--from', storeAddressOf(store), ...settingsOf(store), '--cluster', cluster];
+  const args = ['etcd-warden', 'list', '--from', storeAddressOf(store), ...withQueryPlaceholders(settingsOf(store)), '--cluster', cluster];
   // In backticks, the command inherits the flags of this run, such as its credentials.
   if (file === undefined) return `\`${command(...args)}\``;
   // It must not inherit the file, which refuses other clusters.

@@ -3,6 +3,7 @@ import { type Call, type CommandName, isCommandName, isSelfContained, traitsOf, 
 import { parseStoreAddress } from '../config/formats/store-address.ts';
 import { OBJECT_STORE_TYPES } from '../config/options/store.ts';
 import type { FlagsFor } from './complete.ts';
+import { withQueryPlaceholders } from '../util/net/mask-query.ts';
 
 export interface Suggestion extends Call {
   readonly name: CommandName;
@@ -24,7 +25,7 @@ export function missingFlagsFrom(availableFor: (suggestion: Suggestion) => reado
     if (suggestion === undefined || isSelfContained(suggestion.name, suggestion)) return [];
     const available = groupFlags(availableFor(suggestion));
     const missing = available.filter(([flag]) => !hasFlag(suggestion, flag) && isUseful(suggestion, flag));
-    return withStoreDirection(suggestion.name, missing.flat());
+    return withStoreDirection(suggestion.name, withQueryPlaceholders(missing.flat()));
   };
 }
 

@@ -12,6 +12,7 @@ import { orUndefined } from '../../util/fallback.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
 import { type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
+import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 
 interface PlanCall {
   readonly invocation: RestoreInvocation;
@@ -37,7 +38,7 @@ export async function readPeerSource({ invocation, settings, inputs }: PlanCall,
   const { config, selected } = invocation.loaded;
   const file = shared.length > 0 || isEncryptedFile ? config.file : undefined;
   return {
-    flags: [...portable.flags, ...given, ...keys.files.flatMap(({ flag, path }) => [flag, path])],
+    flags: [...withQueryPlaceholders(portable.flags), ...given, ...keys.files.flatMap(({ flag, path }) => [flag, path])],
     files: [...new Set([...keys.files.map(({ path }) => path), ...caFiles])],
     variables: [...keys.variables, ...hiddenProxies],
     needsOwnLogin: portable.stores.length > 0 && !keys.hasStoreKeys,

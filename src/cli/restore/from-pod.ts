@@ -8,6 +8,7 @@ import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { backupsReadBy, readPortableSource } from './portable-flags.ts';
+import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 
 export async function adaptToHosts(
   input: PlanInput,
@@ -27,7 +28,7 @@ export async function adaptToHosts(
     ),
   ]);
   const keyFile = (name: string): string => (keys.add(name), `${KEYS_DIR}/${name}`);
-  const sourceFlags = flags.map((arg, index) =>
+  const sourceFlags = withQueryPlaceholders(flags).map((arg, index) =>
     flags[index - 1]?.endsWith('-cacert') === true ? keyFile(flags[index - 1]!.slice(2)) : arg,
   );
   const own = certificatesOnHost(input, settings);

@@ -28,6 +28,7 @@ import type { RestoreInvocation } from './flags.ts';
 import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
 import { backupsReadBy, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
+import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 
 export interface GivenStatefulSet {
   /** The StatefulSet as `NAMESPACE/NAME`. */
@@ -66,7 +67,7 @@ export async function readStatefulSet(invocation: RestoreInvocation): Promise<Gi
           const portable = await readPortableSource(invocation, settings, backupsReadBy(prepared, inputs));
           refuseUnreadable(prepared, inputs, found.warden);
           const pods: StatefulSetInput = {
-            ...jobInputOf(invocation, found, portable),
+            ...jobInputOf(invocation, found, { ...portable, flags: withQueryPlaceholders(portable.flags) }),
             ...members,
             image: found.image,
             owner: prepared.request.owner,

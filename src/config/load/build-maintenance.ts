@@ -3,6 +3,7 @@ import type { CLUSTER_OPTIONS } from '../options/cluster.ts';
 import { maskText } from './problems.ts';
 import type { Section } from './section.ts';
 import type { Values } from '../values.ts';
+import { maskQuery } from '../../util/net/mask-query.ts';
 
 const METRICS_URL = /^https?:\/\/(\{host\}|\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+)(:\d{1,5})?(\/[\x21-\x7e]*)?$/;
 
@@ -10,7 +11,7 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
   const { emergencyKeepMs, emergencyKeepRevisions, metricsUrl, metricsCaFile, metricsCertFile, metricsKeyFile, ...others } = maintenance;
   section.checkPair('maintenance.metricsCertFile', 'maintenance.metricsKeyFile');
   if (metricsUrl !== undefined && !METRICS_URL.test(metricsUrl)) {
-    const value = JSON.stringify(maskText(metricsUrl));
+    const value = JSON.stringify(maskText(maskQuery(metricsUrl)));
     section.problem('maintenance.metricsUrl', 'a URL such as http://{host}:2381/metrics', { value });
   }
   return {

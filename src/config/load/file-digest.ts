@@ -1,7 +1,7 @@
 /** Summarizes a configuration file, so that `status` can tell whether the daemon has loaded it. */
 import { createHash } from 'node:crypto';
 import { OPTIONS } from '../options/table.ts';
-import { maskText } from './problems.ts';
+import { maskCredentials } from './problems.ts';
 import type { FileContent, FileSection } from './yaml-file.ts';
 
 /** Comments and the order of the keys do not count. Secrets do not either, because the digest is stored in etcd. */
@@ -20,6 +20,6 @@ function linesOf(prefix: string, { scope, given }: FileSection): string[] {
     if (value === undefined) return [];
     const text = String(value);
     const isPlainSecret = format === 'secret' && !/^(env|file|credential):/.test(text);
-    return [`${prefix}${path}=${isPlainSecret ? '' : maskText(text)}`];
+    return [`${prefix}${path}=${isPlainSecret ? '' : maskCredentials(text)}`];
   });
 }

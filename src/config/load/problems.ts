@@ -4,6 +4,7 @@ import { command } from '../../util/quote.ts';
 import type { Origin } from '../options/option.ts';
 import { isDenied } from '../../util/permission.ts';
 import { readFailure } from './file-access.ts';
+import { maskQueriesIn, maskQuery } from '../../util/net/mask-query.ts';
 
 export interface ConfigProblem {
   /** `clusters.prod.backup.maxAge`, `--endpoints`, or '' for the whole file. */
@@ -108,13 +109,19 @@ export function showValue(value: unknown): string {
   if (Array.isArray(value)) return `[${value.slice(0, 5).map(showValue).join(', ')}${value.length > 5 ? ', …' : ''}]`;
   if (typeof value === 'object') return 'a map';
   if (typeof value !== 'string') return JSON.stringify(value) ?? 'something else';
-  const masked = maskText(value);
+  // An invalid URL may lack its scheme.
+  const masked = maskText(/\?\S*=/.test(value) ? maskQuery(value) : value);
   const text = masked.length > 80 ? `${masked.slice(0, 80)}…` : masked;
   return JSON.stringify(text);
 }
 
-/** Masks age private keys, Azure keys and signatures, and user names and passwords in URLs. */
+/** Masks credentials, and the query values of URLs. */
 export function maskText(text: string): string {
+  return maskQueriesIn(maskCredentials(text));
+}
+
+/** Masks age private keys, Azure keys and signatures, and user names and passwords in URLs. */
+export function maskCredentials(text: string): string {
   return text
     .replaceAll(/AGE-SECRET-KEY-[^\s,"']*/gi, 'AGE-SECRET-KEY-********')
     .replaceAll(/\b(AccountKey=|sig=)[^\s&;"']+/gi, '$1********')

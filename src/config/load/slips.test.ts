@@ -112,3 +112,12 @@ test('a metrics URL with a password is refused without showing it', () => {
   const text = 'clusters: { main: { endpoints: [http://127.0.0.1:2379], maintenance: { metricsUrl: "http://bob:secret@m1:2381" } } }';
   expect(() => loadConfig(inputOf({}, { text }))).toThrow('"http://********@m1:2381"');
 });
+
+test.each([
+  ['metricsUrl', { to: '/backups', metricsUrl: 'm1:2381/metrics?token=hunter2' }],
+  ['endpoints', { endpoints: 'http://m1:2379/?token=hunter2' }],
+  ['s3Endpoint', { to: 's3://backups', s3Endpoint: 's3.example/?token=hunter2' }],
+])('an invalid URL in %s is refused without showing its query', (_, flags) => {
+  expect(() => loadConfig(inputOf(flags))).toThrow('?token=********');
+  expect(() => loadConfig(inputOf(flags))).not.toThrow('hunter2');
+});

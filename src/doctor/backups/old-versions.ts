@@ -2,9 +2,10 @@
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
 import { oldVersionsRule } from '../../store/s3/google/lifecycle.ts';
-import { quote } from '../../util/quote.ts';
+import { optionalFlag, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';
+import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 
 export interface BucketFacts {
   /** What happens to a deleted backup. With `kept`, it remains as a noncurrent version. */
@@ -90,5 +91,6 @@ function withFilter({ Prefix, ...rule }: LifecycleRule): LifecycleRule {
 }
 
 function aws({ bucket, endpoint }: S3StoreConfig, command: string, options: string): string {
-  return `aws s3api ${command} --bucket ${quote(bucket)}${endpoint === undefined ? '' : ` --endpoint-url ${quote(endpoint)}`} ${options}`;
+  const server = withQueryPlaceholders(optionalFlag('--endpoint-url', endpoint)).map((arg) => quote(arg));
+  return ['aws s3api', command, '--bucket', quote(bucket), ...server, options].join(' ');
 }

@@ -6,6 +6,7 @@ import { TlsMaterial } from '../transport/tls.ts';
 import type { ClusterAccess, MetricsAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
 import { fetchMetricsPage, type MetricsPage, type MetricsParser } from './metrics-page.ts';
+import { maskQuery } from '../../util/net/mask-query.ts';
 
 /**
  * Fetches the metrics at a URL. One without a path, as in etcd's --listen-metrics-urls, is tried as it is, because a
@@ -28,7 +29,7 @@ export async function fetchMetrics<T>(
 
 /** @param whose the members whose metrics were needed */
 export function metricsUrlFailureText(template: string, whose: string, reason: string): string {
-  return `maintenance.metricsUrl (${template}) does not work for ${whose}: ${reason}`;
+  return `maintenance.metricsUrl (${maskQuery(template)}) does not work for ${whose}: ${reason}`;
 }
 
 /**
@@ -46,7 +47,8 @@ export function metricsUrl(endpoint: string, template: string | undefined): URL 
       hint: "remove the credentials: etcd's metrics endpoint needs none. To restrict access, use a client certificate (`maintenance.metricsCertFile`)",
     });
   if (parsed?.protocol === 'http:' || parsed?.protocol === 'https:') return parsed;
-  throw new WardenError('config-invalid', `maintenance.metricsUrl expands to ${JSON.stringify(text)}, which is not an http or https URL`, {
+  const shown = JSON.stringify(maskQuery(text));
+  throw new WardenError('config-invalid', `maintenance.metricsUrl expands to ${shown}, which is not an http or https URL`, {
     hint: "for example 'http://{host}:2381/metrics'",
   });
 }

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../../errors.ts';
 import { parseEndpoint } from '../transport/endpoint.ts';
 import type { TlsMaterial } from '../transport/tls.ts';
+import { maskQuery } from '../../util/net/mask-query.ts';
 
 /** etcd's metrics page is 100 to 200 KiB. */
 const MAX_PAGE_BYTES = 8 * 1024 * 1024;
@@ -85,7 +86,10 @@ export async function fetchMetricsPage<T>(
     const response = await promise;
     const responseMs = performance.now() - startedMs;
     if (response.statusCode !== 200)
-      throw new WardenError('etcd-failed', `${url.href} responded with ${response.statusCode} ${response.statusMessage ?? ''}`.trimEnd());
+      throw new WardenError(
+        'etcd-failed',
+        `${maskQuery(url.href)} responded with ${response.statusCode} ${response.statusMessage ?? ''}`.trimEnd(),
+      );
     return { content: await parse(url, response, parser), date: response.headers.date, sentMs, connectMs, responseMs };
   } finally {
     request.destroy();
@@ -97,14 +101,15 @@ async function parse<T>(url: URL, response: IncomingMessage, parser: MetricsPars
   // Only label values can contain non-ASCII characters, and the parser does not need those.
   for await (const chunk of response.setEncoding('latin1') as AsyncIterable<string>) {
     length += chunk.length;
-    if (length > MAX_PAGE_BYTES) throw new WardenError('etcd-failed', `${url.href} responded with more than ${MAX_PAGE_BYTES} bytes`);
+    if (length > MAX_PAGE_BYTES)
+      throw new WardenError('etcd-failed', `${maskQuery(url.href)} responded with more than ${MAX_PAGE_BYTES} bytes`);
     try {
       parser.push(chunk);
     } catch (error) {
-      throw new WardenError('etcd-failed', `${url.href} responded with ${asError(error).message}`, { cause: error });
+      throw new WardenError('etcd-failed', `${maskQuery(url.href)} responded with ${asError(error).message}`, { cause: error });
     }
   }
   const content = parser.end();
-  if (content === undefined) throw new WardenError('etcd-failed', `${url.href} did not respond with etcd metrics`);
+  if (content === undefined) throw new WardenError('etcd-failed', `${maskQuery(url.href)} did not respond with etcd metrics`);
   return content;
 }

@@ -8,6 +8,7 @@ import type { MetricsPage, MetricsParser } from '../../etcd/client/metrics-page.
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { metricsParser, type MetricsReading } from './metrics-parser.ts';
+import { maskQuery } from '../../util/net/mask-query.ts';
 
 const TIMEOUT_MS = 5_000;
 
@@ -73,7 +74,7 @@ function explain(thrown: unknown, url: URL, { signal, timeoutMs }: MetricsOption
   if (thrown instanceof WardenError) return thrown;
   const call = { endpoint: url.origin, method: `GET ${url.pathname}`, user: undefined, signal };
   if (isTimeUp(limited) && !signal?.aborted)
-    return new WardenError('timeout', `${url.href} did not respond within ${timeoutMs} ms`, { cause: thrown });
+    return new WardenError('timeout', `${maskQuery(url.href)} did not respond within ${timeoutMs} ms`, { cause: thrown });
   // Wrap it as a gRPC error, so that refused connections get the same messages as everywhere else.
   const error = asError(thrown);
   const refused = Object.assign(new Error(error.message, { cause: error }), { code: Code.UNAVAILABLE, details: error.message });

@@ -52,6 +52,17 @@ test('a metrics URL without a path works, and one that does not work is reported
     );
 });
 
+test('a token in the query of the metrics URL is never printed', async () => {
+  cluster.proxyOf(cluster.members[0]!).closeMetrics();
+  const { metrics } = cluster.members[0]!;
+  expect((await run('status', '--metrics-url', `${metrics}/metrics?token=hunter2`)).text).toContain("quota: from the members' metrics");
+  for (const args of [['status'], ['doctor'], ['maintain', '--json'], ['config', 'print', '--no-backups']]) {
+    const { text } = await run(...args, '--metrics-url', `${metrics}/missing?token=hunter2`);
+    expect(text).toContain('/missing?token=********');
+    expect(text).not.toContain('hunter2');
+  }
+});
+
 test('the check of a restore says that it could not read the quota, and keeps its outcome', async () => {
   const members = [{ name: 'm1', endpoint: cluster.endpoints[0] }] as RestoredMember[];
   const compared: RestoredCheck = { outcome: 'restored', members, reasons: [], notes: [] };

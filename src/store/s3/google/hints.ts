@@ -4,6 +4,7 @@ import type { BucketConfig, GsStoreConfig } from '../../../config/types.ts';
 import { certificateFaultOf } from '../../../util/net/tls-faults.ts';
 import { command } from '../../../util/quote.ts';
 import type { Diagnosis, FaultText } from '../../faults.ts';
+import { maskQuery } from '../../../util/net/mask-query.ts';
 
 export const SETTINGS_PERMISSION = 'storage.buckets.get (roles/storage.legacyBucketReader)';
 
@@ -48,7 +49,7 @@ export function describeGoogleFault(config: GsStoreConfig, diagnosis: Diagnosis,
         sentence: `was denied: ${response}`,
         hint:
           hint ??
-          `${config.endpoint ?? GOOGLE_ENDPOINT} rejects even a new token: check that the account is enabled, and that no proxy removes the Authorization header`,
+          `${maskQuery(config.endpoint ?? GOOGLE_ENDPOINT)} rejects even a new token: check that the account is enabled, and that no proxy removes the Authorization header`,
       };
     default:
       return { hint };
