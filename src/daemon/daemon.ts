@@ -11,6 +11,7 @@ import type { ApiSource, ProbeSource, ReadyReport } from '../http/types.ts';
 import { fetchFiringAlerts } from '../notify/firing-alerts.ts';
 import { detectHost, withHost } from '../notify/host.ts';
 import { byKey, Notifier } from '../notify/notifier.ts';
+import { withDoctorFlags } from '../notify/next-step.ts';
 import { send } from '../notify/send.ts';
 import { senderOf } from '../notify/sent-notice.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
@@ -261,7 +262,7 @@ class Daemon {
     const advised = statuses.map((status) => [status.cluster, this.#advise(findings.get(status.cluster) ?? [], status)] as const);
     const { isFirstScanPending } = this.#discovery;
     const found = byKey(conditionsOf(statuses, ready, Object.fromEntries(advised), { isFirstScanPending }));
-    const conditions = withHost([...found.values()], this.#host, this.#config);
+    const conditions = withDoctorFlags(withHost([...found.values()], this.#host, this.#config), this.#config);
     const isUnchecked = this.#uncheckedIn(statuses);
     this.#endings.update({ statuses: configured, conditions, isUnchecked });
     this.#notifications.update({ conditions, roles, isCheckedByStandby, isUnchecked });

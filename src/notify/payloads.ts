@@ -3,13 +3,15 @@ import { createHmac } from 'node:crypto';
 import type { Receiver } from '../config/types.ts';
 import { stepJson } from '../step.ts';
 import { tryParseJson } from '../util/fallback.ts';
-import { nextStepText } from './next-step.ts';
+import { type NextStepTexts, nextStepTexts } from './next-step.ts';
 import type { OutgoingRequest } from './post.ts';
 import type { Notice } from './types.ts';
 import { clusterText } from '../util/names.ts';
 
 /** WeCom accepts 2048 bytes, the others ten times as many. */
 const MAX_TEXT_BYTES = 2_000;
+/** A step that leaves less room for its problem is omitted. */
+const MIN_PROBLEM_BYTES = 300;
 /** Alertmanager resolves an alert that is not resent within this time. */
 export const ALERT_TTL_MS = 15 * 60_000;
 
@@ -85,29 +87,51 @@ export function rejection(kind: Receiver['kind'], response: string): string | un
   return code !== undefined && Number(code) === 0 ? undefined : `code ${oneLine(String(code))}: ${oneLine(String(detail))}`.slice(0, 300);
 }
 
-/** Formats one line per notice, as many as fit after escaping. */
+/** Formats one line per notice, as many as fit after escaping. Long commands get the room that is left. */
 function textOf(notices: readonly Notice[], escape: Escape): string {
-  const lines = notices.map((notice) => {
-    const { cluster, code, severity, text, resolved } = notice;
-    const next = nextOf(notice);
-    const subject = cluster === undefined ? '' : `${clusterText(cluster)}: `;
-    return oneLine(
-      `[etcd-warden ${resolved ? 'resolved' : severity}] ${subject}${text} (${code})${next === undefined ? '' : `. Next: ${next}`}`,
-    );
-  });
-  let result = '';
-  for (const [index, plain] of lines.entries()) {
-    const more = `and ${lines.length - index} more`;
-    const line = escaped(plain, escape);
-    if (Buffer.byteLength(`${result}\n${line}\n${more}`) > MAX_TEXT_BYTES)
-      return result === '' ? truncate(plain, escape) : `${result}\n${more}`;
-    result = result === '' ? line : `${result}\n${line}`;
+  const lines: string[] = [];
+  let more: string[] = [];
+  for (const [index, notice] of notices.entries()) {
+    const line = escaped(lineOf(notice, nextOf(notice)?.short), escape);
+    const rest = `and ${notices.length - index} more`;
+    if (!fits([...lines, line, rest])) {
+      if (index === 0) return truncatedLineOf(notice, escape);
+      more = [rest];
+      break;
+    }
+    lines.push(line);
   }
-  return result;
+  for (const [index, notice] of notices.slice(0, lines.length).entries()) {
+    const longer = (nextOf(notice)?.longer ?? []).map((next) => escaped(lineOf(notice, next), escape));
+    lines[index] = longer.find((line) => fits([...lines.with(index, line), ...more])) ?? lines[index]!;
+  }
+  return [...lines, ...more].join('\n');
 }
 
-function nextOf({ cluster, resolved, steps = [] }: Notice): string | undefined {
-  return resolved ? undefined : nextStepText(steps, cluster);
+function fits(lines: readonly string[]): boolean {
+  return Buffer.byteLength(lines.join('\n')) <= MAX_TEXT_BYTES;
+}
+
+function lineOf(notice: Notice, next: string | undefined): string {
+  return oneLine(`${problemOf(notice)} (${notice.code})${next === undefined ? '' : `. Next: ${next}`}`);
+}
+
+function problemOf({ cluster, severity, text, resolved }: Notice): string {
+  const subject = cluster === undefined ? '' : `${clusterText(cluster)}: `;
+  return `[etcd-warden ${resolved ? 'resolved' : severity}] ${subject}${text}`;
+}
+
+/** Shortens the problem rather than its step: a command that is cut off may still run, without its last flags. */
+function truncatedLineOf(notice: Notice, escape: Escape): string {
+  const problem = oneLine(problemOf(notice));
+  const next = nextOf(notice)?.short;
+  const ending = next === undefined ? '' : escaped(` (${notice.code}). Next: ${oneLine(next)}`, escape);
+  const room = MAX_TEXT_BYTES - Buffer.byteLength(ending);
+  return room < MIN_PROBLEM_BYTES ? truncate(problem, escape, MAX_TEXT_BYTES) : `${truncate(problem, escape, room)}${ending}`;
+}
+
+function nextOf(notice: Notice): NextStepTexts | undefined {
+  return notice.resolved ? undefined : nextStepTexts(notice);
 }
 
 function escaped(text: string, escape: Escape): string {
@@ -115,13 +139,13 @@ function escaped(text: string, escape: Escape): string {
 }
 
 /** Truncates a line, but never inside a character or its escape sequence. */
-function truncate(line: string, escape: Escape): string {
+function truncate(line: string, escape: Escape, maxBytes: number): string {
   let result = '';
   let bytes = 0;
   for (const character of line) {
     const next = escape[character] ?? character;
     bytes += Buffer.byteLength(next);
-    if (bytes > MAX_TEXT_BYTES - 10) break;
+    if (bytes > maxBytes - 10) break;
     result += next;
   }
   return `${result} ...`;
@@ -140,7 +164,9 @@ function fields({ cluster, code, severity, text, resolved, sinceMs, steps = [] }
 
 function alert(notice: Notice, nowMs: number): Record<string, unknown> {
   const { cluster, code, severity, text, host, sender, resolved, sinceMs, isUnchecked, ttlMs = ALERT_TTL_MS } = notice;
-  const next = nextOf(notice);
+  // An annotation has room for any command.
+  const texts = nextOf(notice);
+  const next = texts?.longer[0] ?? texts?.short;
   const endsMs = resolved ? nowMs - CLOCK_SKEW_MS : nowMs + ttlMs;
   const name = code.replaceAll(/(?:^|-)(\w)/g, (_all, letter: string) => letter.toUpperCase());
   return {

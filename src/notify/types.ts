@@ -10,6 +10,8 @@ export interface Condition {
   readonly text: string;
   /** What to do now, in this order. */
   readonly steps?: readonly Step[] | undefined;
+  /** The flags with which `doctor` reaches the cluster and its stores, for a notification that has no room for the step. */
+  readonly doctorFlags?: readonly string[] | undefined;
   /** The stores or members at fault, if they are known. */
   readonly subjects?: readonly string[] | undefined;
   /** Where the problem was found, such as `node n1`. Set only if other hosts may not have it. */
