@@ -120,7 +120,7 @@ function findDoubt({ host, history }: Facts, situation: SituationFacts, quorum: 
     return new Refusal(
       'deleted-files',
       `${memberText(host.name)} is running, but ${host.dataDir} has no data: stopping it would lose what only its open files hold`,
-      'first save that with `etcd-warden backup --to DIRECTORY`, then add the ID of that backup and --from DIRECTORY',
+      'first save that with `etcd-warden backup --to DIRECTORY`, then run `etcd-warden recover ID --from DIRECTORY` with the ID of that backup',
     );
   const unqueried = ownClusterOf(situation).members.find(({ state }) => state === 'listens');
   if (unqueried !== undefined)
