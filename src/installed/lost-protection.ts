@@ -42,8 +42,10 @@ async function isSameCluster(
   // A snapshot file may be of any etcd.
   if (command === 'import') return false;
   // Without endpoints and a name, a recovery means the cluster of this host.
-  const meansHostCluster = used.name === UNNAMED_CLUSTER ? !loaded.hasConnection : used.name === configured.name;
+  const meansHostCluster = used.name === UNNAMED_CLUSTER ? !used.hasGivenEndpoints : used.name === configured.name;
   if (command === 'recover' && meansHostCluster) return true;
+  // A recovery often runs without endpoints, so the default one says nothing about its cluster.
+  if (command === 'recover' && !used.hasGivenEndpoints) return false;
   const { haveSharedEndpoint } = await import('../platform/instances/shared-endpoint.ts');
   return haveSharedEndpoint(configured.endpoints, used.endpoints);
 }
