@@ -11,6 +11,7 @@ const SERVER = 'https://storage.example.org';
 const KEYS = { '/good': 'good\n', '/revoked': 'revoked\n' };
 const PRINTED = { s3Endpoint: SERVER };
 const EXPORTED = { AWS_ACCESS_KEY_ID: 'good', AWS_SECRET_ACCESS_KEY: 'good' };
+const OWN_VARIABLES = { ETCD_WARDEN_S3_ACCESS_KEY_ID: 'good', ETCD_WARDEN_S3_SECRET_ACCESS_KEY: 'good' };
 const S3 = 'type: s3, bucket: backups';
 const AZURE = 'type: azure, container: backups';
 const TO_AZURE = { from: ['azure://backups'], azureAccount: 'first' };
@@ -37,7 +38,9 @@ test.each<[string, string | undefined, string, Flags, Environment]>([
   ['has another Azure account', 'another endpoint', `${AZURE}, account: second`, TO_AZURE, {}],
   ['has the same Azure account', undefined, `${AZURE}, account: first`, TO_AZURE, {}],
   ['names other keys than the exported ones', '`unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`', withKeys('/revoked'), PRINTED, EXPORTED],
-  ['names other keys than the flags', 'other keys', withKeys('/revoked'), keyFlags('/good'), {}],
+  ['names other keys than the files in the flags', undefined, withKeys('/good'), keyFlags('/revoked'), {}],
+  ['names other keys than the profile in the flags', undefined, withKeys('/good'), { ...PRINTED, s3Profile: 'revoked' }, {}],
+  ['names other keys than our own variables', '`unset ETCD_WARDEN_S3_ACCESS_KEY_ID ', withKeys('/revoked'), PRINTED, OWN_VARIABLES],
   ['names the exported keys', undefined, withKeys('/good'), PRINTED, EXPORTED],
   ['names a profile with other keys than the exported ones', 'other keys', withProfile('revoked'), PRINTED, EXPORTED],
   ['names a profile that this host lacks', 'other keys', withProfile('absent'), PRINTED, EXPORTED],

@@ -7,9 +7,14 @@ import { loadConfig, type LoadInput } from '../config/load/load.ts';
 import { type Preference, preferFlags, readPreference } from '../config/load/preferred-file.ts';
 import { storeAddressOf } from '../config/store-locations.ts';
 import { FROM_ENVIRONMENT, secretsOf } from '../config/store-secrets.ts';
-import type { StoreConfig } from '../config/types.ts';
+import type { Secret, StoreConfig } from '../config/types.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { command } from '../util/quote.ts';
+
+interface ExportedKeys {
+  readonly variables: readonly string[];
+  readonly keys: readonly string[];
+}
 
 export async function choosePreference(input: LoadInput): Promise<Preference> {
   const preference = readPreference(input);
@@ -30,15 +35,15 @@ async function findDifference(own: StoreConfig, printed: StoreConfig, input: Loa
   const printedEndpoint = await readEndpoint(printed, env);
   const isOtherServer = printedEndpoint !== undefined && printedEndpoint !== (await readEndpoint(own, env));
   if (isOtherServer) return `on this host, it leads to another endpoint for ${storeAddressOf(own)}`;
-  const given = await readGivenKeys(printed, input);
+  const exported = readExportedKeys(printed, input);
   const configured = await readConfiguredKeys(own, env);
-  const namesOtherKeys = given.length > 0 && configured.some((key) => key === undefined || !given.includes(key));
+  // A plan may name one part of a login as a file, and have the other exported.
+  const given = [...exported.keys, ...(await readConfiguredKeys(printed, env))];
+  const namesOtherKeys = exported.keys.length > 0 && configured.some((key) => key === undefined || !given.includes(key));
   if (!namesOtherKeys) return undefined;
-  const difference = `it names other keys for ${storeAddressOf(own)}`;
   // The shell may have keys that have nothing to do with the plan.
-  const exported = Object.values(FROM_ENVIRONMENT[printed.type]).filter((variable) => env[variable]);
-  const usesExportedKeys = (await readConfiguredKeys(printed, env)).length === 0;
-  return usesExportedKeys ? `${difference} than the exported ones. To use the file, run \`${command('unset', ...exported)}\`` : difference;
+  const unset = command('unset', ...exported.variables);
+  return `it names other keys for ${storeAddressOf(own)} than the exported ones. To use the file, run \`${unset}\``;
 }
 
 /** @returns an empty string for the provider's own endpoint, and undefined if the settings are incomplete */
@@ -57,21 +62,31 @@ function normalized(endpoint = ''): string {
   return (URL.parse(endpoint)?.href ?? endpoint).replace(/\/+$/, '');
 }
 
-/** Returns the keys that the flags name, or else those that are exported. */
-async function readGivenKeys(printed: StoreConfig, { env = process.env, files = realFiles }: LoadInput): Promise<string[]> {
-  const named = await readConfiguredKeys(printed, env);
-  if (named.length > 0) return named.filter((key) => key !== undefined);
-  const values = Object.values(FROM_ENVIRONMENT[printed.type]).flatMap((variable) => env[variable] || []);
+/** Key files and a profile in the flags take precedence over exported keys. They do not count: they may be left over on this host. */
+function readExportedKeys(printed: StoreConfig, { env = process.env, files = realFiles }: LoadInput): ExportedKeys {
+  const logins = loginsOf(printed);
+  if (logins.length > 0) {
+    const exported = logins.filter(({ variable }) => variable !== undefined);
+    const keys = exported.flatMap((secret) => orUndefined(() => comparable(secret.read())) ?? []);
+    return { variables: exported.flatMap(({ variable }) => variable ?? []), keys };
+  }
+  if (printed.type === 's3' && printed.profile !== undefined) return { variables: [], keys: [] };
+  const variables = Object.values(FROM_ENVIRONMENT[printed.type]).filter((variable) => env[variable]);
+  const values = variables.map((variable) => env[variable]!);
   // Google's environment variable is the path of the key.
   const keys = printed.type === 'gs' ? values.flatMap((path) => orUndefined(() => files.read(path)) ?? []) : values;
-  return keys.map(comparable);
+  return { variables, keys: keys.map(comparable) };
+}
+
+function loginsOf(store: StoreConfig): Secret[] {
+  return secretsOf(store).flatMap(({ credential, secret }) => (credential in FROM_ENVIRONMENT[store.type] ? [secret] : []));
 }
 
 /** An unreadable key is undefined. */
 async function readConfiguredKeys(store: StoreConfig, env: NodeJS.ProcessEnv): Promise<(string | undefined)[]> {
-  const logins = secretsOf(store).filter(({ credential }) => credential in FROM_ENVIRONMENT[store.type]);
+  const logins = loginsOf(store);
   if (logins.length === 0 && store.type === 's3' && store.profile !== undefined) return readProfileKeys(store.profile, env);
-  return logins.map(({ secret }) => orUndefined(() => comparable(secret.read())));
+  return logins.map((secret) => orUndefined(() => comparable(secret.read())));
 }
 
 /** A named profile takes precedence over exported keys, even if it does not exist. One with a role or a session has no keys. */
