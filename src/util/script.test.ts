@@ -2,14 +2,36 @@ import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { withBlocks } from '../../test/support/command-forms.ts';
 import { type Random, seeded } from '../../test/support/random.ts';
-import { Block, type Command, lineOf, noteWith } from '../step.ts';
+import { Block, type Command, lineOf, noteWith, screenLinesOf } from '../step.ts';
 import { command } from './quote.ts';
-import { and, described, enclosed, group, ifThen, loop, or, pipe, prefixed, runBy, sequence, subshell, withInput } from './script.ts';
+import {
+  and,
+  described,
+  enclosed,
+  group,
+  ifThen,
+  loop,
+  or,
+  pipe,
+  prefixed,
+  runBy,
+  sequence,
+  subshell,
+  thenReady,
+  withInput,
+} from './script.ts';
 
 const LONG = `echo ${'x'.repeat(100)}`;
 
 test('a short command stays one line, without a sentence', () => {
   expect(described('Say it.', runBy('sh -ec', [and('true', 'echo yes'), 'echo done']))).toBe("sh -ec 'true && echo yes; echo done'");
+});
+
+test("a long command that only adds `echo ready` finds a function of the operator's shell", () => {
+  const pasted = screenLinesOf(thenReady(`own-function ${'x'.repeat(100)} > /dev/null`));
+  const { stdout } = spawnSync('bash', ['-c', ['own-function() { true; }', ...pasted].join('\n')], { encoding: 'utf8' });
+  expect(stdout).toBe('ready\n');
+  expect(screenLinesOf(thenReady('ls /root', LONG))[0]).toBe("sh -c '");
 });
 
 test('a long command has one statement on a line, and is one line in JSON', () => {

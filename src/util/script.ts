@@ -12,7 +12,7 @@
  * ssh or kubectl cannot consume the rest of a paste. Blocks are indented with spaces, because a pasted tab completes.
  *
  * A screen shows most blocks as the script of `sh -c`, so that `sudo` applies to all statements. A block can therefore
- * neither set nor use a variable of the operator's shell.
+ * neither set nor use a variable, an alias or a function of the operator's shell.
  */
 import { Block, type Command, lineOf } from '../step.ts';
 import { inQuotes, quote } from './quote.ts';
@@ -27,6 +27,15 @@ const OPERATORS_KUBECTL = /(?:^|[;&|({] ?|\bdo )kubectl (?!--kubeconfig)/;
 /** Runs each command only if the one before it has succeeded. */
 export function and(...commands: readonly Command[]): Command {
   return chain('&&', commands);
+}
+
+/**
+ * Prints `ready` if all commands succeed. `echo` needs no `sudo`, so a single command stays in the operator's shell,
+ * where etcd-warden may be an alias or a function.
+ */
+export function thenReady(...commands: readonly string[]): Command {
+  const chained = and(...commands, 'echo ready');
+  return chained instanceof Block && commands.length === 1 ? new Block(chained.line, chained.lines) : chained;
 }
 
 /** Runs each command only if the one before it has failed. */

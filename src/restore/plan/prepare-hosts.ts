@@ -2,7 +2,7 @@
 import { type Note, noteWith } from '../../step.ts';
 import { PREFER_CONFIG } from '../../config/load/default-file.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { and, pipe } from '../../util/script.ts';
+import { and, pipe, thenReady } from '../../util/script.ts';
 import { KEYS_DIR, readArgs, sourceCommand, sourceCommandOn, sourceOn } from './commands.ts';
 import { command, ssh } from './shell.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
@@ -22,10 +22,9 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
       why: "this plan was printed in a pod, but its commands run on the hosts, as root. They need the etcd-warden executable, and none of the pod's files. Do not stop anything until this step succeeds",
       where: isRancher ? 'the first server' : EACH_MEMBER_HOST,
       commands: [
-        and(
+        thenReady(
           ...(isRancher || certificates.length === 0 ? [] : [command('ls', ...certificates)]),
           `${sourceCommand(input, ...readArgs(input))} > /dev/null`,
-          'echo ready',
         ),
       ],
       answer: '"ready"',
@@ -59,7 +58,7 @@ export function proveReading(input: PlanInput, members: readonly MemberPlan[]): 
       why: 'do not stop anything until this step has succeeded everywhere',
       where: whereOf(member),
       member: member.name,
-      commands: [and(`${readCommand(input, member === firstHere)} > /dev/null`, 'echo ready')],
+      commands: [thenReady(`${readCommand(input, member === firstHere)} > /dev/null`)],
       answer: '"ready"',
       notes: member === firstHere || input.peers === undefined ? [] : peerNotes(input.peers, member),
     }),
