@@ -31,7 +31,7 @@ async function factsOf({ onNas, failed, intended = ['disk', 'nas'], takenOn = 'h
   const inventory = { ...inventoryOf(catalog, ['disk', 'nas'], { policy, now: new Date(nowMs) }), directories: isDirectory ? ['nas'] : [] };
   const failedCopies = failed === undefined ? undefined : { id: ids[failed]!, stores: [{ store: 'nas', message: 'read-only' }] };
   const facts = { catalog, inventory, newest: inventory.newest, policy, timeoutMs: 6 * HOUR_MS, host: 'here', failedCopies };
-  return { facts, nowMs };
+  return { facts: { ...facts, areNamesConfigured: true }, nowMs };
 }
 
 async function measure(situation: Situation): Promise<string[]> {
@@ -57,6 +57,11 @@ test.each<[string, Situation]>([
   ['another host took it, and may have its own directory', { onNas: [false, false], takenOn: 'there' }],
 ])('doctor does not warn if %s', async (_, situation) => {
   expect(await measure(situation)).toEqual([]);
+});
+
+test('without a configuration file, the name of a store does not show that a backup was meant for it', async () => {
+  const { facts, nowMs } = await factsOf({ onNas: [false, false], failed: 1 });
+  expect(evaluateDueCopies({ ...facts, areNamesConfigured: false }, nowMs)).toEqual([]);
 });
 
 test('a store that is far behind has one finding, with the cause and its remedy', () => {

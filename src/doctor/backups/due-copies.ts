@@ -18,13 +18,15 @@ export interface DueCopyFacts extends Pick<BackupFacts, 'cluster' | 'newest' | '
   /** `backup.timeout`: no backup is written for longer. */
   readonly timeoutMs: number;
   readonly host: string;
+  /** Without a configuration file, each command invents the names of its stores, so a manifest may mean others by them. */
+  readonly areNamesConfigured: boolean;
   readonly failedCopies: FailedCopies | undefined;
 }
 
 export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[] {
   const { catalog, inventory, policy } = facts;
   const newest = catalog.backups.find(({ id }) => id === facts.newest?.id);
-  if (newest === undefined || inventory === undefined) return [];
+  if (newest === undefined || inventory === undefined || !facts.areNamesConfigured) return [];
   const failures = failuresOf(newest, facts);
   const previous = catalog.backups.find(({ id }) => id === newest.manifest.parent);
   const listed = inventory.stores.filter(({ error }) => error === undefined);

@@ -117,7 +117,7 @@ async function checkBackups(
 async function readCopyFacts({ cluster, context }: CheckContext, catalog: Catalog, facts: BackupFacts): Promise<DueCopyFacts> {
   const failedCopies = await readFailedCopies(context.config.stateDir, catalog.cluster);
   const onHost = { policy: cluster.retention, timeoutMs: cluster.backup.timeoutMs, host: hostname(), failedCopies };
-  return { ...facts, ...onHost, catalog };
+  return { ...facts, ...onHost, catalog, areNamesConfigured: context.config.file !== undefined };
 }
 
 /** Backups may well exist, but the next one cannot be stored anywhere. */
