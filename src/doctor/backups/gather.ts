@@ -16,6 +16,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { listedFactsOf } from '../assessment/backups.ts';
 import type { BackupTaker, HostBackupFacts } from '../assessment/facts.ts';
 import type { WorkReport } from '../holders.ts';
+import { recheckEphemeralStores } from './ephemeral-stores.ts';
 import { findServiceFailures } from './service-failures.ts';
 
 export interface BackupSources extends Listing {
@@ -35,8 +36,9 @@ export interface GatheredBackups extends ReviewedListing {
 
 export async function gatherBackupFacts(sources: BackupSources, context: JobContext): Promise<GatheredBackups> {
   const { cluster, catalog, last, view, probedAtMs, work } = sources;
-  const { file, clusters } = context.config;
-  const { inventory, notes } = await reviewListing(sources, last, cluster, context, { clusterId: view && hex(view.clusterId) });
+  const { file, clusters, stores } = context.config;
+  const { inventory: listed, notes } = await reviewListing(sources, last, cluster, context, { clusterId: view && hex(view.clusterId) });
+  const inventory = file === undefined ? await recheckEphemeralStores(listed, Object.values(stores)) : listed;
   const isOnlyCluster = file !== undefined && Object.keys(clusters).length === 1;
   // Without a configuration file, no daemon follows the default schedule.
   const areDrillsScheduled = file !== undefined && cluster.drill.schedule.cron !== undefined;

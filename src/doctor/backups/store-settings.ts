@@ -8,7 +8,7 @@ import type { Finding, CheckContext } from '../types.ts';
 import { hiddenBackupsFinding } from './hidden-backups.ts';
 import { evaluateVersioning, type BucketFacts } from './old-versions.ts';
 import { findSharedDevices } from './shared-devices.ts';
-import { findNoVolumeWarning } from '../../store/local/no-volume.ts';
+import { findEphemeralStores } from './ephemeral-stores.ts';
 
 export interface StoreSettings {
   readonly findings: readonly Finding[];
@@ -46,22 +46,13 @@ export async function inspectStoreSettings(
   const findings = inspected.flatMap(({ problems }) => problems);
   const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
   findings.push(...(await findSharedDevices(cluster, stores, { endpoints, clusterIds: [hex(view.clusterId)] })));
-  findings.push(...(await findEphemeralStores(stores)));
+  for (const { message, ...limit } of await findEphemeralStores(stores)) findings.push({ ...limit, measured: message });
   return {
     findings,
     gaps: [...buckets.values()].flatMap(({ gaps }) => gaps),
     notes: inspected.flatMap(({ unchecked }) => unchecked),
     buckets,
   };
-}
-
-async function findEphemeralStores(stores: readonly StoreConfig[]): Promise<Finding[]> {
-  const findings: Finding[] = [];
-  for (const store of stores) {
-    const measured = store.type === 'local' ? await findNoVolumeWarning(store.name, store.path) : undefined;
-    if (measured !== undefined) findings.push({ code: 'store-ephemeral', subject: store.name, measured });
-  }
-  return findings;
 }
 
 /** Other checks report a store that cannot be opened. */

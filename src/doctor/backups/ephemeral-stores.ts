@@ -1,0 +1,25 @@
+/** Finds the stores whose backups would disappear with this container or pod. */
+import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import type { BackupLimit } from '../../backup/inventory/limits.ts';
+import type { StoreConfig } from '../../config/types.ts';
+import { findNoVolumeWarning } from '../../store/local/no-volume.ts';
+
+export async function findEphemeralStores(stores: readonly StoreConfig[]): Promise<BackupLimit[]> {
+  const limits: BackupLimit[] = [];
+  for (const store of stores) {
+    const message = store.type === 'local' ? await findNoVolumeWarning(store.name, store.path) : undefined;
+    if (message !== undefined) limits.push({ code: 'store-ephemeral', subject: store.name, message });
+  }
+  return limits;
+}
+
+/**
+ * For a command without a configuration file. The newest backup warns of the directory that it was written to, but the
+ * command may have been given a durable copy. It therefore checks its own stores instead.
+ */
+export async function recheckEphemeralStores(inventory: BackupInventory, stores: readonly StoreConfig[]): Promise<BackupInventory> {
+  const { limits = [] } = inventory;
+  const others = limits.filter(({ code }) => code !== 'store-ephemeral');
+  if (others.length === limits.length) return inventory;
+  return { ...inventory, limits: [...others, ...(await findEphemeralStores(stores))] };
+}
