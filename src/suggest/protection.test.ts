@@ -60,3 +60,8 @@ clusters: {main: {endpoints: [a:1], backup: ${backup}, encryption: {recipients: 
   expect(flags).toContain('--recipients');
   expect(flags).not.toContain('--backup-files');
 });
+
+test('a recovery from another directory gets the identity that the command has without a flag', () => {
+  const config = configOf({ from: ['/backups'], identityFile: '/srv/key' });
+  expect(inCommand('recover ID --from DIRECTORY', { from: ['/backups'] }, config)).toBe('--identity-file /srv/key');
+});
