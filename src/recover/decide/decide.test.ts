@@ -342,3 +342,9 @@ test('an unreadable cluster at an old address cannot be declared lost while it r
   const decision = decideOn({ command: { lost: ['b2'] }, situation: situation(['self', 'replaced'], { running }) });
   expect(decision).toMatchObject({ rule: 'rival', hint: expect.stringMatching(/stop its etcd until this command has finished$/) });
 });
+
+test('both steps for a member on deleted files are whole commands, so that each gets the configuration', () => {
+  expect(decideOn({ situation: situation(LOST_TWO, { runsOnDeletedFiles: true }) })).toMatchObject({
+    hint: expect.stringMatching(/`etcd-warden backup --to DIRECTORY`.*`etcd-warden recover ID --from DIRECTORY`/),
+  });
+});
