@@ -42,7 +42,9 @@ module.exports = function start(file) {
     ...(/node_modules.*\.ts$/.test(file) ? TYPE_STRIPPING_FLAGS : []),
   ];
   if (flags.some((flag) => !process.execArgv.includes(flag)) && process.execve !== undefined) {
-    process.execve(process.execPath, [process.execPath, ...flags, ...process.execArgv, ...process.argv.slice(1)]);
+    const args = [process.execPath, ...flags, ...process.execArgv, ...process.argv.slice(1)];
+    // Before Node 22.21.1 and 24.10, the default environment is empty.
+    process.execve(process.execPath, args, process.env);
   }
   // The daemon is mostly idle and does not need a 16 MiB young generation. Without it, idle memory is about 12 MiB
   // lower (Node 24.21). The flag is set before the imports, because the heap does not shrink once they have grown it.
