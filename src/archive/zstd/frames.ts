@@ -193,7 +193,8 @@ function createLane(stream: ZstdCompress | ZstdDecompress): Lane {
       }
       rejectWrite = reject;
       stream.write(input, (error) => {
-        const output: unknown = error === null || error === undefined ? stream.read() : undefined;
+        // A frame may span two output buffers. Without a length, Node 26 returns only the first (nodejs/node#60441).
+        const output: unknown = error === null || error === undefined ? stream.read(stream.readableLength) : undefined;
         if (Buffer.isBuffer(output)) resolve(output);
         else reject(failure ?? error ?? new Error('zstd produced no output'));
       });
