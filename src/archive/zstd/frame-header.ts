@@ -1,6 +1,6 @@
 /**
  * Parses zstd frame and block headers, which give a frame's length without decoding it. We split files into frames
- * ourselves, because Node 24's decoder silently drops data when one call receives more than one frame
+ * ourselves, because the decoder of older Node releases silently drops data when one call receives more than one frame
  * (nodejs/node#64741).
  *
  * Format: RFC 8878, sections 3.1.1 (frames), 3.1.1.2 (blocks) and 3.1.2 (skippable frames). All integers are
@@ -14,6 +14,7 @@ const SKIPPABLE_MAGIC = 0x184d2a50; // the low four bits may have any value
 export const MAX_FRAME_HEADER_LENGTH = 18;
 export const BLOCK_HEADER_LENGTH = 3;
 export const CHECKSUM_LENGTH = 4;
+export const SKIPPABLE_HEADER_LENGTH = 8;
 
 /** The descriptor is the byte after the magic number. One of its flags indicates a checksum. */
 export const DESCRIPTOR_AT = 4;
@@ -49,7 +50,7 @@ export function parseFrameHeader(bytes: Buffer): FrameHeader | undefined {
  * @returns the length of its content; undefined for other frames
  */
 export function skippableLength(bytes: Buffer): number | undefined {
-  if (bytes.length < 8 || (bytes.readUInt32LE(0) & 0xfffffff0) >>> 0 !== SKIPPABLE_MAGIC) return undefined;
+  if (bytes.length < SKIPPABLE_HEADER_LENGTH || (bytes.readUInt32LE(0) & 0xfffffff0) >>> 0 !== SKIPPABLE_MAGIC) return undefined;
   return bytes.readUInt32LE(4);
 }
 
@@ -60,6 +61,19 @@ export function parseBlockHeader(bytes: Buffer, at: number): { readonly storedLe
   if (type === 3) return undefined;
   const size = header >>> 3;
   return { storedLength: type === 1 ? 1 : size, last: (header & 1) === 1 }; // type 1 repeats one byte `size` times
+}
+
+/** Returns whether `bytes` end before the last block or the checksum of the frame with this header. */
+export function isTruncated(bytes: Buffer, header: FrameHeader): boolean {
+  let end = header.headerLength;
+  while (end + BLOCK_HEADER_LENGTH <= bytes.length) {
+    const block = parseBlockHeader(bytes, end);
+    // The decoder rejects a block of the reserved type.
+    if (block === undefined) return false;
+    end += BLOCK_HEADER_LENGTH + block.storedLength;
+    if (block.last) return end + (header.checksum ? CHECKSUM_LENGTH : 0) > bytes.length;
+  }
+  return true;
 }
 
 function readContentLength(bytes: Buffer, at: number, sizeBytes: number): number | undefined {

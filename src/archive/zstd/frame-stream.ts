@@ -7,6 +7,7 @@ import {
   MAX_FRAME_HEADER_LENGTH,
   parseBlockHeader,
   parseFrameHeader,
+  SKIPPABLE_HEADER_LENGTH,
   skippableLength,
 } from './frame-header.ts';
 import { createFrameDecoder, FRAME_LENGTH, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
@@ -39,7 +40,7 @@ export async function* decodeFrames(queue: ByteQueue, readRecord?: ReadRecord): 
   try {
     while (await queue.fill(1)) {
       await queue.fill(MAX_FRAME_HEADER_LENGTH);
-      const skippable = skippableLength(queue.peek(8));
+      const skippable = skippableLength(queue.peek(SKIPPABLE_HEADER_LENGTH));
       if (skippable !== undefined) {
         yield* drain(decoding, frames, 0);
         await skip(queue, skippable, frames);
@@ -99,8 +100,8 @@ async function takeFrame(queue: ByteQueue, label: string): Promise<Buffer> {
 async function skip(queue: ByteQueue, contentLength: number, frames: readonly Frame[]): Promise<void> {
   if (contentLength > MAX_SKIPPABLE_LENGTH)
     throw verificationFailed(`after frame ${frames.length - 1}, a skippable frame of ${contentLength} bytes is too large`);
-  if (!(await queue.fill(8 + contentLength))) throw verificationFailed('the file ends inside its seek table');
-  const table = queue.take(8 + contentLength);
+  if (!(await queue.fill(SKIPPABLE_HEADER_LENGTH + contentLength))) throw verificationFailed('the file ends inside its seek table');
+  const table = queue.take(SKIPPABLE_HEADER_LENGTH + contentLength);
   if (table.readUInt32LE(0) !== SEEK_TABLE_MAGIC) return;
   let listed: readonly Frame[];
   try {

@@ -7,7 +7,7 @@ import { constants, createZstdCompress, createZstdDecompress, zstdDecompress, ty
 import { asError, WardenError } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
 import { isErrno } from '../../util/errno.ts';
-import { parseFrameHeader } from './frame-header.ts';
+import { isTruncated, parseFrameHeader } from './frame-header.ts';
 
 /**
  * Plain bytes in each frame but the last. A point read decodes one frame; 8 MiB compressed no
@@ -102,6 +102,8 @@ export async function decodeFrame(stored: Buffer, label: string): Promise<Buffer
   if (header === undefined) throw damaged(label, 'it does not start with a zstd frame header');
   const { contentLength, windowLength } = header;
   if (Math.max(contentLength ?? 0, windowLength) > MAX_FRAME_LENGTH) throw tooLarge(label);
+  // Older Node releases decode a truncated frame without an error, and so never compare its checksum (nodejs/node#64592).
+  if (isTruncated(stored, header)) throw damaged(label, 'it is truncated');
   const limit = contentLength ?? MAX_FRAME_LENGTH;
   const plain = await promisify(zstdDecompress)(stored, {
     maxOutputLength: Math.max(1, limit),
@@ -111,7 +113,6 @@ export async function decodeFrame(stored: Buffer, label: string): Promise<Buffer
     const unlimited = contentLength === undefined && isErrno(error, 'ERR_BUFFER_TOO_LARGE');
     throw unlimited ? tooLarge(label) : damaged(label, asError(error).message, error);
   });
-  // Node versions without the fix of nodejs/node#64592 report no error for a truncated frame.
   if (contentLength !== undefined) checkLength(plain, contentLength, label);
   return plain;
 }
@@ -132,7 +133,8 @@ export function createFrameDecoder(lanes: number): FrameDecoder {
     async decode(stored, label) {
       const header = parseFrameHeader(stored);
       // Only a frame of this length fills exactly one output buffer of a lane.
-      if (header?.contentLength !== FRAME_LENGTH || header.windowLength > MAX_FRAME_LENGTH) return decodeFrame(stored, label);
+      const fitsLane = header?.contentLength === FRAME_LENGTH && header.windowLength <= MAX_FRAME_LENGTH;
+      if (!fitsLane || isTruncated(stored, header)) return decodeFrame(stored, label);
       const plain = await pool.run(stored).catch((error: unknown) => {
         throw damaged(label, asError(error).message, error);
       });

@@ -4,6 +4,7 @@
  */
 import { Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
+import { splitAtFrames } from '../../archive/zstd/split-stream.ts';
 import { usageError } from '../../errors.ts';
 import { formatOf } from './formats.ts';
 
@@ -74,7 +75,9 @@ async function* decompress(
   fail: (reason: string) => void,
 ): AsyncGenerator<Buffer, void, undefined> {
   const decompressor = compression === 'gzip' ? createGunzip({ chunkSize: CHUNK_BYTES }) : createZstdDecompress({ chunkSize: CHUNK_BYTES });
-  const source = Readable.from(bytes, { objectMode: false });
+  const failTruncated = (): void => fail(`the ${compression} file is truncated`);
+  // In object mode, the stream never joins chunks.
+  const source = Readable.from(compression === 'gzip' ? bytes : splitAtFrames(bytes, failTruncated), { objectMode: true });
   source.on('error', (error) => decompressor.destroy(error));
   source.pipe(decompressor);
   try {
@@ -83,7 +86,8 @@ async function* decompress(
     signal.throwIfAborted();
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined || !/^(?:Z_|ZSTD_)/.test(code)) throw error;
-    fail(code === 'Z_BUF_ERROR' ? `the ${compression} file is truncated` : `the ${compression} file is damaged (${message})`);
+    if (code === 'Z_BUF_ERROR') failTruncated();
+    else fail(`the ${compression} file is damaged (${message})`);
   } finally {
     source.destroy();
   }
