@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createCa } from '../../test/support/network/certificates.ts';
+import { pretendNodeVersion } from '../../test/support/node-version.ts';
 import { post, testConnection } from './post.ts';
 
 test('a receiver with an untrusted certificate is not called unreachable, and the hint says how to trust it', async () => {
@@ -42,4 +43,13 @@ test('a connection test sends no request, and passes once the CA file has been r
   await testConnection(url, signal);
   await post({ url: `${url}/posted`, body: {} }, signal);
   expect(paths).toEqual(['/posted']);
+});
+
+test('on a Node that cannot use a proxy, the error says that the receiver was contacted without it', async () => {
+  pretendNodeVersion('22.18.0');
+  vi.stubEnv('HTTP_PROXY', 'http://127.0.0.1:1');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await expect(post({ url: 'http://127.0.0.1:2/secret', body: {} }, new AbortController().signal)).rejects.toThrow(
+    /^127\.0\.0\.1:2 is unreachable without the proxy http:\/\/127\.0\.0\.1:1 \(a proxy requires Node 24\.5 or 22\.21/,
+  );
 });

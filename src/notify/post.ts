@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { asError, WardenError } from '../errors.ts';
 import { findFamilyMismatch } from '../util/net/address-family.ts';
 import { networkEnvironment } from '../util/net/environment.ts';
-import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
+import { canUseProxy, PROXY_NEEDS_NEWER_NODE, proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, expireSystemCas, trustSystemCas } from '../util/net/ca-certificates.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { certificateFaultOf } from '../util/net/tls-faults.ts';
@@ -99,8 +99,7 @@ function parseRetryAfter(value = ''): number | undefined {
 /** After a rejected certificate, it also lets the next attempt use the current CAs. */
 async function explainFailure(url: URL, error: unknown, limited: AbortSignal): Promise<WardenError> {
   const { host } = url;
-  const proxy = URL.parse(proxyUrlFor(url, networkEnvironment()) ?? '')?.origin;
-  const route = proxy === undefined ? '' : ` through the proxy ${proxy}`;
+  const route = describeRoute(url);
   if (isTimeUp(limited)) return new TransientFailure('timeout', `${host} did not respond${route} within ${TIMEOUT_MS / 1000} s`);
   const code = (error as NodeJS.ErrnoException).code ?? asError(error).name;
   const fault = certificateFaultOf(code, 'the environment variable NODE_EXTRA_CA_CERTS, or add it to the CAs of this host');
@@ -112,12 +111,18 @@ async function explainFailure(url: URL, error: unknown, limited: AbortSignal): P
   return new WardenError('failed', `TLS connection to ${host} failed: ${fault.reason} (${code})`, { hint: fault.hint });
 }
 
+function describeRoute(url: URL): string {
+  const proxy = URL.parse(proxyUrlFor(url, networkEnvironment()) ?? '')?.origin;
+  if (proxy === undefined) return '';
+  return canUseProxy() ? ` through the proxy ${proxy}` : ` without the proxy ${proxy} (a proxy ${PROXY_NEEDS_NEWER_NODE})`;
+}
+
 /** Avoids `fetch`, because its connection pool would stay in the daemon's memory. */
 async function openClient(url: URL): Promise<{ readonly request: typeof httpRequest; readonly agent: Agent }> {
   const secure = url.protocol === 'https:';
-  if (secure) trustSystemCas();
+  const trust = secure ? trustSystemCas() : {};
   const client = secure ? await import('node:https') : await import('node:http');
-  const agent = new client.Agent({ ...ALLOW_PARTIAL_CHAIN, proxyEnv: proxyEnvFor(url.href, networkEnvironment()) });
+  const agent = new client.Agent({ ...ALLOW_PARTIAL_CHAIN, ...trust, proxyEnv: proxyEnvFor(url.href, networkEnvironment()) });
   return { request: client.request, agent };
 }
 

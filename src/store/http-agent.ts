@@ -6,7 +6,7 @@ import type { SecureContext } from 'node:tls';
 import { readCertificates } from '../config/load/file-access.ts';
 import type { ObjectStoreConfig } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
-import { proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
+import { canUseProxy, PROXY_NEEDS_NEWER_NODE, proxyEnvFor, proxyUrlFor } from '../util/net/proxy.ts';
 import { ALLOW_PARTIAL_CHAIN, readPemCertificates, trustSystemCas } from '../util/net/ca-certificates.ts';
 import { permissionHintFor } from '../util/permission.ts';
 import { readBudget } from './read/budget.ts';
@@ -16,14 +16,11 @@ import { isProxyBorrowed, networkEnvironment } from '../util/net/environment.ts'
 const SOCKETS_BESIDE_READS = 8;
 
 /**
- * Older Node versions silently ignore `proxyEnv` and bypass the proxy.
+ * A proxy in the environment is no error on an old Node: it may be meant for other tools.
  * @throws WardenError `config-invalid`
  */
 export function checkProxy({ name, proxy }: ObjectStoreConfig): void {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const isSupported = major > 24 || (major === 24 && minor >= 5) || (major === 22 && minor >= 21);
-  if (proxy !== undefined && !isSupported)
-    throw new WardenError('config-invalid', `stores.${name}.proxy requires Node 24.5 or 22.21, but this is ${process.versions.node}`);
+  if (proxy !== undefined && !canUseProxy()) throw new WardenError('config-invalid', `stores.${name}.proxy ${PROXY_NEEDS_NEWER_NODE}`);
 }
 
 /**
@@ -32,12 +29,13 @@ export function checkProxy({ name, proxy }: ObjectStoreConfig): void {
  * @param ca the result of {@link readCaFile}
  */
 export function agentOptions({ proxy }: ObjectStoreConfig, endpoint: string | undefined, ca: string | undefined) {
-  if (ca === undefined && !/^http:/i.test(endpoint ?? '')) trustSystemCas();
+  const needsSystemCas = ca === undefined && !/^http:/i.test(endpoint ?? '');
   return {
     keepAlive: true,
     maxSockets: readBudget().requests + SOCKETS_BESIDE_READS,
     proxyEnv: proxy === undefined ? proxyEnvFor(endpoint, networkEnvironment()) : { HTTP_PROXY: proxy, HTTPS_PROXY: proxy },
     ...ALLOW_PARTIAL_CHAIN,
+    ...(needsSystemCas ? trustSystemCas() : {}),
     ...(ca === undefined ? {} : { ca }),
   };
 }
@@ -47,6 +45,8 @@ export interface Route {
   readonly endpoint: URL;
   /** The forward proxy, without its password, and the setting that names it. */
   readonly proxy: { readonly origin: string; readonly setting: string; readonly isOfStore: boolean } | undefined;
+  /** The setting that names a proxy which this Node cannot use. The connection is direct. */
+  readonly ignoredProxySetting?: string;
   /** The store itself has responded before. */
   readonly hasResponded: boolean;
 }
@@ -57,7 +57,9 @@ export function routeOf(config: Pick<ObjectStoreConfig, 'proxy'>, endpoint: URL,
   const variable = endpoint.protocol === 'http:' ? 'HTTP_PROXY' : 'HTTPS_PROXY';
   const ofEnvironment = isProxyBorrowed() ? `the service's ${variable} (docs/systemd-reference.md#proxy-and-private-ca)` : variable;
   const setting = isOfStore ? '`proxy` of this store' : ofEnvironment;
-  return { endpoint, proxy: origin === undefined ? undefined : { origin, setting, isOfStore }, hasResponded };
+  if (origin === undefined) return { endpoint, proxy: undefined, hasResponded };
+  if (!canUseProxy()) return { endpoint, proxy: undefined, ignoredProxySetting: setting, hasResponded };
+  return { endpoint, proxy: { origin, setting, isOfStore }, hasResponded };
 }
 
 const TUNNEL_CODE = 'ERR_PROXY_TUNNEL';
@@ -117,9 +119,8 @@ export function readCaFile({ caFile }: ObjectStoreConfig, bundle?: CaBundle): st
 }
 
 export function withSystemCas(certificates: string): string {
-  trustSystemCas();
-  const tls = process.getBuiltinModule('node:tls');
-  return [certificates, ...(tls.getCACertificates?.('default') ?? tls.rootCertificates)].join('\n');
+  const system = trustSystemCas().ca ?? process.getBuiltinModule('node:tls').getCACertificates('default');
+  return [certificates, ...system].join('\n');
 }
 
 function readBundle({ from, path }: CaBundle): string {

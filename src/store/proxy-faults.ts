@@ -1,4 +1,5 @@
 /** Classifies and describes the faults of proxies, for all object stores. */
+import { PROXY_NEEDS_NEWER_NODE } from '../util/net/proxy.ts';
 import { tunnelStatusOf, type Route } from './http-agent.ts';
 import { printable, ProxyResponse } from './responder.ts';
 
@@ -56,6 +57,7 @@ function statusText(status: number, title: string): string {
 
 /** With a forward proxy, this host resolves and dials only the proxy. */
 const CONNECT_FAULTS: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH']);
+const TIMEOUT_FAULTS: ReadonlySet<string> = new Set(['TimeoutError', 'ETIMEDOUT']);
 const CUT_FAULTS: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ERR_STREAM_PREMATURE_CLOSE']);
 
 /** Returns undefined if nothing points to a proxy. */
@@ -70,6 +72,9 @@ export function proxyFaultText(diagnosis: FailedCall, route: Route, attempts: nu
       sentence: `${failed}: cannot connect to the proxy ${proxy.origin}: ${message}`,
       hint: `check that the proxy runs, or correct ${proxy.setting}`,
     };
+  const isUnreachable = CONNECT_FAULTS.has(code) || TIMEOUT_FAULTS.has(code);
+  if (route.ignoredProxySetting !== undefined && isUnreachable)
+    return { hint: `${route.ignoredProxySetting} was ignored, because a proxy ${PROXY_NEEDS_NEWER_NODE}: upgrade Node` };
   if (!CUT_FAULTS.has(code)) return undefined;
   const limits = 'check its timeouts and its limit on the size of requests';
   if (proxy !== undefined) return { hint: `the proxy ${proxy.origin} may have cut the connection: ${limits}` };

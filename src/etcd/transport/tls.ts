@@ -99,8 +99,9 @@ export class TlsMaterial {
     const cert = read('certificate', certFile, readText);
     const key = read('key', keyFile, readText);
     try {
-      if (caFile === undefined && this.#access.insecureSkipVerify !== true) trustSystemCas();
-      return createSecureContext({ ...ALLOW_PARTIAL_CHAIN, ca, cert, key, minVersion: 'TLSv1.2' });
+      const needsSystemCas = caFile === undefined && this.#access.insecureSkipVerify !== true;
+      const trust = needsSystemCas ? trustSystemCas() : { ca };
+      return createSecureContext({ ...ALLOW_PARTIAL_CHAIN, ...trust, cert, key, minVersion: 'TLSv1.2' });
     } catch (error) {
       const fault = diagnoseKeyPair(this.#access, cert, key, asError(error));
       if (fault !== undefined) throw new WardenError('tls-failed', fault.message, { hint: fault.hint, cause: error });

@@ -6,12 +6,14 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import { allowOnlyLoopback } from '../../../test/support/network/only-loopback.ts';
+import { pretendNodeVersion } from '../../../test/support/node-version.ts';
 import type { S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
+import { canUseProxy } from '../../util/net/proxy.ts';
 import type { Store, UploadOptions } from '../types.ts';
 import { openS3Store } from './store.ts';
 
@@ -320,20 +322,23 @@ describe('the location of the bucket', () => {
     expect(seen).toHaveLength(2);
   });
 
-  test('the bucket is in the path or in the host name', async () => {
+  test('the bucket is in the path', async () => {
     await open().check(0, { signal });
     expect(seen[0]?.url).toMatch(/^\/bucket\/\?/);
-    // A proxy sees the host name without resolving it.
-    await open({ pathStyle: false, endpoint: 'http://s3.example.test', proxy: url }).check(0, { signal });
-    expect(seen[1]?.headers.host).toBe('bucket.s3.example.test');
   });
 
-  test('a proxy from the configuration is used', async () => {
+  test.runIf(canUseProxy())('without pathStyle, the bucket is in the host name', async () => {
+    // A proxy sees the host name without resolving it.
+    await open({ pathStyle: false, endpoint: 'http://s3.example.test', proxy: url }).check(0, { signal });
+    expect(seen[0]?.headers.host).toBe('bucket.s3.example.test');
+  });
+
+  test.runIf(canUseProxy())('a proxy from the configuration is used', async () => {
     await open({ endpoint: 'http://s3.example.test', proxy: url }).check(0, { signal });
     expect(seen).toMatchObject([{ url: expect.stringMatching(/^http:\/\/s3\.example\.test/) }]);
   });
 
-  test('a proxy from the environment is used if the configuration has none', async () => {
+  test.runIf(canUseProxy())('a proxy from the environment is used if the configuration has none', async () => {
     process.env['HTTP_PROXY'] = url;
     try {
       await open({ endpoint: 'http://s3.example.test' }).check(0, { signal });
@@ -343,6 +348,25 @@ describe('the location of the bucket', () => {
       delete process.env['HTTP_PROXY'];
     }
     expect(seen).toHaveLength(2);
+  });
+});
+
+describe('a Node that cannot use a proxy', () => {
+  const CLOSED_PORT = 'http://127.0.0.1:1';
+
+  test('refuses a proxy in the configuration', () => {
+    pretendNodeVersion('24.4.1');
+    expect(() => open({ proxy: url })).toThrow(/^stores\.s3\.proxy requires Node 24\.5 or 22\.21, but this is /);
+  });
+
+  test('does not blame a proxy from the environment for an unreachable store, and says that it was ignored', async () => {
+    pretendNodeVersion('22.18.0');
+    vi.stubEnv('HTTP_PROXY', CLOSED_PORT);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await expect(open({ endpoint: CLOSED_PORT, retries: 0 }).check(0, { signal })).rejects.toMatchObject({
+      message: expect.not.stringContaining('proxy'),
+      hint: expect.stringMatching(/^HTTP_PROXY was ignored, because a proxy requires Node 24\.5 or 22\.21/),
+    });
   });
 });
 

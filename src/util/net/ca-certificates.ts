@@ -19,24 +19,32 @@ const CA_BUNDLES = [
  */
 export const ALLOW_PARTIAL_CHAIN = { allowPartialTrustChain: true } as const;
 
-let isLoaded = false;
+/** The TLS options of a connection that specifies no CA. */
+interface SystemTrust {
+  readonly ca?: string[];
+}
+
+let loaded: SystemTrust | undefined;
 
 /**
  * Makes Node trust the system CAs. By default Node uses only its built-in list, which lacks corporate CAs. This applies
- * to every TLS connection in this process that specifies no CA. Node before 22.19 keeps its built-in list.
+ * to every TLS connection in this process that specifies no CA.
+ * @returns options for the connection. Node before 22.19 and 24.5 cannot change its default list, so there they hold the CAs
  */
-export function trustSystemCas(env: NodeJS.ProcessEnv = networkEnvironment()): void {
+export function trustSystemCas(env: NodeJS.ProcessEnv = networkEnvironment()): SystemTrust {
+  if (loaded !== undefined) return loaded;
   const tls = process.getBuiltinModule('node:tls');
-  if (isLoaded || typeof tls.setDefaultCACertificates !== 'function') return;
-  isLoaded = true;
   const listed = readCaBundle(env) ?? tls.getCACertificates('system');
-  const extra = readExtraCas(env);
-  tls.setDefaultCACertificates([...new Set([...tls.getCACertificates('default'), ...extra, ...listed, ...readCaDirectories(env)])]);
+  const ca = [...new Set([...tls.getCACertificates('default'), ...readExtraCas(env), ...listed, ...readCaDirectories(env)])];
+  const canSetDefault = typeof tls.setDefaultCACertificates === 'function';
+  if (canSetDefault) tls.setDefaultCACertificates(ca);
+  loaded = canSetDefault ? {} : { ca };
+  return loaded;
 }
 
 /** Makes the next connection read the CAs again. One may have been added or renewed since this process started. */
 export function expireSystemCas(): void {
-  isLoaded = false;
+  loaded = undefined;
 }
 
 /** Node reads this file only at its start, when the variable may lack its final value. A malformed certificate is no error there. */

@@ -1,7 +1,7 @@
 import { Agent, createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { proxyEnvFor } from './proxy.ts';
+import { canUseProxy, proxyEnvFor } from './proxy.ts';
 
 /** Echoes the request target, which is an absolute URL in a request to a proxy. */
 const proxy = createServer((request, response) => void response.end(request.url));
@@ -46,9 +46,14 @@ test.each([
 test.each(['', 'ample.org', 'other.example.org', 'example.org:443', '10.0.0.0/8', ','])(
   'NO_PROXY=%s does not match s3.example.org:7',
   async (noProxy) => {
-    expect(await usesProxy(noProxy)).toBe(true);
+    expect(await usesProxy(noProxy)).toBe(canUseProxy());
   },
 );
+
+test('Node can use a proxy from 22.21 and from 24.5 on', () => {
+  const versions = ['22.18.0', '22.20.1', '22.21.0', '23.11.0', '24.4.1', '24.5.0', '25.0.0', '26.15.1'];
+  expect(versions.filter((version) => canUseProxy(version))).toEqual(['22.21.0', '24.5.0', '25.0.0', '26.15.1']);
+});
 
 test.each([
   ['10.0.0.0/8', 'http://10.20.30.40:9000', false],

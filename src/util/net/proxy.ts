@@ -8,6 +8,15 @@
 import { BlockList, isIP } from 'node:net';
 import { withoutBrackets } from './host.ts';
 
+/** Completes a sentence whose subject is a proxy. */
+export const PROXY_NEEDS_NEWER_NODE = `requires Node 24.5 or 22.21, but this is ${process.versions.node}`;
+
+/** Older Node releases silently ignore `proxyEnv`, and connect directly. */
+export function canUseProxy(nodeVersion: string = process.versions.node): boolean {
+  const [major = 0, minor = 0] = nodeVersion.split('.').map(Number);
+  return major > 24 || (major === 24 && minor >= 5) || (major === 22 && minor >= 21);
+}
+
 /**
  * Returns the value for an agent's `proxyEnv`.
  * @param endpoint the service URL, or undefined for Amazon S3. The agent may also call its subdomains, which contain

@@ -184,7 +184,8 @@ export function inMemory(bytes: Buffer): RandomAccess {
   return {
     size: bytes.length,
     read(offset, length) {
-      last?.fill(0xdd);
+      // The reader may have released the buffer, which leaves it empty. Node 22 refuses to fill such a buffer.
+      if (last !== undefined && last.length > 0) last.fill(0xdd);
       if (offset < 0 || offset + length > bytes.length)
         return Promise.reject(new Error(`read out of bounds: ${offset}+${length} of ${bytes.length}`));
       last = Buffer.from(bytes.subarray(offset, offset + length));
