@@ -112,6 +112,18 @@ export function program(command: EtcdCommand | OtherCommand, minor?: EtcdMinor):
   throw new Error(`${command}${minor === undefined ? '' : ` ${minor}`} is not set up; run: node tools/setup.cjs ${name}`);
 }
 
+/** The ends of the range of Node releases that the npm package supports. tools/node/range.json pins them. */
+export const NODE_RELEASES = ['node-oldest', 'node-newest'] as const;
+export type NodeRelease = (typeof NODE_RELEASES)[number];
+
+/** Returns the path of `node`. */
+export function nodeBinary(release: NodeRelease): string {
+  assertDeclared(release);
+  const path = readManifest()[release]?.paths['node'];
+  if (path === undefined) throw new Error(`${release} is not set up; run: node tools/setup.cjs ${release}`);
+  return path;
+}
+
 /** Returns the minor version of `etcd-any`, which is the host's or its distribution's etcd. Such an etcd may lack etcdutl. */
 export function minorOfAnyEtcd(): EtcdMinor {
   assertDeclared('etcd-any');

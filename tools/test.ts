@@ -6,13 +6,14 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
-import { join, relative } from 'node:path';
+import { delimiter, dirname, join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
-import { isEveryVariantTested } from './programs.ts';
+import { isEveryVariantTested, nodeBinary } from './programs.ts';
 import { type Check, checksOf, LEFT_OUT, type Suite } from './tests/checks.ts';
 import { supportChanged } from './tests/support-changed.ts';
 
 const ROOT = join(import.meta.dirname, '..');
+const SETUP = join(ROOT, 'tools/setup.cjs');
 const REPORTS = join(ROOT, '.tmp/reports');
 /** Each test file runs in a process that loads the same packages. */
 const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
@@ -80,6 +81,8 @@ function selectSuite(): Suite {
 async function runCheck(check: Check): Promise<Outcome> {
   console.log(`\n== ${check.name}`);
   const started = Date.now();
+  if (check.node !== undefined && (await run([SETUP, check.node])) !== 0)
+    return { name: check.name, seconds: 0, passed: 0, failed: 1, failures: [`the setup of ${check.node}`], flaky: [], skipped: [] };
   // A retry names its files, so it must not be sharded again.
   const shard = check.vitest === true && values.shard !== undefined ? [`--shard=${values.shard}`] : [];
   const first = await runOnce(check, check.name, [...shard, ...(check.files ?? [])]);
@@ -104,10 +107,9 @@ interface RunResult extends Pick<Outcome, 'passed' | 'failed'> {
 async function runOnce(check: Check, name: string, extraArgs: string[] = []): Promise<RunResult> {
   // Vitest rejects an option that is given twice.
   const workers = check.workers === undefined ? [] : [`--maxWorkers=${check.workers}`];
-  const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...extraArgs], {
-    ETCD_WARDEN_REPORT: reportOf(name),
-    ETCD_WARDEN_SUITE: suite,
-  });
+  const node = check.node === undefined ? process.execPath : nodeBinary(check.node);
+  const env = { ETCD_WARDEN_REPORT: reportOf(name), ETCD_WARDEN_SUITE: suite };
+  const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...extraArgs], { node, env });
   const report = check.vitest === true ? readReport(name) : undefined;
   const passed = report?.numPassedTests ?? (code === 0 ? 1 : 0);
   // A run can fail without a failed test, because of an error outside any test or because no test ran. That must not
@@ -163,14 +165,22 @@ function failedFiles(report: Report | undefined): string[] {
 
 /** Builds the binaries at low priority. If this fails, tests that wait for a binary set it up themselves and report the cause. */
 async function setUpBinaries(sets: readonly string[]): Promise<void> {
-  for (const name of sets) await run([join(ROOT, 'tools/setup.cjs'), name], {}, constants.priority.PRIORITY_BELOW_NORMAL);
+  for (const name of sets) await run([SETUP, name], { priority: constants.priority.PRIORITY_BELOW_NORMAL });
 }
 
-function run(args: string[], env: Record<string, string>, priority?: number): Promise<number> {
+interface RunOptions {
+  node?: string;
+  env?: Record<string, string>;
+  priority?: number;
+}
+
+function run(args: string[], { node = process.execPath, env, priority }: RunOptions = {}): Promise<number> {
+  // Scripts that start `node` by its name must get the same one.
+  const PATH = node === process.execPath ? process.env['PATH'] : [dirname(node), process.env['PATH']].join(delimiter);
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, args, {
+    const child = spawn(node, args, {
       cwd: ROOT,
-      env: { NODE_COMPILE_CACHE, ...process.env, ...env },
+      env: { NODE_COMPILE_CACHE, ...process.env, PATH, ...env },
       stdio: ['ignore', 'inherit', 'inherit'],
     });
     if (priority !== undefined && child.pid !== undefined) setPriority(child.pid, priority);
@@ -194,9 +204,10 @@ function readReport(name: string): Report | undefined {
 
 function printSummary(all: Outcome[]): void {
   console.log('\n== summary');
+  const width = Math.max(...all.map(({ name }) => name.length));
   for (const { name, seconds, passed, failed } of all) {
     console.log(
-      `${name.padEnd(12)} ${seconds.toFixed(1).padStart(7)} s  ${failed === 0 ? 'ok' : `FAILED (${failed})`}${passed > 1 ? `, ${passed} tests passed` : ''}`,
+      `${name.padEnd(width)} ${seconds.toFixed(1).padStart(7)} s  ${failed === 0 ? 'ok' : `FAILED (${failed})`}${passed > 1 ? `, ${passed} tests passed` : ''}`,
     );
   }
   for (const failure of all.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${failure}`);

@@ -13,14 +13,13 @@ import {
   readdirSync,
   readFileSync,
   readSync,
-  renameSync,
   rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { publint } from 'publint';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -383,29 +382,6 @@ describe('the npm package', () => {
       if (daemon.exitCode === null) await once(daemon, 'exit');
     }
     expect(readdirSync(join(state, 'backups/main')).filter((name) => name.endsWith('.db.zst'))).toHaveLength(1);
-  });
-
-  test('takes a backup after an installation from git', async () => {
-    const git = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
-    for (const args of [
-      ['init', '--quiet'],
-      ['add', 'bin', 'src', 'package.json'],
-      [...git, 'commit', '--quiet', '--message=test'],
-    ])
-      await run('git', args, { cwd: packages.source, env: process.env });
-    // This is what `npm install` unpacks for a git URL.
-    await npm(work, ['pack', `git+file://${packages.source}`]);
-    const directory = join(work, 'from-git/node_modules');
-    mkdirSync(directory, { recursive: true });
-    await run('tar', ['-xzf', join(work, basename(packages.file('.tgz'))), '-C', directory], { env: process.env });
-    renameSync(join(directory, 'package'), join(directory, 'etcd-warden'));
-    symlinkSync(join(ROOT, 'node_modules'), join(directory, 'etcd-warden/node_modules'));
-    const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(work, 'backups-of-git')];
-    expect(
-      await run(process.execPath, [join(directory, 'etcd-warden/bin/etcd-warden'), ...args], {
-        env: { HOME: work, STATE_DIRECTORY: join(work, 'state') },
-      }),
-    ).toContain('stored and confirmed');
   });
 
   test('passes publint', async () => {

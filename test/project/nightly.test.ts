@@ -59,6 +59,16 @@ test('new seeds run every night, in a workflow that no other can wait for', () =
   expect(readSoakCommands(path)).toEqual([expect.stringMatching(/--recover .*--seed .*GITHUB_RUN_NUMBER/)]);
 });
 
+test('the latest Node is tried every week in place of the pinned newest, in a workflow that no other can wait for', () => {
+  const path = '.github/workflows/latest-node.yml';
+  expect(Object.keys(readWorkflow(path).on)).toEqual(['schedule', 'workflow_dispatch']);
+  const commands = readSteps(path).flatMap(({ run = [] }) => run);
+  expect(commands.join('\n')).toMatch(/\/node-newest\/node"\n.*ETCD_WARDEN_TOOLS=/);
+  const onNewest = checksOf('all', { hasSupportChanged: true }).filter(({ node }) => node === 'node-newest');
+  expect(commands).toContain(`npm run test:all -- ${onNewest.map(({ name }) => name).join(' ')}`);
+  expect(commands).toContain('npm run test:integration -- test/integration/node-releases.test.ts');
+});
+
 test('all workflows pin the minor version of Go that the newest Go module asks for', () => {
   const modules = globSync('tools/go/*/go.mod', { cwd: ROOT });
   const newestMinor = Math.max(...modules.map((path) => Number(/^go 1\.(\d+)/m.exec(read(path))![1])));
@@ -84,7 +94,7 @@ process.exitCode = Number(!passes);
 function runWithFlakyTest(commandLine: string): { status: number | null; stdout: string; calls: string[] } {
   const cwd = mkdtempSync(join(tmpdir(), 'etcd-warden-nightly-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  for (const path of ['test.ts', 'programs.ts', 'tests', 'setup', 'node/package.json'])
+  for (const path of ['test.ts', 'programs.ts', 'tests', 'setup', 'node'])
     cpSync(join(ROOT, 'tools', path), join(cwd, 'tools', path), { recursive: true });
   writeFileSync(join(cwd, 'tools/setup.cjs'), '');
   const scripts = { test: 'node tools/test.ts', 'test:all': JSON.parse(read('package.json')).scripts['test:all'] };

@@ -37,7 +37,8 @@ export interface Packages {
 export async function buildPackages(source: string, ...args: string[]): Promise<Packages> {
   for (const path of COPIED) cpSync(join(ROOT, path), join(source, path), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'));
-  await run(process.execPath, [join(source, 'tools/package/main.ts'), '--untried', ...args], {
+  // As with `npm run package`, the pinned Node builds, whichever Node runs the test.
+  await run(join(ROOT, 'node_modules/.bin/node'), [join(source, 'tools/package/main.ts'), '--untried', ...args], {
     cwd: source,
     env: process.env,
     timeoutMs: BUILD_TIMEOUT_MS,

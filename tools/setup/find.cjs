@@ -98,11 +98,11 @@ function cachedToolDirectory(name) {
 
 /** Identifies the inputs of a build, so a changed go.sum or package list causes a new build next to the old one. */
 function buildIdOf(name) {
-  const { conda, rootFileSystem } = PROGRAMS[name];
+  const { conda, nodeRelease, rootFileSystem } = PROGRAMS[name];
   const pinned = pinnedVersion(name);
   if (pinned) return `${pinned}-${hashPins(moduleOf(name))}`;
   if (rootFileSystem) return crypto.createHash('sha256').update(JSON.stringify(rootFileSystem)).digest('hex').slice(0, 8);
-  return conda ? conda.version : 'debian';
+  return (conda || nodeRelease)?.version || 'debian';
 }
 
 /** Returns the directory in tools/go that pins a tool's version. */
@@ -146,9 +146,10 @@ function readManifest() {
 /** Whether the table now asks for another build than the recorded one. */
 function isOutdated(name, { from, version, paths }) {
   if (from !== 'cache') return false;
-  const { conda, rootFileSystem } = PROGRAMS[name] ?? {};
+  const { conda, nodeRelease, rootFileSystem } = PROGRAMS[name] ?? {};
   if (rootFileSystem) return Object.values(paths).some((file) => path.dirname(file) !== cachedToolDirectory(name));
-  return conda !== undefined && conda.version !== version;
+  const download = conda || nodeRelease;
+  return download !== undefined && download.version !== version;
 }
 
 function usable(entry) {

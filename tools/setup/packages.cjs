@@ -38,15 +38,19 @@ async function install() {
   // Dev and optional packages are included explicitly, because NODE_ENV=production or the user's .npmrc would omit
   // them.
   const args = ['ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-  // Under `npm run`, reuse the same npm: PATH may point to a Node binary inside the directory that is being replaced.
-  const npm = process.env.npm_execpath;
-  const [command, ...before] = npm && /npm-cli\.c?js$/.test(npm) ? [process.execPath, npm] : ['npm'];
   const NODE_OPTIONS = `${process.env.NODE_OPTIONS || ''} --require ${JSON.stringify(path.join(__dirname, 'for-pinned-node.cjs'))}`;
-  await run(command, [...before, ...args], { cwd: ROOT, env: { ...process.env, NODE_OPTIONS } }).catch((error) => {
+  await runNpm(args, { cwd: ROOT, env: { ...process.env, NODE_OPTIONS } }).catch((error) => {
     throw plainError(
       `npm could not install the packages in package-lock.json. Check that npm can reach its registry, then retry.\n${error.message}`,
     );
   });
+}
+
+/** Under `npm run`, this reuses the same npm: PATH may point to a Node binary inside the directory that is being replaced. */
+function runNpm(args, options) {
+  const npm = process.env.npm_execpath;
+  const [command, ...before] = npm && /npm-cli\.c?js$/.test(npm) ? [process.execPath, npm] : ['npm'];
+  return run(command, [...before, ...args], options);
 }
 
 /** Links the pinned Node. If none is published for this platform, links the current Node, provided that it runs TypeScript. */
@@ -77,4 +81,4 @@ function linkNode(target) {
   fs.symlinkSync(target, PINNED_NODE);
 }
 
-module.exports = { ensurePackages, PINNED_NODE, ROOT };
+module.exports = { ensurePackages, PINNED_NODE, ROOT, runNpm };

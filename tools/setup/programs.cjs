@@ -14,6 +14,7 @@ const {
 } = require('./find.cjs');
 const { prepareDebianLists, prepareHostLists, unpackDebian } = require('./apt.cjs');
 const { buildWithGo, copyFromGoModule, installFromConda } = require('./make.cjs');
+const { unpackNode } = require('./node-release.cjs');
 const { makeRootFileSystem } = require('./root-file-system.cjs');
 const { plainError, createAtomically, log, step, withLock } = require('./support.cjs');
 const { PROGRAMS } = require('./table.cjs');
@@ -68,13 +69,14 @@ async function ensurePrograms(wanted) {
 }
 
 async function make(name) {
-  const { commands, go, goFiles, debian, conda, rootFileSystem } = PROGRAMS[name];
+  const { commands, go, goFiles, debian, conda, nodeRelease, rootFileSystem } = PROGRAMS[name];
   const directory = cachedToolDirectory(name);
   const methods = [
     go && ['with Go', (partial) => buildWithGo(name, partial)],
     goFiles && ['with Go', (partial) => copyFromGoModule(name, partial)],
     debian && ['with apt', (partial) => fromDebian(name, partial)],
     conda && ['from conda-forge', (partial) => installFromConda(conda, partial, directory)],
+    nodeRelease && ['with npm', (partial) => unpackNode(nodeRelease, partial)],
     rootFileSystem && ['from Debian', (partial) => makeRootFileSystem(commands[0], rootFileSystem, partial)],
     name === 'etcd-any' && ['with Go', (partial) => buildWithGo(FASTEST_BUILD, partial)],
   ].filter(Boolean);

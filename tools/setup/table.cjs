@@ -6,6 +6,8 @@
 // that compile time dominates. `unusedPackages` are Go packages that the binary links, but that no test or benchmark
 // spends time in. `paths` are environment variables that lead an unpacked Debian package to its own files.
 
+const NODE_RANGE = require('../node/range.json');
+
 const GO = 'Go 1.21 or newer, or';
 const KUBEADM = ['kubeadm', 'kubelet', 'kube-controller-manager', 'kube-scheduler'];
 const VERSION = {
@@ -86,6 +88,9 @@ const PROGRAMS = {
     debian: ['etcd-server', 'etcd-client'],
     install: `${GO} etcd`,
   },
+  // These are the ends of the range that the npm package supports.
+  'node-oldest': { ...node(NODE_RANGE.oldest), minor: NODE_RANGE.oldest.version.replace(/\.\d+$/, '') },
+  'node-newest': { ...node(NODE_RANGE.newest), oldest: NODE_RANGE.newest.version },
   versitygw: {
     commands: ['versitygw'],
     go: { versitygw: 'github.com/versity/versitygw/cmd/versitygw' },
@@ -259,6 +264,8 @@ const TESTED = [
   'versitygw',
   'age',
   'bbolt',
+  'node-oldest',
+  'node-newest',
   'etcd-3.5',
   'zstd',
   'busybox',
@@ -296,6 +303,15 @@ const MODES = {
 function etcd(minor) {
   const commands = { etcd: 'go.etcd.io/etcd/server/v3', etcdctl: 'go.etcd.io/etcd/etcdctl/v3', etcdutl: 'go.etcd.io/etcd/etcdutl/v3' };
   return { commands: Object.keys(commands), minor, go: commands, install: `${GO} etcd ${minor}` };
+}
+
+function node(nodeRelease) {
+  return {
+    commands: ['node'],
+    nodeRelease,
+    static: true,
+    install: `Node ${nodeRelease.version}; from 25 on, it needs the package libatomic1`,
+  };
 }
 
 function conda(command, name, version) {

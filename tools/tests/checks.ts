@@ -1,12 +1,15 @@
 /** Lists the checks, and the command that runs each. `.ci/run` runs the quick suite and then the slow one. */
+import { NODE_RELEASES, type NodeRelease } from '../programs.ts';
 
 /** `quick` is `npm test`, `slow` is `npm run test:slow`, and `all` is `npm run test:all`. */
 export type Suite = 'quick' | 'slow' | 'all';
 
 export interface Check {
   name: string;
-  /** A script from an installed package. All scripts run with the same Node binary as the runner. */
+  /** A script from an installed package. */
   script: string;
+  /** The Node that runs the script, and the processes that it starts. The default is the Node of the runner. */
+  node?: NodeRelease;
   args: string[];
   vitest?: boolean;
   /** Selects test files. The default is all. */
@@ -116,13 +119,16 @@ export const LEFT_OUT: Record<Suite, string[]> = {
 /** Many tests wait for elections and schedules, so fewer workers would often leave the two cores idle. */
 const INTEGRATION_WORKERS = 5;
 
+const UNIT: Check = { name: 'unit', ...vitest('unit', '--project', 'unit-alone') };
+const CORE: Check = { name: 'core', ...vitest('integration'), files: CORE_FILES, workers: INTEGRATION_WORKERS, retry: true, needs: 'core' };
+
 const QUICK_CHECKS: Check[] = [
   { name: 'lint', script: 'oxlint/bin/oxlint', args: ['--type-aware'] },
   { name: 'format', script: 'oxfmt/bin/oxfmt', args: ['--check'] },
   { name: 'unused', script: 'knip/bin/knip.js', args: [] },
   { name: 'types', script: 'typescript/bin/tsc', args: ['--noEmit', '-p', '.'] },
-  { name: 'unit', ...vitest('unit', '--project', 'unit-alone') },
-  { name: 'core', ...vitest('integration'), files: CORE_FILES, workers: INTEGRATION_WORKERS, retry: true, needs: 'core' },
+  UNIT,
+  CORE,
 ];
 
 const UNIT_LONG: Check = { name: 'unit-long', ...vitest('unit-long') };
@@ -144,8 +150,15 @@ export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChange
         integrationWithout(CORE_FILES),
         { name: 'stores', ...vitest('stores'), needs: 'stores' },
         nodes(),
+        ...NODE_RELEASES.flatMap(checksOn),
       ];
   }
+}
+
+/** Repeats the unit tests, the everyday job and the README on another Node, as `unit-node-oldest` and so on. */
+function checksOn(node: NodeRelease): Check[] {
+  const readme: Check = { ...nodes(), name: 'readme', files: ['test/nodes/readme.test.ts'], needs: 'debian-root' };
+  return [UNIT, CORE, readme].map((check) => ({ ...check, name: `${check.name}-${node}`, node }));
 }
 
 function integrationWithout(patterns: readonly string[]): Check {

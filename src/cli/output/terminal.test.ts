@@ -76,7 +76,7 @@ describe('a closed pipe', () => {
   test('differs from a full disk, which terminates the command with a message', async () => {
     const stderr = new PassThrough();
     expect(await written(failing('ENOSPC'), stderr)).toEqual([1]);
-    expect(String(stderr.read())).toContain('error: standard output: ENOSPC');
+    expect(String(stderr.read(stderr.readableLength))).toContain('error: standard output: ENOSPC');
   });
 
   test('does not terminate a command that makes changes', async () => {
