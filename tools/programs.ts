@@ -67,6 +67,7 @@ export type OtherCommand =
   | 'prometheus-crds'
   | 'kubernetes-samples'
   | 'debian-root'
+  | 'debian-shares'
   | 'debian-slim'
   | 'rpm'
   | 'rpmbuild'

@@ -56,6 +56,7 @@ const SYSTEMD_HOST = [
   ...DEBIAN_BASE,
   ...'systemd systemd-sysv libnss-systemd dbus procps iproute2 curl etcd-server etcd-client libatomic1'.split(' '),
 ];
+const FILE_SERVER = 'user-mode-linux kmod mount iproute2 netbase e2fsprogs quota nfs-kernel-server samba cifs-utils'.split(' ');
 const DOCKER_LIBRARIES = ['libdevmapper1.02.1', 'libip6tc2', 'libnetfilter-conntrack3', 'libnfnetlink0', 'libnftnl11'];
 const RPM = {
   debian: ['rpm', 'rpm-common'],
@@ -218,6 +219,12 @@ const PROGRAMS = {
   'debian-13-root': { commands: ['debian-root'], rootFileSystem: { suite: 'trixie', packages: SYSTEMD_HOST }, install: APT },
   // This stands in for the base images of the Dockerfile.
   'debian-slim': { commands: ['debian-slim'], rootFileSystem: { suite: 'bookworm', packages: [...DEBIAN_BASE, 'apt'] }, install: APT },
+  // A User-Mode Linux kernel, and a root file system with the servers and clients of NFS and SMB.
+  'debian-shares': {
+    commands: ['debian-shares'],
+    rootFileSystem: { suite: 'bookworm', packages: [...DEBIAN_BASE, ...FILE_SERVER] },
+    install: APT,
+  },
   rpmbuild: { ...RPM, commands: ['rpmbuild'], install: 'the package rpm or rpm-build' },
   // This one runs on the test hosts.
   rpm: { ...RPM, commands: ['rpm'], suite: 'bookworm', static: true, install: APT },
@@ -296,7 +303,7 @@ const MODES = {
   core: ['etcd-any', 'versitygw'],
   test: TESTED,
   nodes: ['ip', 'busybox', 'containerd', 'etcd-3.6', 'etcd-3.7', 'versitygw', 'age', 'helm', 'kube-apiserver', 'kubeadm', 'coredns'],
-  stores: ['minio', 'garage', 'seaweedfs'],
+  stores: ['minio', 'garage', 'debian-shares', 'seaweedfs'],
   bench: ['etcd-3.6', 'versitygw', 'age', 'zstd', 'aws', 'ip'],
 };
 

@@ -1,0 +1,157 @@
+// @programs debian-shares etcd-3.6
+/** The commands on real NFS and SMB shares. */
+import { join } from 'node:path';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { BackupResult } from '../../src/backup/backup.ts';
+import { ensureBundleFiles } from '../../tools/package/bundle-files.ts';
+import { program } from '../../tools/programs.ts';
+import { type FileServer, type Share, startFileServer } from '../support/stores/file-server.ts';
+import { type Guest, startGuest } from '../support/stores/guest.ts';
+
+const PRIVATE_MODES = 'file_mode=0600,dir_mode=0700';
+const READABLE_WARNING = 'other users on this host can read the backups';
+/** A backup has at least 700 KiB. */
+const TOO_LITTLE_KIB = 300;
+
+let guest: Guest;
+let server: FileServer;
+
+/** Starts an etcd in the background, and waits for it. */
+const etcdScript = (dataDir: string, port: number): string => `
+  etcd --data-dir ${dataDir} --unsafe-no-fsync --listen-peer-urls http://127.0.0.1:${port + 1} \\
+    --listen-client-urls http://127.0.0.1:${port} --advertise-client-urls http://127.0.0.1:${port} &>${dataDir}.log &
+  until etcdctl --endpoints 127.0.0.1:${port} endpoint health &>/dev/null; do kill -0 $! || { cat ${dataDir}.log; exit 1; }; done`;
+
+beforeAll(async () => {
+  guest = await startGuest({
+    '/opt/etcd-warden': join(await ensureBundleFiles(), '../..'),
+    '/usr/local/bin/node': process.execPath,
+    '/usr/local/bin/etcd': program('etcd', '3.6'),
+    '/usr/local/bin/etcdctl': program('etcdctl', '3.6'),
+  });
+  server = await startFileServer(guest);
+  await guest.sh(`${etcdScript('/var/lib/etcd', 2379)}
+    head -c 700000 /dev/urandom | base64 -w0 | etcdctl put /filler`);
+});
+
+afterAll(() => guest?.[Symbol.asyncDispose]());
+
+interface Setup {
+  /** The order of the stores. The spool is in the first. */
+  readonly stores?: readonly ('nas' | 'disk')[];
+  readonly recipients?: readonly string[];
+}
+
+async function wardenOn(share: Share, { stores = ['nas'], recipients }: Setup = {}) {
+  const home = `/var/lib${share.path}`;
+  const paths = { nas: `${share.path}/etcd`, disk: `${home}/disk` };
+  const config = {
+    stateDir: `${home}/state`,
+    clusters: {
+      main: { endpoints: ['http://127.0.0.1:2379'], retention: { keepLast: 1 }, ...(recipients && { encryption: { recipients } }) },
+    },
+    stores: Object.fromEntries(stores.map((name) => [name, { type: 'local', path: paths[name] }])),
+  };
+  await guest.sh(`mkdir -p ${home}; echo '${JSON.stringify(config)}' >${home}/config.yaml`);
+  const commandOf = (args: string): string =>
+    `NODE_COMPILE_CACHE=/tmp/compiled /opt/etcd-warden/bin/etcd-warden ${args} --config ${home}/config.yaml`;
+  return {
+    home,
+    run: (args: string) => guest.run(commandOf(args)),
+    /** Returns both output streams. */
+    succeed: (args: string) => guest.sh(`${commandOf(args)} 2>&1`),
+    backUp: async (flags = '') => JSON.parse(await guest.sh(commandOf(`backup --json ${flags}`))) as BackupResult,
+    /** Returns the backups as the server has them. */
+    async listIds(directory = `${share.exported}/etcd`) {
+      const names = (await guest.sh(`ls ${directory}/main`)).split('\n');
+      return names.flatMap((name) => /^(.*)\.db\.zst/.exec(name)?.[1] ?? []);
+    },
+  };
+}
+
+async function canOthersRead({ path }: Share): Promise<boolean> {
+  const { code } = await guest.run(`setpriv --reuid 65534 --regid 65534 --clear-groups cat ${path}/etcd/main/*.db.zst* >/dev/null`);
+  return code === 0;
+}
+
+describe.each([
+  ['NFS', 'hard'],
+  ['SMB', PRIVATE_MODES],
+] as const)('%s with %s', (protocol, options) => {
+  test('backups are private, and are pruned, and etcd serves the restored data', async () => {
+    const share = await server.mount(protocol, options);
+    const { home, succeed, backUp, listIds } = await wardenOn(share);
+    await backUp();
+    await guest.sh(`etcdctl put /share ${protocol}`);
+    const { id, warnings } = await backUp();
+    expect(warnings.map(({ code }) => code)).not.toContain('readable-backups');
+    expect(await canOthersRead(share)).toBe(false);
+
+    await succeed('prune');
+    expect(await listIds()).toEqual([id]);
+
+    await succeed(`restore --latest --data-dir ${home}/restored --name default --initial-cluster default=http://127.0.0.1:3380 --yes`);
+    const served = await guest.sh(`${etcdScript(`${home}/restored`, 3379)}
+      etcdctl --endpoints 127.0.0.1:3379 get /share --print-value-only
+      kill -9 $!`);
+    expect(served.trim()).toBe(protocol);
+  });
+
+  test('at its quota, a sole store is reported as full, and backup --prune makes room', async () => {
+    const share = await server.mount(protocol, options);
+    const { run, backUp, listIds } = await wardenOn(share);
+    const old = [(await backUp()).id, (await backUp()).id];
+    await share.setQuota(0);
+
+    const refused = await run('backup --json');
+    expect(JSON.parse(refused.stdout)).toMatchObject({ error: { code: 'disk-full' } });
+    expect(refused.stdout + refused.stderr).not.toContain('Unknown system error');
+    expect(await listIds()).toEqual(old);
+
+    const { id } = await backUp('--prune');
+    expect(await listIds()).toEqual([id]);
+  });
+
+  test.each([
+    ['first', ['nas', 'disk']],
+    ['second', ['disk', 'nas']],
+  ] as const)('at its quota, the %s of two stores is freed, and both get the backup', async (_, stores) => {
+    const share = await server.mount(protocol, options);
+    const { home, backUp, listIds } = await wardenOn(share, { stores });
+    await backUp();
+    await backUp();
+    await share.setQuota(TOO_LITTLE_KIB);
+    const { id } = await backUp('--prune');
+    expect([await listIds(), await listIds(`${home}/disk`)]).toEqual([[id], [id]]);
+  });
+});
+
+test('a withdrawn NFS share is named, and the other store gets the backup', async () => {
+  const share = await server.mount('NFS');
+  const { run, backUp } = await wardenOn(share, { stores: ['nas', 'disk'] });
+  await backUp();
+  await share.withdraw();
+  const { stdout } = await run('backup --json');
+  const { stores } = JSON.parse(stdout) as BackupResult;
+  expect(stores.filter(({ error }) => error !== undefined)).toMatchObject([
+    { store: 'nas', error: { code: 'store-unavailable', message: expect.stringContaining('stale file handle (ESTALE)') } },
+  ]);
+});
+
+describe('SMB with the default options, where chmod changes nothing', () => {
+  test('backup warns once, as does config check, because other users can read the backup', async () => {
+    const share = await server.mount('SMB');
+    const { succeed } = await wardenOn(share);
+    expect((await succeed('backup --prune')).split(READABLE_WARNING)).toHaveLength(2);
+    expect(await canOthersRead(share)).toBe(true);
+    expect(await succeed('config check --connect')).toContain(READABLE_WARNING);
+  });
+
+  test('encrypted backups get no warning', async () => {
+    const recipients = [await identityToRecipient(await generateIdentity())];
+    const { succeed } = await wardenOn(await server.mount('SMB'), { recipients });
+    expect(await succeed('backup --prune')).not.toContain(READABLE_WARNING);
+    expect(await succeed('config check --connect')).not.toContain(READABLE_WARNING);
+  });
+});
