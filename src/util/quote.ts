@@ -21,6 +21,11 @@ export function command(...args: readonly string[]): string {
   return args.map(quote).join(' ');
 }
 
+/** Puts `--` before the last arguments of a command if one of them would be read as an option. */
+export function operands(...args: readonly string[]): readonly string[] {
+  return args.some((arg) => arg.startsWith('-')) ? ['--', ...args] : args;
+}
+
 /** Formats an assignment for a systemd environment file or a shell. */
 export function assignment(variable: string, value: string): string {
   return `${variable}=${/^[\w\s@%+=:,./[\]{}-]*$/u.test(value) && !/[\r\n]/u.test(value) ? `"${value}"` : quote(value)}`;

@@ -4,6 +4,9 @@ import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { USUAL_DATA_DIR } from '../../platform/platform.ts';
+import { newStagingDir } from '../../restore/build/paths.ts';
+import { ssh } from '../../restore/plan/shell.ts';
+import { inStagingDir } from '../../restore/plan/staging.ts';
 import { command } from '../../util/quote.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
@@ -16,7 +19,7 @@ import { table } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
-import { and, pipe, subshell } from '../../util/script.ts';
+import { and, pipe } from '../../util/script.ts';
 import { narrow } from './plan-text.ts';
 
 export interface ReportedSources extends RankedSources {
@@ -91,6 +94,8 @@ export function planOnOtherHost(
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
   const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
   const planArgs = ['restore', '--from-data-dir', dataDir, '--plan'];
+  const stagingDir = newStagingDir();
+  const copy = `${stagingDir}/copy`;
   const steps: Step[] = [
     ...(kind === 'member'
       ? [
@@ -115,10 +120,11 @@ export function planOnOtherHost(
         noteWith(
           'if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:',
           pipe(
-            command('ssh', hostName, command('tar', '-C', dataDir, '-cf', '-', '.')),
-            subshell(and(`mkdir -p ${COPY_DIRECTORY}`, `tar -C ${COPY_DIRECTORY} -xf -`)),
+            ssh(hostName, command('tar', '-C', dataDir, '-cf', '-', '.')),
+            inStagingDir(stagingDir, and(`mkdir -p ${copy}`, `tar -C ${copy} -xf -`)),
           ),
         ),
+        `such a copy contains every secret in the cluster: remove ${stagingDir} after the restore`,
       ],
     },
   ];
@@ -152,8 +158,6 @@ export function planBackupFirst(ranked: ReportedSources, { name }: DataSource, b
     text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps), notRolledBackText(ranked)]),
   };
 }
-
-const COPY_DIRECTORY = '/var/tmp/etcd-warden-restore/copy';
 
 function candidateText({ kind, name, place, host }: DataSource): string {
   if (kind === 'member') return `${name}, running at ${place}`;

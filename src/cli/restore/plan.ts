@@ -8,7 +8,6 @@ import { chooseData } from '../../restore/candidates/choose.ts';
 import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
 import { withUncomparedPeers } from '../../restore/candidates/uncompared.ts';
 import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
-import { STAGING_DIR } from '../../restore/build/paths.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';
@@ -64,7 +63,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
       flags: planFlagsOf(invocation, inputs),
       preview: previewOptionsOf('summary', invocation, settings),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
-      survivorCommands: (platform) => survivorCommandsOf(call, platform),
+      survivorCommands: (platform, stagingDir) => survivorCommandsOf(call, platform, stagingDir),
       async adapt(input, prepared) {
         if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
         const hasPeers = input.targets.some(({ here }) => here !== true);
@@ -134,7 +133,7 @@ function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: Report
   );
 }
 
-function survivorCommandsOf({ invocation, inputs }: RestoreCall, host: DetectedPlatform): SurvivorCommands {
+function survivorCommandsOf({ invocation, inputs }: RestoreCall, host: DetectedPlatform, stagingDir: string): SurvivorCommands {
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
   const build = commandBuilderFor(invocation, inputs, host.platform);
@@ -142,7 +141,7 @@ function survivorCommandsOf({ invocation, inputs }: RestoreCall, host: DetectedP
   const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
   return {
     storeFlags: storeFlags(invocation, inputs),
-    backup: hasStore ? warden('backup') : warden('backup', '--to', STAGING_DIR),
+    backup: hasStore ? warden('backup') : warden('backup', '--to', stagingDir),
     accept: hasStore ? warden('accept-cluster') : undefined,
   };
 }

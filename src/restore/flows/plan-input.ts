@@ -4,6 +4,8 @@ import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
 import type { PlanInput, PlanSource, PlanStore } from '../plan/types.ts';
+import { newStagingDir } from '../build/paths.ts';
+import { savedDataIn } from '../plan/staging.ts';
 import type { Store } from '../../store/types.ts';
 import { startQuotaOf } from './quota.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
@@ -35,9 +37,13 @@ export function planInputOf(
   const hasLocalMember = everyTarget.some(({ here }) => here);
   const hasConfiguredCredentials = context.config.file !== undefined && inputs.isDetected !== true;
   const { peers, endpoints } = prepared.running.found;
+  const stagingDir = newStagingDir();
+  const source = planSource(options, prepared, inputs);
+  const isSavedFirst = 'member' in options.source && options.source.member.planned;
   return {
     time: context.now().toISOString(),
-    source: planSource(options, prepared, inputs),
+    stagingDir,
+    source: isSavedFirst ? { ...source, name: savedDataIn(stagingDir) } : source,
     cluster: request.cluster,
     tokenGiven: options.token !== undefined,
     attempt: request.attempt,

@@ -34,7 +34,7 @@ export interface PlanOptions {
   /** Finds further warnings about the chosen backup. */
   findWarnings(backup: Backup | undefined): Promise<readonly string[]>;
   /** Called only if the source is a member's data. */
-  survivorCommands(platform: DetectedPlatform): SurvivorCommands;
+  survivorCommands(platform: DetectedPlatform, stagingDir: string): SurvivorCommands;
   /** Adapts the input of a plan to the pods or the other hosts that run its commands. */
   adapt(input: PlanInput, prepared: PreparedRestore): Promise<PlanInput>;
 }
@@ -75,8 +75,8 @@ export async function runPlan(
     const plan = await completePlan({ ...input, keysToDelete: keys.keysToDelete }, [...quotaWarningsOf(options, prepared), ...warnings]);
 
     if ('member' in options.source && prepared.survivor !== undefined) {
-      const commands = planning.survivorCommands(prepared.platform);
-      const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs);
+      const commands = planning.survivorCommands(prepared.platform, input.stagingDir);
+      const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs, input.stagingDir);
       const isCloned = prepared.replacement.original.length > 0 && survivor.usedBy === undefined;
       const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
       return { prepared, plan: { ...withSurvivor(plan, { ...survivor, isCloned, isEtcdRunningHere }), ...token }, preview: undefined };
@@ -94,6 +94,7 @@ function plannedSurvivorOf(
   member: DataDirOptions,
   { storeFlags, ...commands }: SurvivorCommands,
   { catalog }: RestoreInputs,
+  stagingDir: string,
 ): PlannedSurvivor {
   const base = member.onto ?? survivor.reconstruction?.backup;
   const maySalvage = member.salvage !== undefined;
@@ -104,7 +105,7 @@ function plannedSurvivorOf(
   if (base !== undefined) flags.push('--onto', base);
   if (maySalvage) flags.push('--salvage');
   if (mayNeedStores) flags.push(...storeFlags);
-  return { ...survivor, ...commands, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
+  return { ...survivor, ...commands, stagingDir, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
 }
 
 function absentMembersOf(

@@ -1,6 +1,6 @@
 /** Finds an etcd binary that can apply a member's raft log, also if it exists only in a unit's directory or in a container image. */
 import { mkdtemp, readlink, realpath, rm, rmdir } from 'node:fs/promises';
-import { basename, dirname, isAbsolute, join } from 'node:path';
+import { basename, isAbsolute, join } from 'node:path';
 import { asError, refused } from '../../errors.ts';
 import { type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { copyFromImage, type ImageFile } from '../../platform/container-images.ts';
@@ -8,7 +8,7 @@ import { readUnitBinary } from '../../platform/instances/binary.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { type EtcdBinary, findEtcd } from '../build/etcd-binaries.ts';
-import { STAGING_DIR } from '../build/paths.ts';
+import { STAGING_PARENT } from '../build/paths.ts';
 import type { BinarySupply } from './survivor.ts';
 
 export interface SuppliedEtcd {
@@ -116,7 +116,7 @@ async function findCompatibleEtcd(
 }
 
 /** Hardened hosts mount /var/tmp, and sometimes all of /var, with noexec. */
-const PARENTS = [dirname(STAGING_DIR), '/var/lib', '/opt', '/usr/local/lib', '/root'];
+const PARENTS = [STAGING_PARENT, '/var/lib', '/opt', '/usr/local/lib', '/root'];
 
 async function findExecutableParent(mounts?: readonly Mount[]): Promise<string> {
   const table = mounts ?? (await readMounts());
@@ -133,7 +133,7 @@ export async function findBinarySupply(pid: string | undefined, release: string,
   const link = `/proc/${pid}/exe`;
   const executable = pid === undefined ? '' : await readlink(link).catch(() => '');
   return {
-    directory: join(await findExecutableParent(mounts), basename(STAGING_DIR)),
+    parent: await findExecutableParent(mounts),
     // The executable may have a version in its name, or may have been replaced by an upgrade.
     running: /^etcd(?:[-_.]?v?\d[\w.-]*)?(?: \(deleted\))?$/.test(basename(executable)) ? link : undefined,
     release,

@@ -29,7 +29,7 @@ import {
   UnusableDatabase,
   walDirectoryIn,
 } from './inspect.ts';
-import { SAVED_DATA, type Survivor } from './survivor.ts';
+import { type Survivor } from './survivor.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
 import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
 import type { Loss, Reconstruction } from './reconstruction.ts';
@@ -118,7 +118,7 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
   const lastEntry = appliesLog ? lastPoint(directory) : directory.applied;
 
   return {
-    name: options.planned ? SAVED_DATA : options.path,
+    name: options.path,
     backup: undefined,
     clusterId: hex(log.clusterId),
     identity: identityOf(log, lastEntry, summary),

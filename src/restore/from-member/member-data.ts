@@ -20,7 +20,6 @@ import { replayFromStart, replayOntoBackup, replayOntoTree } from './exact-bases
 import { inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
 import { findLostLogEnd } from './log-end.ts';
 import { saveOlderVersions } from './older-versions.ts';
-import { SAVED_DATA } from './survivor.ts';
 import { type RaftLog, readRaftLog } from './raft-log.ts';
 import { readFile, scanFile, writeBase } from './read-database.ts';
 import { baseText, type Loss, lossSentences, type Reconstruction, reconstructionText } from './reconstruction.ts';
@@ -290,7 +289,7 @@ class BaseSearch {
     const damage = this.#damaged.damage.message;
     const reconstruction = { revision: String(summary.head.revision), ...base, damage, skipped: this.skipped };
     return {
-      name: options.planned ? SAVED_DATA : path,
+      name: path,
       backup: undefined,
       clusterId: hex(log.clusterId),
       identity: identityOf(log, log.last, summary),

@@ -1,18 +1,14 @@
-/** Describes a member whose data is the source of a restore, and where a plan saves that data. */
+/** Describes a member whose data is the source of a restore. */
 import type { UsingProcess } from '../../data-dir/in-use.ts';
-import { STAGING_DIR } from '../build/paths.ts';
 import type { Reconstruction } from './reconstruction.ts';
-
-/** The file in the plan's working directory to which the member's data is saved. */
-export const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
 
 /** The value of `--etcd` that searches as usual, but makes a missing binary an error. */
 export const ANY_ETCD = 'auto';
 
 /** How a plan gets an etcd binary if the host has none. */
 export interface BinarySupply {
-  /** A private directory on a file system that allows execution. */
-  readonly directory: string;
+  /** Where the plan creates a private directory for the binary. Its file system allows execution. */
+  readonly parent: string;
   /** The executable of the running member. Undefined if it is stopped, or if etcd is embedded, as in k3s. */
   readonly running: string | undefined;
   /** The etcd release that wrote the data, such as `3.6`. */

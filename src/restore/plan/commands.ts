@@ -1,5 +1,5 @@
 /** Builds the commands for one member: copy the backup, restore it with etcd-warden, or restore it with etcdutl. */
-import { dirname } from 'node:path';
+import { basename, dirname } from 'node:path';
 import { type Command, noteWith } from '../../step.ts';
 import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts';
 import type { NewMember } from '../../etcd/types.ts';
@@ -8,30 +8,13 @@ import { isWithin } from '../../util/mounts.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
-import { STAGING_DIR } from '../build/paths.ts';
 import { quote } from '../../util/quote.ts';
-import { and, described, or, pipe, subshell, withInput } from '../../util/script.ts';
-import { command, ssh } from './shell.ts';
+import { described, or, pipe, withInput } from '../../util/script.ts';
+import { command } from './shell.ts';
+import { exportToStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
 import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
 
-/** Creates the staging directory so that only its owner can read the files, and then runs the command. */
-export function withStagingDir(then: string): Command {
-  return and('umask 077', `mkdir -p ${STAGING_DIR}`, then);
-}
-
-/** The subshell keeps the umask out of the operator's shell. */
-export function exportToStagingDir(exportCommand: string): Command {
-  return described('Export the data to a file that only you can read.', subshell(withStagingDir(exportCommand)));
-}
-
-/** Builds a command that writes its standard input to a file in the staging directory of another host. */
-export function receiveOn(host: string, file: string): Command {
-  return ssh(host, withStagingDir(`cat > ${quote(file)}`));
-}
-
 const COPY_PURPOSE = 'Copy the data to the other host, where only you can read it.';
-
-export const STAGING_REMOVAL_NOTE = `this removes everything in ${STAGING_DIR}, including the backups and snapshots that were saved there`;
 
 /** Where a plan from a pod expects the keys on each host. */
 export const KEYS_DIR = '/etc/etcd-warden-keys';
@@ -57,10 +40,10 @@ export function needsCopyToHosts({ source }: PlanInput): boolean {
 /** Copies the stored objects as they are, so an encrypted backup stays encrypted. */
 export function fetchCommands(input: PlanInput, member: NewMember, target: PlanTarget): Command[] {
   if (target.here === true) return [];
-  const { source } = input;
+  const { source, stagingDir } = input;
   const host = hostOf(member.peerUrls[0] ?? '');
-  if (source.kind === 'file') return [described(COPY_PURPOSE, withInput(receiveOn(host, stagedFile(source.name)), source.name))];
-  const unpack = ssh(host, withStagingDir(`tar -C ${STAGING_DIR} -xf -`));
+  if (source.kind === 'file') return [described(COPY_PURPOSE, withInput(receiveOn(host, stagingDir, stagedFile(input)), source.name))];
+  const unpack = inStagingDirOn(host, stagingDir, command('tar', '-C', stagingDir, '-xf', '-'));
   return copiedObjectsOf(input).map(({ address, objects }) =>
     described(COPY_PURPOSE, pipe(command('tar', '-C', address, '-cf', '-', ...objects), unpack)),
   );
@@ -77,8 +60,8 @@ export function sourceOn(input: PlanInput, here: boolean): { readonly name: stri
   const { source, sourceFlags, peers } = input;
   if (here) return { name: source.name, flags: sourceFlags };
   const flags = peers?.flags ?? sourceFlags;
-  if (source.kind === 'file') return { name: stagedFile(source.name), flags };
-  return { name: source.name, flags: copiedObjectsOf(input).length === 0 ? flags : ['--from', STAGING_DIR, ...flags] };
+  if (source.kind === 'file') return { name: stagedFile(input), flags };
+  return { name: source.name, flags: copiedObjectsOf(input).length === 0 ? flags : ['--from', input.stagingDir, ...flags] };
 }
 
 /** Builds the argv of `etcd-warden restore`. Only the member, its directories and the source may differ between hosts. */
@@ -128,7 +111,7 @@ export function readArgs(input: PlanInput, here = true): string[] {
 export function etcdutlProcedure(input: PlanInput, member: NewMember, target: PlanTarget): EtcdutlProcedure {
   const reason = whyNotEtcdutl(input);
   if (reason !== undefined) return { possible: false, reason };
-  const { source, cluster, minor, time } = input;
+  const { source, cluster, minor, time, stagingDir } = input;
   const file = exportedFile(input);
   const exported = sourceCommand(input, 'export', source.name, target.here === true ? file : '-', ...input.sourceFlags);
   const tool = minor === '3.4' ? 'etcdctl' : 'etcdutl';
@@ -149,8 +132,8 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
     possible: true,
     commands: [
       target.here === true
-        ? exportToStagingDir(exported)
-        : described(COPY_PURPOSE, pipe(exported, receiveOn(hostOf(member.peerUrls[0] ?? ''), file))),
+        ? exportToStagingDir(stagingDir, exported)
+        : described(COPY_PURPOSE, pipe(exported, receiveOn(hostOf(member.peerUrls[0] ?? ''), stagingDir, file))),
       setAsideCommand(target.dataDir, directories, beforeRestoreSuffix(time)),
       minor === '3.4' ? `ETCDCTL_API=3 ${restore}` : restore,
       ...ownerCommands(input, target),
@@ -222,12 +205,12 @@ export function beforeRestoreSuffix(time: string): string {
   return `.before-restore-${time.replaceAll(/[-:.]/gu, '')}`;
 }
 
-export function exportedFile({ source }: PlanInput): string {
-  return `${STAGING_DIR}/${source.kind === 'backup' ? source.name : 'snapshot'}.db`;
+export function exportedFile({ source, stagingDir }: PlanInput): string {
+  return `${stagingDir}/${source.kind === 'backup' ? source.name : 'snapshot'}.db`;
 }
 
-function stagedFile(path: string): string {
-  return `${STAGING_DIR}/${path.slice(path.lastIndexOf('/') + 1)}`;
+function stagedFile({ source, stagingDir }: PlanInput): string {
+  return `${stagingDir}/${basename(source.name)}`;
 }
 
 export function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {

@@ -113,7 +113,7 @@ describe('the order of the steps', () => {
     ]);
     expect(plan.members).toEqual([]);
     expect(stepOf(plan, 'reset').commands).toEqual([
-      `${platform} server --cluster-reset --cluster-reset-restore-path=/var/tmp/etcd-warden-restore/${PLANNED_ID}.db`,
+      `${platform} server --cluster-reset --cluster-reset-restore-path=/var/tmp/etcd-warden-restore-0123456789ab/${PLANNED_ID}.db`,
     ]);
     expect(stepOf(plan, 'move-db').commands.join('\n')).not.toContain('rm ');
     // The notes list every setting that can make the reset fail, and the unit settings that the reset does not read.
@@ -186,7 +186,7 @@ describe('every command on every platform', () => {
     const removed = inputs
       .map(planOf)
       .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands.filter((line) => /\brm\b/u.test(line))));
-    expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore']));
+    expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore-0123456789ab']));
   });
 });
 
@@ -317,11 +317,11 @@ describe('copying the backup to the other hosts', () => {
     expect(memberOf(plan, 'm1').fetch).toEqual([]);
     expect(memberOf(plan, 'm2').fetch).toMatchInlineSnapshot(`
       [
-        "tar -C /var/backups/etcd -cf - main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && tar -C /var/tmp/etcd-warden-restore -xf -'",
+        "tar -C /var/backups/etcd -cf - main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; [ "$(stat -c %u $dir)" = "$(id -u)" ] || { echo "$dir is not yours: run sudo rm -rf $dir" >&2; exit 1; }; tar -C /var/tmp/etcd-warden-restore-0123456789ab -xf -'",
       ]
     `);
     expect(memberOf(plan, 'm2').restore).toContain(
-      '--from /var/tmp/etcd-warden-restore --cluster main --identity-file /etc/id.txt --member m2',
+      '--from /var/tmp/etcd-warden-restore-0123456789ab --cluster main --identity-file /etc/id.txt --member m2',
     );
     expect(plan.warnings.join('\n')).toContain('every host that runs a restore needs the identity');
   });
@@ -331,7 +331,7 @@ describe('copying the backup to the other hosts', () => {
     const peers = plannedPeers({ flags: ['--from', 's3://bucket'], segments: [{ address: '/log', objects: ['main/changes/a'] }] });
     const { fetch, restore } = memberOf(planOf(plannedInput({ source: plannedSource({ stores }), peers })), 'm2');
     expect(fetch).toEqual([expect.stringContaining('tar -C /log -cf - main/changes/a | ssh 10.0.0.2 ')]);
-    expect(restore).toContain('--from /var/tmp/etcd-warden-restore --from s3://bucket ');
+    expect(restore).toContain('--from /var/tmp/etcd-warden-restore-0123456789ab --from s3://bucket ');
   });
 
   test("keeps the name of a file, and adds a note if the member's host is unknown", () => {
@@ -341,9 +341,9 @@ describe('copying the backup to the other hosts', () => {
     });
     const plan = planOf({ ...input, targets: input.targets.map((target) => ({ ...target, here: undefined })) });
     expect(memberOf(plan, 'm3').fetch).toEqual([
-      `ssh 10.0.0.3 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > '\\''/var/tmp/etcd-warden-restore/snap one.db'\\''' < '/srv/snap one.db'`,
+      expect.stringMatching(/^ssh 10\.0\.0\.3 'umask 077; .*; cat > '\\''\/var\/tmp\/[\w-]+\/snap one\.db'\\''' < '\/srv\/snap one\.db'$/u),
     ]);
-    expect(memberOf(plan, 'm3').restore).toMatch(/^etcd-warden restore '\/var\/tmp\/etcd-warden-restore\/snap one\.db' --member m3 /u);
+    expect(memberOf(plan, 'm3').restore).toMatch(/^etcd-warden restore '\/var\/tmp\/etcd-warden-restore-0123456789ab\/snap one\.db' --member m3 /u);
     expect(stepOf(plan, 'fetch').notes).toEqual([
       'if the member is on this host, skip this step and use /srv/snap one.db instead of the copy in its restore command',
     ]);
@@ -362,9 +362,9 @@ describe('a host without etcd-warden', () => {
     const { token } = planOf(plannedInput());
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
-        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077 && mkdir -p /var/tmp/etcd-warden-restore && cat > /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db'",
+        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; [ "$(stat -c %u $dir)" = "$(id -u)" ] || { echo "$dir is not yours: run sudo rm -rf $dir" >&2; exit 1; }; cat > /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db'",
         "sh -ec 'data=/var/lib/etcd suffix=.before-restore-20261123T010000000Z; ! LC_ALL=C ls -d "$data/." 2>&1 | grep "Permission denied" || exit 1; [ ! -e "$data/member/snap/db" ] || flock -ns "$data/member/snap/db" true || [ $? != 1 ] || { echo "nothing changed: etcd is running"; exit 1; }; for dir in "$data"; do if [ -e "$dir" ] && [ ! -e "$dir$suffix" ]; then mv -T "$dir" "$dir$suffix"; else echo "nothing to move: $dir"; fi; done'",
-        "etcdutl snapshot restore /var/tmp/etcd-warden-restore/20261122T100000123Z-k3f9qa.db --name=m2 --data-dir=/var/lib/etcd --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --initial-cluster-token=TOKEN --initial-advertise-peer-urls=https://10.0.0.2:2380",
+        "etcdutl snapshot restore /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db --name=m2 --data-dir=/var/lib/etcd --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --initial-cluster-token=TOKEN --initial-advertise-peer-urls=https://10.0.0.2:2380",
         "[ ! -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R --reference=/var/lib/etcd.before-restore-20261123T010000000Z /var/lib/etcd",
         "[ -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R "$(systemctl show --property=User --value etcd):" /var/lib/etcd",
       ]

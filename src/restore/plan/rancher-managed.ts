@@ -8,10 +8,10 @@
 import { basename } from 'node:path/posix';
 import type { Rancher } from '../../platform/rancher.ts';
 import { quote } from '../../util/quote.ts';
-import { STAGING_DIR } from '../build/paths.ts';
 import { and, withInput } from '../../util/script.ts';
-import { exportedFile, exportToStagingDir, sourceCommand } from './commands.ts';
+import { exportedFile, sourceCommand } from './commands.ts';
 import { ssh } from './shell.ts';
+import { exportToStagingDir, removalOf } from './staging.ts';
 import { step } from './step.ts';
 import type { PlanInput, PlanStep } from './types.ts';
 
@@ -32,7 +32,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       title: 'export the backup to a snapshot file',
       why: 'Rancher restores from a plain snapshot file. The export also verifies the backup',
       where: 'this host',
-      commands: [exportToStagingDir(sourceCommand(input, 'export', input.source.name, file, ...input.sourceFlags))],
+      commands: [exportToStagingDir(input.stagingDir, sourceCommand(input, 'export', input.source.name, file, ...input.sourceFlags))],
       notes: ['the file is not encrypted and contains every secret in the cluster'],
     }),
     step({
@@ -76,7 +76,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       title: 'remove the snapshot file',
       why: 'the file contains every secret in the cluster',
       where: 'every host with a copy',
-      commands: [`rm -rf ${STAGING_DIR}`],
+      commands: [removalOf(input.stagingDir)],
     }),
   ];
 }

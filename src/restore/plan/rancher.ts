@@ -8,14 +8,14 @@
  */
 import { noteWith } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { STAGING_DIR } from '../build/paths.ts';
-import { beforeRestoreSuffix, exportedFile, exportToStagingDir, needsCopyToHosts, receiveOn, sourceCommand } from './commands.ts';
+import { beforeRestoreSuffix, exportedFile, needsCopyToHosts, sourceCommand } from './commands.ts';
 import { setAsideCommand } from '../../platform/data-commands.ts';
 import type { Rancher } from '../../platform/rancher.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands.ts';
 import { and, pipe } from '../../util/script.ts';
 import { command } from './shell.ts';
+import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
 import { step } from './step.ts';
 import { restartCaches, restartControllers } from './restart-caches.ts';
 import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
@@ -24,7 +24,7 @@ const FIRST_SERVER = 'the first server';
 const OTHER_SERVERS = 'each of the other servers that run etcd';
 
 export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: PlannedRevisionBump): PlanStep[] {
-  const { source, sourceFlags, time } = input;
+  const { source, sourceFlags, time, stagingDir } = input;
   const { name: platform, unit, kubectl, port, config, server } = rancher;
   const { stop, start, revive } = PLATFORM_TABLE[platform];
   const splitRoles = input.rancherNode?.splitRoles === true;
@@ -37,7 +37,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
       title: 'export the backup to a snapshot file',
       why: `${platform} restores from a plain snapshot file. The export also verifies the backup`,
       where: FIRST_SERVER,
-      commands: [and(`type ${platform}`, exportToStagingDir(exported(file)))],
+      commands: [exportToStagingDir(stagingDir, and(`type ${platform}`, exported(file)))],
       notes: [
         `if ${platform} is not found, add its directory to PATH on every server: /usr/local/bin or ${platform === 'rke2' ? '/opt/rke2/bin' : '/opt/bin'}`,
         `do not use this plan if Rancher provisioned the cluster, that is, if the servers have ${config}.d/50-rancher.yaml. Create the plan on one of them instead`,
@@ -46,7 +46,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
           ? [
               noteWith(
                 'if the first server is a different host, run this command on this host instead:',
-                pipe(exported('-'), receiveOn(firstHost(input), file)),
+                pipe(exported('-'), receiveOn(firstHost(input), stagingDir, file)),
               ),
             ]
           : []),
@@ -132,7 +132,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
       title: 'remove the snapshot file',
       why: 'the file contains every secret in the cluster',
       where: FIRST_SERVER,
-      commands: [`rm -rf ${STAGING_DIR}`],
+      commands: [removalOf(stagingDir)],
       notes: [
         `after a few days, if the cluster is healthy, remove ${db}/etcd-old-* on the first server and ${db}/etcd.before-restore-* on the other servers`,
       ],

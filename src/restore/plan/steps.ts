@@ -4,15 +4,16 @@ import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers, st
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
-import { STAGING_DIR } from '../build/paths.ts';
+import { STAGING_PARENT, STAGING_PREFIX } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
-import { restoreArgv, STAGING_REMOVAL_NOTE } from './commands.ts';
+import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
 import { ADD_CERTIFICATES_NOTE, credentialsIn, deleteKeysSteps, type Etcdctl, etcdctlOnHost } from './delete-keys.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { restartCaches } from './restart-caches.ts';
 import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
 import { command } from './shell.ts';
+import { removalNoteOf, removalOf } from './staging.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
 import { containerStartOf, inEtcdContainer, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
@@ -304,11 +305,19 @@ function startClients(input: PlanInput): PlanStep {
   });
 }
 
-function cleanUp({ targets, peers }: PlanInput, members: readonly MemberPlan[]): PlanStep {
+function cleanUp({ targets, peers, host, stagingDir }: PlanInput, members: readonly MemberPlan[]): PlanStep {
   const movesNothing = targets.every(({ occupied, walDir }) => occupied === false && walDir === undefined);
   const replaced = movesNothing ? [] : members.flatMap(({ dataDir, walDir }) => [dataDir, walDir ?? dataDir]);
   const formerDirectory = targets.find(({ here }) => here === true)?.movedFrom;
   const isStaged = members.some(({ fetch }) => fetch.length > 0);
+  // A restore does not know the staging directory of the plan that has led to it.
+  const staged =
+    host === undefined
+      ? { command: removalOf(stagingDir), note: removalNoteOf(stagingDir) }
+      : {
+          command: command('find', STAGING_PARENT, '-maxdepth', '1', '-name', `${STAGING_PREFIX}*`),
+          note: `also remove the copies of the data that a plan has left in ${STAGING_PARENT}`,
+        };
   return step({
     name: 'clean-up',
     title: 'after a few days, if the cluster is healthy: remove the old data directories',
@@ -316,14 +325,14 @@ function cleanUp({ targets, peers }: PlanInput, members: readonly MemberPlan[]):
     where: EACH_MEMBER_HOST,
     commands: [
       ...new Set(replaced.map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*'))),
-      ...(isStaged ? [`rm -rf ${STAGING_DIR}`] : []),
+      ...(isStaged ? [staged.command] : []),
     ],
     notes: [
       ...(movesNothing
         ? [`this restore moves nothing aside: any old data is still in ${formerDirectory ?? 'the directory that etcd used before'}`]
         : ['each restore prints the commands that roll back its host: keep that output']),
       'look into each directory first: after a manual move, it may also contain backups or keys',
-      ...(isStaged ? [STAGING_REMOVAL_NOTE] : []),
+      ...(isStaged ? [staged.note] : []),
       ...copiedKeysNotes(peers),
     ],
   });

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { plannedInput, plannedSource, STAGING_DIR } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from './plan.ts';
 import type { PlanInput, RestorePlan } from './types.ts';
-import { SAVED_DATA } from '../from-member/survivor.ts';
 import { type PlannedSurvivor, withSurvivor } from './survivor.ts';
 
+const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
 const STOPPED: PlannedSurvivor = {
   name: 'm1',
   usedBy: undefined,
@@ -13,6 +13,7 @@ const STOPPED: PlannedSurvivor = {
   lostEntries: 0,
   dataDir: '/var/lib/etcd',
   walDir: undefined,
+  stagingDir: STAGING_DIR,
   etcd: undefined,
   onto: [],
   backup: 'etcd-warden backup --to /b',
@@ -55,21 +56,27 @@ describe("the plan to restore from a member's data directory", () => {
     expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');
   });
 
-  const NO_ETCD = { reason: 'there is no etcd on the PATH', directory: '/opt/x', running: '/proc/71/exe', release: '3.6' };
+  test('without a store, creates the private directory before it backs up into it', () => {
+    const backup = `etcd-warden backup --to ${STAGING_DIR}`;
+    expect(commandsOf(plan({ ...RUNNING, backup, accept: undefined }), 'safety-copy')).toMatch(new RegExp(`umask 077.*mkdir.*${backup}`, 'u'));
+  });
+
+  const BINARY_DIR = STAGING_DIR.replace('/var/tmp', '/opt');
+  const NO_ETCD = { reason: 'there is no etcd on the PATH', parent: '/opt', running: '/proc/71/exe', release: '3.6' };
 
   test('copies the binary of an etcd that runs in a container, and tests the copy before anything is stopped', () => {
     const found = plan({ ...RUNNING, noEtcd: NO_ETCD }, { platform: 'kubeadm' });
     expect(names(found).slice(0, 4)).toEqual(['safety-copy', 'keep-program', 'prepare-hosts', 'stop-clients']);
-    expect(commandsOf(found, 'keep-program')).toMatch(/cp \/proc\/71\/exe \/opt\/x\/etcd .* \/opt\/x\/etcd --version/u);
-    expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
-    expect(commandsOf(found, 'clean-up')).toContain('rm -rf /opt/x');
+    expect(commandsOf(found, 'keep-program')).toMatch(new RegExp(`cp /proc/71/exe ${BINARY_DIR}/etcd .* ${BINARY_DIR}/etcd --version`, 'u'));
+    expect(commandsOf(found, 'save')).toContain(`--etcd ${BINARY_DIR}/etcd`);
+    expect(commandsOf(found, 'clean-up')).toContain(`rm -rf ${BINARY_DIR}`);
   });
 
   test.each([RUNNING, STOPPED])('asks for a binary if there is none to copy, and requires it for the export', (survivor) => {
     const found = plan({ ...survivor, noEtcd: { ...NO_ETCD, running: undefined } }, { platform: 'k3s' });
     expect(found.steps.find(({ name }) => name === 'keep-program')).toMatchObject({ title: 'get an etcd 3.6 binary', decision: true });
     expect(commandsOf(found, 'keep-program')).not.toContain('/proc');
-    expect(commandsOf(found, 'save')).toContain('--etcd /opt/x/etcd');
+    expect(commandsOf(found, 'save')).toContain(`--etcd ${BINARY_DIR}/etcd`);
   });
 
   test('needs no step for a binary in an image, but fails if that is gone by the time of the export', () => {

@@ -2,25 +2,26 @@
  * Adapts the restore plan for a snapshot file to a member's data directory. The file does not exist yet: it is written
  * after the member has been stopped, and only then copied to the other hosts. This module is pure.
  */
+import { basename } from 'node:path/posix';
 import { memberText } from '../../util/names.ts';
 import { count } from '../../util/plural.ts';
-import { ANY_ETCD, type BinarySupply, SAVED_DATA, type Survivor } from '../from-member/survivor.ts';
+import { ANY_ETCD, type BinarySupply, type Survivor } from '../from-member/survivor.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { STAGING_DIR } from '../build/paths.ts';
-import { and, subshell, withInput } from '../../util/script.ts';
-import { exportToStagingDir, STAGING_REMOVAL_NOTE, withStagingDir } from './commands.ts';
-import { command, ssh } from './shell.ts';
+import { and, described, withInput } from '../../util/script.ts';
+import { command } from './shell.ts';
+import { exportToStagingDir, inStagingDir, inStagingDirOn, removalNoteOf, removalOf, savedDataIn } from './staging.ts';
 import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
 import { step, whereOf } from './step.ts';
 
 export interface PlannedSurvivor extends Survivor {
   readonly dataDir: string;
   readonly walDir: string | undefined;
+  readonly stagingDir: string;
   /** The etcd binary that applies the log, if the user specified one. */
   readonly etcd: string | undefined;
   /** `--onto` or `--salvage`, and the flags that they need. Empty unless the database is damaged. */
   readonly onto: readonly string[];
-  /** The `etcd-warden backup` command with all the flags that it needs. */
+  /** The `etcd-warden backup` command with all the flags that it needs. Without a store, it writes to the staging directory. */
   readonly backup: string;
   /** The `accept-cluster` command with its flags. Undefined if there is no store. */
   readonly accept: string | undefined;
@@ -47,7 +48,7 @@ export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): Rest
     steps: [
       ...(survivor.usedBy === undefined ? [] : [safetyCopy(survivor)]),
       ...binarySteps(survivor),
-      ...reachHosts(plan),
+      ...reachHosts(plan, survivor),
       ...(stop === undefined ? stopSurvivor(plan, survivor) : [...others.slice(0, stopAt), ...stopSteps(stop, survivor)]),
       save(survivor),
       ...moved,
@@ -56,21 +57,24 @@ export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): Rest
   };
 }
 
-function safetyCopy({ name, backup }: PlannedSurvivor): PlanStep {
+function safetyCopy({ name, backup, accept, stagingDir }: PlannedSurvivor): PlanStep {
+  const hasStore = accept !== undefined;
   return step({
     name: 'safety-copy',
     title: `back up ${memberText(name)} while it is still running`,
     why: 'the backup holds nearly all of the data, and preserves it if a later step fails',
     where: 'this host',
-    commands: [backup],
+    commands: [hasStore ? backup : described('Back up to a directory that only you can read.', inStagingDir(stagingDir, backup))],
     notes: [
       'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
     ],
   });
 }
 
+const PROBE_PURPOSE = 'Create a directory on the other host that only you can read.';
+
 /** No host can read the file before the stop, so these steps try what its copy and its restore need. */
-function reachHosts({ members }: RestorePlan): PlanStep[] {
+function reachHosts({ members }: RestorePlan, { stagingDir }: PlannedSurvivor): PlanStep[] {
   const common = {
     name: 'prepare-hosts',
     title: 'check that the other hosts can receive and restore the data',
@@ -83,17 +87,18 @@ function reachHosts({ members }: RestorePlan): PlanStep[] {
       ...common,
       where: `this host, for ${member.name}`,
       member: member.name,
-      commands: [withInput(ssh(member.host, withStagingDir('echo ready')), '/dev/null')],
+      commands: [described(PROBE_PURPOSE, withInput(inStagingDirOn(member.host, stagingDir, 'echo ready'), '/dev/null'))],
     }),
     step({ ...common, where: whereOf(member), member: member.name, commands: ['etcd-warden --version && echo ready'] }),
   ]);
 }
 
 /** The step tests the binary before anything is stopped. */
-function binarySteps({ noEtcd }: PlannedSurvivor): PlanStep[] {
+function binarySteps({ noEtcd, stagingDir }: PlannedSurvivor): PlanStep[] {
   if (noEtcd === undefined) return [];
-  const { reason, directory, running, release } = noEtcd;
-  const binary = binaryIn(noEtcd);
+  const { reason, running, release } = noEtcd;
+  const directory = binaryDirectoryOf(noEtcd, stagingDir);
+  const binary = `${directory}/etcd`;
   return [
     step({
       name: 'keep-program',
@@ -101,8 +106,9 @@ function binarySteps({ noEtcd }: PlannedSurvivor): PlanStep[] {
       why: `a later step needs the binary to apply the raft log, and ${reason}`,
       where: 'this host',
       commands: [
-        subshell(
-          and('umask 077', `mkdir -p ${directory}`, `cp ${running ?? './etcd'} ${binary}`, `chmod 0700 ${binary}`, `${binary} --version`),
+        described(
+          'Copy the binary to a directory that only you can change, and test it.',
+          inStagingDir(directory, and(`cp ${running ?? './etcd'} ${binary}`, `chmod 0700 ${binary}`, `${binary} --version`)),
         ),
       ],
       answer: '"etcd Version: ..."; do not continue without it',
@@ -118,8 +124,8 @@ function binarySteps({ noEtcd }: PlannedSurvivor): PlanStep[] {
   ];
 }
 
-function binaryIn({ directory }: BinarySupply): string {
-  return `${directory}/etcd`;
+function binaryDirectoryOf({ parent }: BinarySupply, stagingDir: string): string {
+  return `${parent}/${basename(stagingDir)}`;
 }
 
 const STOP_REASON = 'the data directory can be used only when etcd is no longer writing to it';
@@ -161,15 +167,15 @@ function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere }
     : [others];
 }
 
-function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, etcd: named }: PlannedSurvivor): PlanStep {
+function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, stagingDir, etcd: named }: PlannedSurvivor): PlanStep {
   // With --etcd, the export fails instead of omitting the end of the log.
-  const etcd = noEtcd !== undefined ? binaryIn(noEtcd) : etcdOrigin === undefined ? named : ANY_ETCD;
+  const etcd = noEtcd !== undefined ? `${binaryDirectoryOf(noEtcd, stagingDir)}/etcd` : etcdOrigin === undefined ? named : ANY_ETCD;
   const lost = lostEntries === 0 ? '' : `: currently ${count(lostEntries, 'raft log entry', 'raft log entries')}`;
   const args = [
     'etcd-warden',
     'export',
     dataDir,
-    SAVED_DATA,
+    savedDataIn(stagingDir),
     '--force',
     ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]),
     ...onto,
@@ -180,7 +186,7 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, et
     title: `save all data from ${memberText(name)} to a file`,
     why: "the member's raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
     where: 'this host',
-    commands: [exportToStagingDir(command(...args))],
+    commands: [exportToStagingDir(stagingDir, command(...args))],
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',
@@ -203,7 +209,7 @@ function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
   ];
 }
 
-function cleanUp(last: PlanStep, { noEtcd }: PlannedSurvivor): PlanStep {
-  const removals = [STAGING_DIR, noEtcd?.directory ?? STAGING_DIR].map((directory) => `rm -rf ${directory}`);
-  return { ...last, commands: [...new Set([...last.commands, ...removals])], notes: [...new Set([...last.notes, STAGING_REMOVAL_NOTE])] };
+function cleanUp(last: PlanStep, { noEtcd, stagingDir }: PlannedSurvivor): PlanStep {
+  const removals = [stagingDir, ...(noEtcd === undefined ? [] : [binaryDirectoryOf(noEtcd, stagingDir)])].map(removalOf);
+  return { ...last, commands: [...new Set([...last.commands, ...removals])], notes: [...new Set([...last.notes, removalNoteOf(stagingDir)])] };
 }

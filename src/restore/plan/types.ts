@@ -98,6 +98,8 @@ export interface HostState {
 export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt' | 'cluster' | 'content' | 'minor'> {
   /** The timestamp in the names of the directories that are moved aside. */
   readonly time: string;
+  /** The private directory for copies of the data. It has the same path on each host. */
+  readonly stagingDir: string;
   readonly source: PlanSource;
   /** The `quota-backend-bytes` for an etcd that is started manually. Undefined if it is unknown, and the default is enough. */
   readonly quota?: string | undefined;

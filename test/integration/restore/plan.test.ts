@@ -46,6 +46,7 @@ beforeAll(async () => {
 afterAll(() => removeDirectory(directory));
 
 let workDir = '';
+const STAGING_DIRS = /\/var\/tmp\/etcd-warden-restore-[0-9a-f]+/gu;
 let transferDir = '';
 let running: Running[] = [];
 beforeEach(() => {
@@ -65,7 +66,7 @@ function script(name: string, body: string): void {
 
 /** Redirects the paths in a command to the test's own directories. */
 function relocate(line: string): string {
-  return line.replaceAll('/var/tmp/etcd-warden-restore', transferDir).replaceAll('/etc/kubernetes', join(workDir, 'kubernetes'));
+  return line.replaceAll(STAGING_DIRS, transferDir).replaceAll('/etc/kubernetes', join(workDir, 'kubernetes'));
 }
 
 function environment(): NodeJS.ProcessEnv {

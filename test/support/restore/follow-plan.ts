@@ -26,7 +26,7 @@ export function shellWith(minor: EtcdMinor, home: string): Shell {
   writeFileSync(join(bin, 'etcd-warden'), `#!/bin/sh\nexec ${process.execPath} ${WARDEN} "$@"\n`);
   chmodSync(join(bin, 'etcd-warden'), 0o755);
   const env = { PATH: `${bin}:${process.env['PATH']}`, HOME: home, STATE_DIRECTORY: join(home, 'state') };
-  const moved = (line: string): string => line.replaceAll('/var/tmp/etcd-warden-restore', join(home, 'carried'));
+  const moved = (line: string): string => line.replaceAll(/\/var\/tmp\/etcd-warden-restore-[0-9a-f]+/gu, join(home, 'carried'));
   return {
     store: join(home, 'store'),
     paste: (line) => run('bash', ['-e', '-o', 'pipefail', '-c', moved(line)], { env, timeoutMs: 120_000 }),

@@ -3,6 +3,7 @@ import { deriveToken, newCluster, parseInitialCluster } from '../../../src/resto
 import type { PeerSource, PlanInput, PlanSource } from '../../../src/restore/plan/types.ts';
 import type { Content } from '../../../src/restore/build/types.ts';
 
+export const STAGING_DIR = '/var/tmp/etcd-warden-restore-0123456789ab';
 export const PLANNED_ID = '20261122T100000123Z-k3f9qa';
 
 export const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' };
@@ -52,6 +53,7 @@ export function plannedInput(
   const token = deriveToken({ identity: source.name, initialCluster, attempt, content });
   return {
     time: '2026-11-23T01:00:00.000Z',
+    stagingDir: STAGING_DIR,
     source,
     cluster: newCluster(initialCluster, token),
     tokenGiven: false,
