@@ -130,6 +130,12 @@ export function refused(message: string, hint?: string): WardenError {
   return new WardenError('refused', message, { hint });
 }
 
+/** For a place that shows one text. */
+export function messageWithHint(thrown: unknown): string {
+  const { message } = asError(thrown);
+  return thrown instanceof WardenError && thrown.hint !== undefined ? `${message} (${thrown.hint})` : message;
+}
+
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

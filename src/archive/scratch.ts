@@ -7,6 +7,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
+import { inItsDirectory } from '../store/local/small-file.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { closeOnDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { type GrowthGuard, guardGrowth } from '../store/local/headroom.ts';
@@ -104,9 +105,12 @@ async function openUnlinked(directory: string, path: string): Promise<FileHandle
   try {
     await makeOwnedDirectory(directory);
     // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
-    handle = await open(path, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
-    await unlink(path);
-    return handle;
+    const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
+    return await inItsDirectory(path, async (held) => {
+      handle = await open(held, flags, 0o600);
+      await unlink(held);
+      return handle;
+    });
   } catch (error) {
     await handle?.close();
     throw await diskError(error, 'create', path, 0);

@@ -6,10 +6,10 @@
  * append without a lock, and a file needs no fsync.
  */
 import { createHash } from 'node:crypto';
-import { constants, open, rm, type FileHandle } from 'node:fs/promises';
+import { constants, open, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { withIoSlot } from '../store/local/small-file.ts';
+import { inItsDirectory, removeSmallFile, withIoSlot } from '../store/local/small-file.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { toolName } from '../version.ts';
@@ -92,7 +92,7 @@ function cacheFile(stem: string, suffix: string, header: string): CacheFile {
   let loaded: { readonly ino: number; readonly rows: number; readonly lines: number } | undefined;
 
   async function withFile(flags: number, work: (file: FileHandle) => Promise<void>): Promise<void> {
-    const file = await io(() => open(path, flags | SAFE_OPEN, 0o600));
+    const file = await io(() => inItsDirectory(path, (held) => open(held, flags | SAFE_OPEN, 0o600)));
     try {
       await work(file);
     } finally {
@@ -162,7 +162,7 @@ function cacheFile(stem: string, suffix: string, header: string): CacheFile {
       try {
         if (!isCompact) {
           await io(() => makeOwnedDirectory(dirname(path)));
-          for (const old of [stem, path]) await io(() => rm(old, { force: true }));
+          for (const old of [stem, path]) await removeSmallFile(old);
           await withFile(appending | constants.O_CREAT | constants.O_EXCL, async (file) => {
             await io(() => file.write(`${header}\n`));
             await append(file, [...all.values()]);

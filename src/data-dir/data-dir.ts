@@ -11,6 +11,8 @@ import { type Damage, findDamage } from './damage.ts';
 import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
 import { databaseOf, isHoldLink } from './hold-link.ts';
 import { findProcessUsing } from './in-use.ts';
+import { refuseUntrustedDataLinks } from './links.ts';
+import { refuseUntrustedLinks } from '../util/links.ts';
 import { findMemberDirectory } from './member-directory.ts';
 import { mountIn, readMounts } from '../util/mounts.ts';
 import { findStayingNames, findTrappedPath, type NeededPath } from './other-files.ts';
@@ -133,6 +135,7 @@ export async function moveData(
   needed: readonly NeededPath[] = [],
 ): Promise<string[]> {
   const { dataDir, walDir } = paths;
+  await refuseUntrustedDataLinks(paths);
   const usedBy = await findProcessUsing([join(dataDir, 'member', 'snap'), walDirectoryOf(paths)], signal);
   if (usedBy !== undefined) throw refused(`${dataDir} is in use: ${usedBy}`, 'stop that etcd process first');
   const hint = 'nothing was deleted. Move the data manually, then rerun the command';
@@ -156,6 +159,7 @@ async function moveDirectory(
 ): Promise<string[]> {
   const next = stagingPathOf(directory);
   if (await isInterrupted(directory)) await rename(next, directory);
+  await refuseUntrustedLinks(directory);
   const names = await content();
   if (names.length === 0) return [];
   const suffix = `.replaced-${stamp}`;
@@ -220,10 +224,19 @@ export async function findFreshStartObstacle(
   signal: AbortSignal,
   needed: readonly NeededPath[] = [],
 ): Promise<Refusal | undefined> {
-  return withDiskTimeout(paths.dataDir, async () => (await findTrapped(paths, needed)) ?? findObstacle(paths, bytes), {
-    signal,
-    timeoutMs: QUICK_CHECK_TIMEOUT_MS,
-  });
+  const find = async (): Promise<Refusal | undefined> =>
+    (await findUntrustedLink(paths)) ?? (await findTrapped(paths, needed)) ?? findObstacle(paths, bytes);
+  return withDiskTimeout(paths.dataDir, find, { signal, timeoutMs: QUICK_CHECK_TIMEOUT_MS });
+}
+
+async function findUntrustedLink(paths: DataPaths): Promise<Refusal | undefined> {
+  try {
+    await refuseUntrustedDataLinks(paths);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof WardenError) || error.hint === undefined) throw error;
+    return { message: error.message, hint: error.hint };
+  }
 }
 
 async function findTrapped(paths: DataPaths, needed: readonly NeededPath[]): Promise<Refusal | undefined> {

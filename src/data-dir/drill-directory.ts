@@ -3,17 +3,21 @@
  * etcd and removes its directory. A drill's process is not visible from another host or container, so the drill updates
  * the mtime of its directory as a heartbeat, and only a directory with an old mtime is removed.
  */
-import { lstat, mkdir, readdir, readFile, utimes } from 'node:fs/promises';
+import { constants, lstat, readdir, readFile, readlink, realpath, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { removeTree } from '../store/local/directories.ts';
+import { mayFollow, STICKY } from '../util/links.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { requireHeadroom } from '../store/local/headroom.ts';
 import { isAbandoned, temporaryName } from '../store/temporary-files.ts';
+import { createPrivateDirectory, type PrivateDirectory } from './private-directory.ts';
 
-/** The subdirectory of the configured directory. Nothing outside it is ever removed. */
+/** The subdirectory of the configured directory. */
 const SUBDIRECTORY = 'drill';
+/** Starts the names of drills that are directly in the configured directory. */
+const SHARED_PREFIX = 'etcd-warden-drill-';
 /** The file in the drill directory that holds the PID of the scratch etcd. `startGuarded` writes it. */
 export const PID_FILE = 'etcd.pid';
 /** Space for two WAL files, which etcd preallocates (64 MB each), and for etcd's own writes. */
@@ -29,8 +33,9 @@ export function drillBytesOf(databaseBytes: number): number {
   return databaseBytes + EXTRA_BYTES;
 }
 
-export interface DrillDirectory {
-  readonly path: string;
+export interface DrillDirectory extends Pick<PrivateDirectory, 'path' | 'explain'> {
+  /** The path for messages. */
+  readonly name: string;
   /** Also kills any etcd that is still running in the directory. */
   remove(): Promise<void>;
 }
@@ -44,8 +49,9 @@ export async function makeDrillDirectory(
   databaseBytes: number,
   { what = 'a drill', heartbeatIntervalMs = HEARTBEAT_INTERVAL_MS }: { readonly what?: string; readonly heartbeatIntervalMs?: number } = {},
 ): Promise<DrillDirectory> {
-  const directory = join(parent, SUBDIRECTORY);
-  const path = join(directory, temporaryName());
+  const { directory, prefix } = await locateDrills(parent);
+  const path = join(directory, `${prefix}${temporaryName()}`);
+  let own: PrivateDirectory;
   try {
     await makeOwnedDirectory(directory);
     const free = await readFreeBytes(directory);
@@ -55,7 +61,7 @@ export async function makeDrillDirectory(
         hint: 'free up space, or set drill.folder to a directory on a different disk',
       });
     await requireHeadroom(directory, 'work', needed);
-    await mkdir(path, { mode: 0o700 });
+    own = await createPrivateDirectory(path);
   } catch (error) {
     if (error instanceof WardenError) throw error;
     throw new WardenError('disk-failed', `cannot create a scratch directory for etcd: ${(error as Error).message}`, {
@@ -64,21 +70,26 @@ export async function makeDrillDirectory(
     });
   }
   const heartbeat = setInterval(() => {
-    utimes(path, new Date(), new Date()).catch(() => {}); // the drill itself fails if the directory is gone
+    utimes(own.path, new Date(), new Date()).catch(() => {}); // the drill itself fails if the directory is gone
   }, heartbeatIntervalMs);
   heartbeat.unref();
   return {
-    path,
+    path: own.path,
+    name: path,
+    explain: own.explain,
     remove: async () => {
       clearInterval(heartbeat);
-      await removeDirectory(path);
+      await killScratchEtcd(own.path);
+      await own.remove();
     },
   };
 }
 
-async function removeDirectory(path: string): Promise<void> {
-  await killScratchEtcd(path);
-  await removeTree(path);
+/** In a directory such as /var/tmp, any user could create the subdirectory first, and then replace what is in it. */
+async function locateDrills(parent: string): Promise<{ readonly directory: string; readonly prefix: string }> {
+  const mode = (await stat(parent).catch(() => undefined))?.mode ?? 0;
+  const isShared = (mode & constants.S_IWOTH) !== 0 && (mode & STICKY) !== 0;
+  return isShared ? { directory: parent, prefix: SHARED_PREFIX } : { directory: join(parent, SUBDIRECTORY), prefix: '' };
 }
 
 /**
@@ -90,30 +101,46 @@ export async function sweepDrills(
   parent: string,
   { olderThanMs, now, signal }: { readonly olderThanMs: number; readonly now: Date; readonly signal: AbortSignal },
 ): Promise<readonly string[]> {
-  const directory = join(parent, SUBDIRECTORY);
-  const names = await readdir(directory).catch(() => []); // missing, or owned by another user
+  const drills = [...(await listDrills(join(parent, SUBDIRECTORY), '')), ...(await listDrills(parent, SHARED_PREFIX))];
   const removed: string[] = [];
-  for (const name of names) {
+  for (const { path, writer } of drills) {
     signal.throwIfAborted();
-    const path = join(directory, name);
-    const stat = await lstat(path).catch(() => undefined);
-    if (stat?.isDirectory() !== true || stat.uid !== process.getuid?.()) continue;
-    if (isAbandoned(name, now.getTime() - stat.mtimeMs, Math.max(olderThanMs, HEARTBEAT_TIMEOUT_MS)) !== true) continue;
-    await removeDirectory(path);
+    const stats = await lstat(path).catch(() => undefined);
+    if (stats?.isDirectory() !== true || stats.uid !== process.getuid?.()) continue;
+    if (isAbandoned(writer, now.getTime() - stats.mtimeMs, Math.max(olderThanMs, HEARTBEAT_TIMEOUT_MS)) !== true) continue;
+    await killScratchEtcd(path);
+    await removeTree(path);
     removed.push(path);
   }
   return removed;
 }
 
-/** Checks the command line of the process first, because its PID may have been reused. */
+async function listDrills(directory: string, prefix: string): Promise<{ readonly path: string; readonly writer: string }[]> {
+  if (!(await mayFollow(directory))) return [];
+  const names = await readdir(directory).catch(() => []); // missing, or owned by another user
+  return names
+    .filter((name) => name.startsWith(prefix))
+    .map((name) => ({ path: join(directory, name), writer: name.slice(prefix.length) }));
+}
+
+/** Checks that the process uses the directory, because its PID may have been reused. */
 async function killScratchEtcd(path: string): Promise<void> {
   const pid = Number(await readFile(join(path, PID_FILE), 'utf8').catch(() => ''));
   if (!Number.isInteger(pid) || pid <= 1) return;
   const cmdline = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-  if (!cmdline.split('\0').some((arg) => arg.includes(path))) return;
+  const isNamed = cmdline.split('\0').some((arg) => arg.includes(path));
+  if (!isNamed && !(await hasFileOpenIn(pid, path))) return;
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
     // The process has already exited.
   }
+}
+
+/** The command line of an etcd that root has started may name the directory by a descriptor of the killed drill. */
+async function hasFileOpenIn(pid: number, directory: string): Promise<boolean> {
+  const real = await realpath(directory).catch(() => directory);
+  const descriptors = await readdir(`/proc/${pid}/fd`).catch(() => []);
+  const files = await Promise.all(descriptors.map((name) => readlink(`/proc/${pid}/fd/${name}`).catch(() => '')));
+  return pid !== process.pid && files.some((file) => file.startsWith(`${real}/`));
 }

@@ -1,16 +1,14 @@
 /** Transfers file ownership to the etcd user, which is a dedicated account on most hosts. */
 import type { Stats } from 'node:fs';
-import { chmod, lchown, lstat, readdir } from 'node:fs/promises';
+import { constants, lchown, lstat, open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
+import { visitTree } from '../util/held-directory.ts';
+import { isRoot } from '../util/links.ts';
 
 export interface Owner {
   readonly uid: number;
   readonly gid: number;
-}
-
-export function isRoot(): boolean {
-  return process.geteuid?.() === 0;
 }
 
 export function currentOwner(): Owner {
@@ -45,19 +43,25 @@ export function replacementOwner(old: Owner): Owner {
 }
 
 /**
- * Changes the owner of a file, or of a directory recursively.
+ * Changes the owner of a file, or of a directory recursively. It never descends into a link.
  * @param template the file whose mode is copied too
  */
 export async function changeOwner(path: string, { uid, gid }: Owner, template: Pick<Stats, 'mode'> | undefined): Promise<void> {
   try {
     const current = currentOwner();
-    if (uid !== current.uid || gid !== current.gid) {
-      const names = (await lstat(path)).isDirectory() ? await readdir(path, { recursive: true }) : [];
-      for (const name of names) await lchown(join(path, name), uid, gid);
-      await lchown(path, uid, gid);
-    }
-    if (template !== undefined) await chmod(path, template.mode & 0o7777);
+    if (uid !== current.uid || gid !== current.gid) await visitTree(path, (each) => lchown(each, uid, gid));
+    if (template !== undefined) await changeMode(path, template.mode & 0o7777);
   } catch (error) {
     throw await diskError(error, 'change the owner of', path, 0);
+  }
+}
+
+/** `chmod` would follow a link. */
+async function changeMode(path: string, mode: number): Promise<void> {
+  const handle = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  try {
+    await handle.chmod(mode);
+  } finally {
+    await handle.close();
   }
 }

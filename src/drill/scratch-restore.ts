@@ -14,7 +14,7 @@ import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import type { EtcdBinary } from '../restore/build/etcd-binaries.ts';
 import type { EtcdMinor, RestoreContext, RestoreSource } from '../restore/build/types.ts';
 import { Comparison } from './compare.ts';
-import { makeDrillDirectory } from '../data-dir/drill-directory.ts';
+import { type DrillDirectory, makeDrillDirectory } from '../data-dir/drill-directory.ts';
 import { checkOffline } from './offline-check.ts';
 import { sampleRecords } from './sample.ts';
 import { startServer, type DrillServer } from './scratch-etcd.ts';
@@ -57,7 +57,9 @@ export async function restoreAndVerify(request: ScratchRestoreRequest, context: 
   };
   const timer = setInterval(report, PROGRESS_INTERVAL_MS);
   try {
-    return await restoreAndVerifyIn(directory.path, request, context, report);
+    return await restoreAndVerifyIn(directory, request, context, report);
+  } catch (error) {
+    throw directory.explain(error);
   } finally {
     clearInterval(timer);
     await directory.remove();
@@ -67,7 +69,7 @@ export async function restoreAndVerify(request: ScratchRestoreRequest, context: 
 type Report = (message: string) => void;
 
 async function restoreAndVerifyIn(
-  directory: string,
+  { path: directory, name }: DrillDirectory,
   request: ScratchRestoreRequest,
   context: RestoreContext,
   report: Report,
@@ -78,7 +80,7 @@ async function restoreAndVerifyIn(
   const cluster = newCluster(parseInitialCluster(INITIAL_CLUSTER), `drill-${randomUUID()}`);
   const dataDir = join(directory, 'data');
   const startedMs = performance.now();
-  report(`restoring ${source.name} into ${directory}`);
+  report(`restoring ${source.name} into ${name}`);
   const { record } = await buildMembers(
     {
       source,

@@ -8,7 +8,7 @@ import { UNNAMED_CLUSTER } from '../config/load/load.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { LocalStoreConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { isRoot } from '../data-dir/owner.ts';
+import { isRoot } from '../util/links.ts';
 import { refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterView } from '../etcd/types.ts';

@@ -4,6 +4,7 @@ import { isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/el
 import { chosenClusterIds } from '../catalog/generations/chosen-clusters.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
+import { refuseUntrustedDataLinks } from '../data-dir/links.ts';
 import { WardenError } from '../errors.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import { differenceIn } from '../format/history-comparison.ts';
@@ -103,6 +104,8 @@ export async function readSituation(
 
 async function readEvidence(member: LocalMember, probe: AddressProbe, context: RecoverContext): Promise<Evidence> {
   const { signal, inputs } = context;
+  // Data behind a refused link must not count as lost.
+  await refuseUntrustedDataLinks(member);
   const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
   signal.throwIfAborted();
   const { membersOnDisk, staleMembers } = await readMembersOnDisk(member, disk, signal);

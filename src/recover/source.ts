@@ -1,10 +1,10 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
 import { join } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/eligible.ts';
-import { type ErrorCode, refused, WardenError } from '../errors.ts';
+import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../util/mounts.ts';
-import { checkDisk, isUnreadable, reasonOf } from '../restore/candidates/check-disk.ts';
+import { checkDisk, isUnreadable } from '../restore/candidates/check-disk.ts';
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
@@ -125,7 +125,7 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
       if (!(error instanceof WardenError) || !provesDamage(error.code)) throw error;
       // Older backups are used only if the operator names one.
       if (candidate.kind !== 'disk') throw error;
-      skipped.push(`${label} cannot be used: ${reasonOf(error)}`);
+      skipped.push(`${label} cannot be used: ${messageWithHint(error)}`);
       failure = error.code;
     }
   }

@@ -14,6 +14,7 @@ import { removeMember } from '../member/requests.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { isSet, settingOf } from '../platform/settings.ts';
 import { clusterIdOf } from '../restore/build/identity.ts';
+import { refuseUntrustedDataLinks } from '../data-dir/links.ts';
 import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import { listRecoveries } from '../backup/succession/claims.ts';
 import type { RecoverContext } from './context.ts';
@@ -49,6 +50,7 @@ export interface WrittenSince {
 /** Probes the cluster that this host has built or joined. */
 export async function observeSuccessor(journal: SavedJournal, recorded: Recorded, context: RecoverContext): Promise<Observation> {
   const { member, successor } = journal;
+  await refuseUntrustedDataLinks(member);
   const probe = new AddressProbe({ ...member, identity: undefined }, context);
   const joined = journal.mode === 'join' ? [{ peerUrls: [], clientUrls: [journal.joining.endpoint] }] : [];
   const responding = (await probe.probeMembers(joined)).filter(({ clusterId }) => clusterId === successor);

@@ -3,14 +3,14 @@
  * local directory and appear to be in the store. This applies only to check results and dismissals: a hold, for
  * example, would protect nothing if it existed only here.
  */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { WardenError } from '../errors.ts';
 import { isErrno } from '../util/errno.ts';
+import { mayFollow } from '../util/links.ts';
 import { compareKeys } from './keys.ts';
 import { statObject, walk } from './local/list.ts';
-import { readSmallFile, replaceSmallFile } from './local/small-file.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from './local/small-file.ts';
 import type { RemoteStore } from './request-size.ts';
 import type { ObjectInfo } from './types.ts';
 
@@ -56,12 +56,12 @@ export function withLocalResults(store: RemoteStore, directory: string): RemoteS
     },
     async get(key, options) {
       const path = localPathOf(key);
-      if (path !== undefined && (await statObject(path, key)) !== undefined) return Buffer.from(await readSmallFile(path));
+      if (path !== undefined && (await statLocalObject(path, key)) !== undefined) return Buffer.from(await readSmallFile(path));
       return store.get(key, options);
     },
     async head(key, options) {
       const path = localPathOf(key);
-      return (path === undefined ? undefined : await statObject(path, key)) ?? store.head(key, options);
+      return (path === undefined ? undefined : await statLocalObject(path, key)) ?? store.head(key, options);
     },
     list: (prefix, { signal, startAfter = '' }) =>
       mergeSorted(
@@ -70,7 +70,7 @@ export function withLocalResults(store: RemoteStore, directory: string): RemoteS
       ),
     async forget(key) {
       const path = localPathOf(key);
-      if (path !== undefined) await rm(path, { force: true });
+      if (path !== undefined) await removeSmallFile(path);
     },
   };
 }
@@ -79,7 +79,13 @@ function isReadOnly(error: unknown): boolean {
   return error instanceof WardenError && (error.code === 'store-denied' || isErrno(error.cause, 'EROFS'));
 }
 
+/** Results behind a refused link count as missing, so that the store stays usable. */
+async function statLocalObject(path: string, key: string): Promise<ObjectInfo | undefined> {
+  return (await mayFollow(path)) ? statObject(path, key) : undefined;
+}
+
 async function* listLocalObjects(directory: string, window: Parameters<typeof walk>[1]): AsyncGenerator<ObjectInfo> {
+  if (!(await mayFollow(directory))) return;
   try {
     yield* walk(directory, window);
   } catch (error) {

@@ -13,6 +13,7 @@ import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
 import { orUndefined } from '../util/fallback.ts';
 import { ignoreErrno } from '../util/errno.ts';
+import { mayFollow } from '../util/links.ts';
 import type { SweepOptions, SweepReport } from './types.ts';
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
@@ -52,6 +53,12 @@ export async function sweepTemporaryFiles(directory: string, { signal, now, olde
     removed.push({ what: 'temporary-file', name: path });
   }
   return { removed };
+}
+
+/** Like {@link sweepTemporaryFiles}, for the spools in the state directory. */
+export async function sweepSpools(stateDir: string, options: SweepOptions): Promise<SweepReport> {
+  const directory = join(stateDir, 'spool');
+  return (await mayFollow(directory)) ? sweepTemporaryFiles(directory, options) : { removed: [] };
 }
 
 /**

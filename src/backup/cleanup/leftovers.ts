@@ -1,12 +1,11 @@
 /** Frees the space that killed runs hold, when a backup needs it before `daemon.sweepAge` has passed. */
-import { join } from 'node:path';
 import { drillDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { sweepDrills } from '../../data-dir/drill-directory.ts';
 import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { StoreFull } from '../../store/store-full.ts';
-import { readTemporaryBytes, sweepTemporaryFiles } from '../../store/temporary-files.ts';
+import { readTemporaryBytes, sweepSpools } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { formatBytes, formatDuration } from '../../util/units.ts';
 
@@ -27,7 +26,7 @@ export async function removeIdleLeftovers(
   try {
     const inStore = store?.kind === 'local' ? (await store.sweep(options)).removed : [];
     removed.push(...inStore.map(({ name }) => name));
-    const spools = await sweepTemporaryFiles(join(config.stateDir, 'spool'), options);
+    const spools = await sweepSpools(config.stateDir, options);
     removed.push(...spools.removed.map(({ name }) => name));
     removed.push(...(await sweepDrills(drillDirectory(config, cluster), options)));
   } catch (error) {

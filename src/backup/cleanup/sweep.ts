@@ -1,5 +1,4 @@
 /** Removes the leftovers of crashed runs once they are so old that their process cannot still be running. */
-import { join } from 'node:path';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
 import { emptyClearance } from '../../catalog/removal/clearance.ts';
@@ -9,7 +8,7 @@ import { drillDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { sweepDrills } from '../../data-dir/drill-directory.ts';
-import { sweepTemporaryFiles } from '../../store/temporary-files.ts';
+import { sweepSpools } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { keptByRetention, omitsStores } from '../orphan-retention.ts';
 import { askOwner } from './ask-owner.ts';
@@ -61,7 +60,7 @@ export async function sweepListed(stores: readonly Store[], catalog: Catalog, co
     }
   }
   const options = { olderThanMs: graceMs, now, signal };
-  const spools = await sweepTemporaryFiles(join(config.stateDir, 'spool'), options);
+  const spools = await sweepSpools(config.stateDir, options);
   for (const swept of spools.removed) removed.push({ store: 'state', ...swept });
   // This also stops an etcd that a killed drill left running.
   for (const name of await sweepDrills(drillDirectory(config, catalog.cluster), options))

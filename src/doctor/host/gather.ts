@@ -7,7 +7,7 @@ import { type LastRun, lastRunOf } from '../../etcd/log/last-run.ts';
 import { type DataPaths, inspectDataDir, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { type DatabaseFacts, readDatabaseFacts } from '../../data-dir/database-facts.ts';
 import { findLockHolder } from '../../data-dir/in-use.ts';
-import { isRoot } from '../../data-dir/owner.ts';
+import { isRoot } from '../../util/links.ts';
 import { traceMembers } from '../../restore/from-member/member-traces.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import { readText } from '../../platform/instances/files.ts';

@@ -4,14 +4,13 @@
  * --peer-urls is required to continue.
  */
 import { createHash } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import { asError } from '../../errors.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { hex } from '../../etcd/ids.ts';
-import { replaceSmallFile } from '../../store/local/small-file.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { isRecord } from '../../util/values.ts';
@@ -66,7 +65,7 @@ export function openRecordStore({
         bestEffort('cannot read the replacement record from etcd', signal, () =>
           maintenanceClient.readKey(key, abortAfter(REQUEST_TIMEOUT_MS, signal)),
         ),
-        bestEffort('no replacement record in the state directory', signal, () => readFile(path, 'utf8')),
+        bestEffort('no replacement record in the state directory', signal, () => readSmallFile(path)),
       ]);
       const records = [fromEtcd, fromFile].flatMap((text) => (text === undefined ? [] : (decodeReplaceRecord(text) ?? [])));
       return records
@@ -86,7 +85,7 @@ export function openRecordStore({
       return [inEtcd, file].filter((one) => one !== undefined);
     },
     async clear(signal) {
-      await bestEffort('cannot remove the replacement record from the state directory', signal, () => rm(path, { force: true }));
+      await bestEffort('cannot remove the replacement record from the state directory', signal, () => removeSmallFile(path));
       // Writes an empty record, because the etcd user may lack permission to delete.
       await bestEffort('cannot clear the replacement record in etcd', signal, async () => {
         const fromEtcd = await maintenanceClient.readKey(key, abortAfter(REQUEST_TIMEOUT_MS, signal));

@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { refused, WardenError } from '../../errors.ts';
 import { exists, findWriteObstacle, writeEdit } from '../../data-dir/files.ts';
-import { isRoot } from '../../data-dir/owner.ts';
+import { isRoot } from '../../util/links.ts';
 import { command } from '../../util/quote.ts';
 import { readUnit } from '../instances/units.ts';
 import { serviceCommands } from '../platform-table.ts';

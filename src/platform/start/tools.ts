@@ -1,5 +1,5 @@
 /** Runs the host's own tools, because only they know its users, ACLs and units. */
-import { isRoot } from '../../data-dir/owner.ts';
+import { isRoot } from '../../util/links.ts';
 import { runBinary, type RunResult } from '../../util/run-binary.ts';
 import { architectureEnvironment } from './architecture.ts';
 import type { Account } from './types.ts';

@@ -4,6 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { hex } from '../../etcd/ids.ts';
 import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists, readFileHead } from '../../data-dir/files.ts';
+import { refuseUntrustedDataLinks } from '../../data-dir/links.ts';
 import { isMemberDirectory } from '../../data-dir/member-directory.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { resolveLinks } from '../../data-dir/paths.ts';
@@ -80,6 +81,7 @@ function isNew(path: string, movedBefore: readonly string[]): boolean {
  * @returns where the new data was moved
  */
 export async function putOldDataBack(moved: MovedData): Promise<string[]> {
+  await refuseUntrustedDataLinks(moved.member);
   const renames = new Renames('the old data was being put back');
   const { dataDir, walDir } = moved.member;
   // A WAL inside the data directory moves with it, unless only `member` is moved.

@@ -19,7 +19,7 @@ import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
 import { findVolumeWarnings, resolveLocation, type TargetLocation } from './directory/location.ts';
 import { findOwnerWarnings } from './directory/owner.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
-import { openStaging, removeStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
+import { openStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
 import type { BuildRequest, BuildResult, BuiltDatabase, OnSwap, RestoreContext } from './types.ts';
 
 export interface BuiltMembers extends BuildResult {
@@ -60,11 +60,17 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
     onSwap?.('finished');
     crashPoint('restore-published');
     return { database, builder, record, targets: published.map(builtTargetOf), locations, warnings: warnings.flat() };
+  } catch (error) {
+    for (const staging of stagings) staging.explain(error);
+    throw error;
   } finally {
     for (const staging of stagings)
       // A failure here does not change the result. The next restore to the same path removes the staging directory.
-      await removeStaging(staging).catch((error: unknown) => {
-        logger.warn({ err: error, path: staging.directory }, 'could not remove the staging directory of the restore');
+      await staging.remove().catch((error: unknown) => {
+        logger.warn(
+          { err: staging.explain(error), path: staging.location.data.buildDirectory },
+          'could not remove the staging directory of the restore',
+        );
       });
   }
 }

@@ -1,7 +1,7 @@
 /** Reads all of a disk on this host, and reconstructs its data if the database is damaged. The disk is only read. */
 import { Damage } from '../../boltdb/errors.ts';
 import type { JobContext } from '../../context.ts';
-import { type ErrorCode, WardenError } from '../../errors.ts';
+import { messageWithHint, type ErrorCode, WardenError } from '../../errors.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import type { LogApplier } from '../from-member/data-dir-source.ts';
 import { reconstructionText } from '../from-member/reconstruction.ts';
@@ -35,7 +35,7 @@ export async function checkDisk(source: DataSource, applier: LogApplier, inputs:
     return { source: { kind, place, disk, ...facts, doubts: [doubt, ...facts.doubts], reconstructed: true } };
   } catch (error) {
     if (!(error instanceof WardenError)) throw error;
-    const unfit = { ...source, doubts: [reasonOf(error)], unfit: true } as const;
+    const unfit = { ...source, doubts: [messageWithHint(error)], unfit: true } as const;
     if (provesDamage(error.code)) return { source: unfit, damage: cannotBeOpened(error) ? undefined : error.code };
     if (error.code !== 'refused' && error.code !== 'disk-failed') throw error;
     return { source: source.unfit === true ? source : unfit };
@@ -46,9 +46,4 @@ export async function checkDisk(source: DataSource, applier: LogApplier, inputs:
 function cannotBeOpened({ code, cause }: WardenError): boolean {
   const isTruncated = cause instanceof Damage && cause.finding.page === undefined;
   return code === 'not-bolt' || isTruncated;
-}
-
-/** Keeps the hint, because the error is not thrown. */
-export function reasonOf({ message, hint }: WardenError): string {
-  return hint === undefined ? message : `${message} (${hint})`;
 }

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { newestFor } from '../../catalog/choice/selectors.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { asError, messageWithHint, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
@@ -100,11 +100,15 @@ export async function inspectDisk(disk: DiskLocation, signal: AbortSignal): Prom
     const error = asError(thrown);
     if (error instanceof WardenError && (error.code === 'nothing-found' || error.code === 'usage')) return undefined;
     const nothing = { clusterId: undefined, revision: undefined, time: undefined };
+    const isRefused = error instanceof WardenError && error.code === 'refused';
+    const reason = isRefused
+      ? messageWithHint(error)
+      : `${error.message}. --from-data-dir ${dataDir} tries to reconstruct it from its raft log`;
     return {
       ...common,
       ...nothing,
       name: basename(dataDir),
-      doubts: [`its database cannot be read: ${error.message}. --from-data-dir ${dataDir} tries to reconstruct it from its raft log`],
+      doubts: [`its database cannot be read: ${reason}`],
       unfit: true,
     };
   }

@@ -4,6 +4,7 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { refuseUntrustedDataLinks } from '../../data-dir/links.ts';
 import { findMemberDirectory } from '../../data-dir/member-directory.ts';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
@@ -54,6 +55,7 @@ export async function inspectMemberData(
   walDir: string | undefined,
   signal: AbortSignal,
 ): Promise<DataDirectory & { readonly database: string }> {
+  await refuseUntrustedDataLinks({ dataDir: path, walDir });
   const snap = join(findMemberDirectory(path), 'snap');
   const wal = walDirectoryIn({ path, walDir });
   const own = join(snap, 'db');

@@ -240,7 +240,7 @@ class BaseSearch {
       return { ...(await build({ ...this.#job, scratch: scratch.path })), scratch: scratch.path, close: () => scratch.remove() };
     } catch (error) {
       await scratch.remove();
-      this.#skip(`the raft log cannot be applied to ${baseText(base)}`, error);
+      this.#skip(`the raft log cannot be applied to ${baseText(base)}`, scratch.explain(error));
       return undefined;
     }
   }

@@ -42,6 +42,8 @@ export async function readApplied(
     const database = directory.database ?? (await writeBase(base!, join(scratch.path, 'base.db'), context.signal));
     const copy = await applyToCopy({ ...directory, database }, etcd, scratch.path, context);
     return await readFile(copy, options, sink, context);
+  } catch (error) {
+    throw scratch.explain(error);
   } finally {
     await scratch.remove();
   }

@@ -185,7 +185,9 @@ describe('every command on every platform', () => {
   test('never removes an etcd directory', () => {
     const removed = inputs
       .map(planOf)
-      .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands.filter((line) => /\brm\b/u.test(line))));
+      .flatMap(({ steps }) =>
+        steps.flatMap(({ commands }) => commands.flatMap((line) => line.replaceAll(/echo "[^"]*"/gu, '').match(/\brm\b.*/u) ?? [])),
+      );
     expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore-0123456789ab']));
   });
 });
@@ -343,7 +345,9 @@ describe('copying the backup to the other hosts', () => {
     expect(memberOf(plan, 'm3').fetch).toEqual([
       expect.stringMatching(/^ssh 10\.0\.0\.3 'umask 077; .*; cat > '\\''\/var\/tmp\/[\w-]+\/snap one\.db'\\''' < '\/srv\/snap one\.db'$/u),
     ]);
-    expect(memberOf(plan, 'm3').restore).toMatch(/^etcd-warden restore '\/var\/tmp\/etcd-warden-restore-0123456789ab\/snap one\.db' --member m3 /u);
+    expect(memberOf(plan, 'm3').restore).toMatch(
+      /^etcd-warden restore '\/var\/tmp\/etcd-warden-restore-0123456789ab\/snap one\.db' --member m3 /u,
+    );
     expect(stepOf(plan, 'fetch').notes).toEqual([
       'if the member is on this host, skip this step and use /srv/snap one.db instead of the copy in its restore command',
     ]);

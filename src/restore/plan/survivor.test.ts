@@ -58,7 +58,9 @@ describe("the plan to restore from a member's data directory", () => {
 
   test('without a store, creates the private directory before it backs up into it', () => {
     const backup = `etcd-warden backup --to ${STAGING_DIR}`;
-    expect(commandsOf(plan({ ...RUNNING, backup, accept: undefined }), 'safety-copy')).toMatch(new RegExp(`umask 077.*mkdir.*${backup}`, 'u'));
+    expect(commandsOf(plan({ ...RUNNING, backup, accept: undefined }), 'safety-copy')).toMatch(
+      new RegExp(`umask 077.*mkdir.*${backup}`, 'u'),
+    );
   });
 
   const BINARY_DIR = STAGING_DIR.replace('/var/tmp', '/opt');
@@ -67,7 +69,9 @@ describe("the plan to restore from a member's data directory", () => {
   test('copies the binary of an etcd that runs in a container, and tests the copy before anything is stopped', () => {
     const found = plan({ ...RUNNING, noEtcd: NO_ETCD }, { platform: 'kubeadm' });
     expect(names(found).slice(0, 4)).toEqual(['safety-copy', 'keep-program', 'prepare-hosts', 'stop-clients']);
-    expect(commandsOf(found, 'keep-program')).toMatch(new RegExp(`cp /proc/71/exe ${BINARY_DIR}/etcd .* ${BINARY_DIR}/etcd --version`, 'u'));
+    expect(commandsOf(found, 'keep-program')).toMatch(
+      new RegExp(`cp /proc/71/exe ${BINARY_DIR}/etcd .* ${BINARY_DIR}/etcd --version`, 'u'),
+    );
     expect(commandsOf(found, 'save')).toContain(`--etcd ${BINARY_DIR}/etcd`);
     expect(commandsOf(found, 'clean-up')).toContain(`rm -rf ${BINARY_DIR}`);
   });

@@ -211,5 +211,9 @@ function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
 
 function cleanUp(last: PlanStep, { noEtcd, stagingDir }: PlannedSurvivor): PlanStep {
   const removals = [stagingDir, ...(noEtcd === undefined ? [] : [binaryDirectoryOf(noEtcd, stagingDir)])].map(removalOf);
-  return { ...last, commands: [...new Set([...last.commands, ...removals])], notes: [...new Set([...last.notes, removalNoteOf(stagingDir)])] };
+  return {
+    ...last,
+    commands: [...new Set([...last.commands, ...removals])],
+    notes: [...new Set([...last.notes, removalNoteOf(stagingDir)])],
+  };
 }

@@ -1,7 +1,10 @@
 /** Manages the directories below the root of a local store, where symbolic links are not allowed. */
-import { lstat, mkdir, open, rmdir, rm } from 'node:fs/promises';
+import { lstat, mkdir, open, rmdir, rm, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { refused } from '../../errors.ts';
+import { visitTree } from '../../util/held-directory.ts';
+import { isRoot } from '../../util/links.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
@@ -78,7 +81,19 @@ export async function refuseLink(directory: string): Promise<void> {
   );
 }
 
+const REMOVAL_RETRIES = 5;
+const REMOVAL_RETRY_DELAY_MS = 50;
+
 /** Removes a directory with its content. Retries, because a process that was just killed may still write there. */
 export async function removeTree(path: string): Promise<void> {
-  await rm(path, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
+  if (!isRoot()) return rm(path, { recursive: true, force: true, maxRetries: REMOVAL_RETRIES, retryDelay: REMOVAL_RETRY_DELAY_MS });
+  // `rm` would descend into a link that another user puts in place of a directory meanwhile.
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await visitTree(path, (each, isDirectory) => (isDirectory ? rmdir(each) : unlink(each)).catch(ignoreErrno('ENOENT')));
+    } catch (error) {
+      if (attempt > REMOVAL_RETRIES || !isErrno(error, 'ENOTEMPTY', 'EBUSY')) throw error;
+      await sleep(attempt * REMOVAL_RETRY_DELAY_MS);
+    }
+  }
 }

@@ -1,6 +1,9 @@
-/** Reads and replaces small files outside the stores, such as those in the state directory. */
-import { readFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+/** Reads and replaces small files outside the stores, such as those in the state directory. Root applies the link rule. */
+import { constants, readFile, rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { ignoreErrno } from '../../util/errno.ts';
+import { withHeldDirectory } from '../../util/held-directory.ts';
+import { isRoot, resolveTrusted } from '../../util/links.ts';
 import { copyOwner, makeOwnedDirectory } from '../../util/owner.ts';
 import { Semaphore } from '../semaphore.ts';
 import { writeAtomically, writeWithMode } from './atomic-write.ts';
@@ -17,7 +20,21 @@ export function withIoSlot<T>(path: string, call: () => Promise<T>): Promise<T> 
 }
 
 export function readSmallFile(path: string): Promise<string> {
-  return withIoSlot(path, () => readFile(path, 'utf8'));
+  return withIoSlot(path, async () => {
+    if (!isRoot()) return readFile(path, 'utf8');
+    const resolved = await resolveTrusted(path);
+    return inItsDirectory(resolved.path, (held) => readFile(held, { encoding: 'utf8', flag: constants.O_RDONLY | constants.O_NOFOLLOW }));
+  });
+}
+
+/** A missing file is no error. */
+export async function removeSmallFile(path: string): Promise<void> {
+  await withIoSlot(path, () => inItsDirectory(path, (held) => rm(held, { force: true })).catch(ignoreErrno('ENOENT')));
+}
+
+/** Gives the work a path to the file that stays in the file's directory. */
+export function inItsDirectory<T>(path: string, work: (held: string) => Promise<T>): Promise<T> {
+  return withHeldDirectory(dirname(path), (directory) => work(join(directory, basename(path))));
 }
 
 /**
@@ -28,11 +45,11 @@ export function readSmallFile(path: string): Promise<string> {
 export async function replaceSmallFile(path: string, text: string, { synced }: { readonly synced: boolean }): Promise<void> {
   await withIoSlot(path, async () => {
     await makeOwnedDirectory(dirname(path));
-    await replaceFile(path, text, { synced, mode: 0o600 });
+    await inItsDirectory(path, (held) => replaceFile(held, text, { synced, mode: 0o600 }));
   });
 }
 
-/** Like {@link replaceSmallFile}, but in an existing directory. */
+/** Like {@link replaceSmallFile}, but in an existing directory, and without the link rule. */
 export async function replaceFile(
   path: string,
   text: string,

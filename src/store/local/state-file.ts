@@ -1,9 +1,8 @@
 /** A JSON file in the state directory. A reader continues without a file that is missing, unreadable or damaged. */
-import { rm } from 'node:fs/promises';
-import { asError } from '../../errors.ts';
+import { messageWithHint } from '../../errors.ts';
 import { isErrno } from '../../util/errno.ts';
 import { orUndefined, tryParseJson } from '../../util/fallback.ts';
-import { readSmallFile, replaceSmallFile, withIoSlot } from './small-file.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from './small-file.ts';
 
 export interface StateFile<State> {
   /** Never rejects. */
@@ -51,12 +50,12 @@ export function stateFile<State>(path: string, format: StateFormat<State>): Stat
 
   function withoutFile(error: unknown): ReadState<State> {
     if (isErrno(error, 'ENOENT')) return { state: empty, problem: undefined };
-    return unusable(`cannot be read: ${asError(error).message}`);
+    return unusable(`cannot be read: ${messageWithHint(error)}`);
   }
 
   return {
     read: () => readSmallFile(path).then(parse, withoutFile),
     write: (state) => replaceSmallFile(path, `${JSON.stringify(encode(state))}\n`, { synced }),
-    remove: () => withIoSlot(path, () => rm(path, { force: true })),
+    remove: () => removeSmallFile(path),
   };
 }

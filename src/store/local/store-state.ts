@@ -3,7 +3,6 @@
  * would look like a new store.
  */
 import { createHash } from 'node:crypto';
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseKey } from '../../format/object-keys.ts';
 import { isRecord } from '../../util/values.ts';
@@ -62,7 +61,7 @@ export function openStoreState(stateDir: string, path: string): StoreStateFile {
     read: async () => (await file.read()).state,
     // A full or read-only disk must not stop backups.
     write: (state) => file.write(state).catch(() => undefined),
-    forget: () => rm(`${name}.json`, { force: true }),
+    forget: () => file.remove(),
     async isNew(message) {
       const lastMessageFile = `${name}.said`;
       if ((await readSmallFile(lastMessageFile).catch(() => undefined)) === message) return false;

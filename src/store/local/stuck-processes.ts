@@ -4,7 +4,7 @@
  * file in the state directory therefore marks, for every etcd-warden on this host, which stores must not be changed
  * until the process is gone.
  */
-import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
+import { lutimes, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { refused } from '../../errors.ts';
 import { clusterText } from '../../util/names.ts';
@@ -12,7 +12,8 @@ import { wait } from '../../util/waiting.ts';
 import { isAbandoned } from '../temporary-files.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { isRecord } from '../../util/values.ts';
-import { replaceSmallFile } from './small-file.ts';
+import { withHeldDirectory } from '../../util/held-directory.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from './small-file.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
 export interface StuckProcess {
@@ -48,21 +49,23 @@ export async function recordStuckProcess(stateDir: string, name: string, process
 
 /** Call this when the process has exited. Otherwise the next check removes the record. */
 export async function removeStuckProcessRecord(stateDir: string, name: string): Promise<void> {
-  await rm(join(directoryOf(stateDir), name), { force: true });
+  await removeSmallFile(join(directoryOf(stateDir), name));
 }
 
 /** Returns the stuck processes that still exist, and removes the records of the others. */
 export async function readStuckProcesses(stateDir: string, nowMs: number): Promise<readonly StuckProcess[]> {
   const directory = directoryOf(stateDir);
   const found: StuckProcess[] = [];
-  for (const name of await withDiskTimeout(stateDir, () => readdir(directory)).catch((): string[] => [])) {
+  for (const name of await withDiskTimeout(stateDir, () => withHeldDirectory(directory, (held) => readdir(held))).catch(
+    (): string[] => [],
+  )) {
     const path = join(directory, name);
-    const process = decode(await readFile(path, 'utf8').catch(() => ''));
+    const process = decode(await readSmallFile(path).catch(() => ''));
     const seenMs = (await stat(path).catch(() => undefined))?.mtimeMs ?? 0;
     const isSeen = isAbandoned(name, Infinity, 0) === false;
-    if (isSeen) await utimes(path, nowMs / 1000, nowMs / 1000).catch(() => undefined);
+    if (isSeen) await lutimes(path, nowMs / 1000, nowMs / 1000).catch(() => undefined);
     const isGone = isSeen ? false : isAbandoned(name, nowMs - seenMs, FOREIGN_RECORD_TTL_MS);
-    if (isGone === true) await rm(path, { force: true }).catch(() => undefined);
+    if (isGone === true) await removeSmallFile(path).catch(() => undefined);
     else if (isGone === false && process !== undefined) found.push(process);
   }
   return narrowToHungStores(found);

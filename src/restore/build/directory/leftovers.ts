@@ -4,11 +4,12 @@
  * file.
  */
 import type { Stats } from 'node:fs';
-import { lstat, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
+import { lstat, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { listNames } from '../../../data-dir/set-aside.ts';
 import { removeTree, syncDirectory } from '../../../store/local/directories.ts';
 import { isAbandoned } from '../../../store/temporary-files.ts';
+import { visitTree } from '../../../util/held-directory.ts';
 import { BLOCKER, STAGING, stagingName, type Directory, type TargetLocation } from './location.ts';
 import { probeWriter } from './writer-socket.ts';
 
@@ -116,7 +117,9 @@ async function readBlocker({ path, existing, contents }: Directory, data: Direct
 }
 
 async function statTree(directory: string): Promise<Stats[]> {
-  const names = await readdir(directory, { recursive: true }).catch(() => []);
-  const stats = await Promise.all(['', ...names].map((name) => stat(join(directory, name)).catch(() => undefined)));
+  const stats: (Stats | undefined)[] = [];
+  await visitTree(directory, async (path) => stats.push(await lstat(path).catch(() => undefined))).catch(async () => {
+    stats.push(await lstat(directory).catch(() => undefined)); // It belongs to another user.
+  });
   return stats.filter((each) => each !== undefined);
 }

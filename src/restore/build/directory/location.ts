@@ -6,11 +6,13 @@
 import type { Stats } from 'node:fs';
 import { lstat, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { asError, refused } from '../../../errors.ts';
+import { asError, refused, WardenError } from '../../../errors.ts';
 import { findWriteObstacle } from '../../../data-dir/files.ts';
 import { isMovedAway } from '../../../data-dir/moved-away.ts';
 import { isWithin, mountIn, readMounts, type Mount } from '../../../util/mounts.ts';
 import { findStayingNames, type NeededPath } from '../../../data-dir/other-files.ts';
+import { readTrustedPath } from '../../../util/held-directory.ts';
+import { refuseUntrustedLinks } from '../../../util/links.ts';
 import { command } from '../../../util/quote.ts';
 import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
 import type { BuildTarget } from '../types.ts';
@@ -154,7 +156,10 @@ async function resolveWal(path: string, dataDir: string, dataPath: string): Prom
   if (!isWithin(resolve(path), resolve(dataDir))) return resolveDirectory(path, 'WAL directory');
   const inside = join(dataPath, relative(resolve(dataDir), resolve(path)));
   const real = await realpath(inside).catch(() => inside);
-  if (real === inside) return inside;
+  if (real === inside) {
+    await refuseUntrustedLinks(inside);
+    return inside;
+  }
   // The restore would replace the link together with the data directory. etcd would then find no WAL, and start as a new cluster.
   throw refused(
     `the WAL directory ${path} is a link in the data directory to ${real}: a restore would remove the link`,
@@ -163,7 +168,8 @@ async function resolveWal(path: string, dataDir: string, dataPath: string): Prom
 }
 
 async function resolveDirectory(path: string, kind: Kind): Promise<string> {
-  const real = await realpath(path).catch((error: unknown) => {
+  const real = await readTrustedPath(path).catch((error: unknown) => {
+    if (error instanceof WardenError) throw error;
     if (!isErrno(error, 'ENOENT')) return notReadable(kind, path)(error);
     return undefined;
   });
@@ -173,7 +179,8 @@ async function resolveDirectory(path: string, kind: Kind): Promise<string> {
     throw refused(`the ${kind} ${path} is a dangling symbolic link`, 'create the directory that the link points to, or remove the link');
   const parent = dirname(path);
   return join(
-    await realpath(parent).catch((error: unknown) => {
+    await readTrustedPath(parent).catch((error: unknown) => {
+      if (error instanceof WardenError) throw error;
       throw refused(
         `cannot access the parent directory ${parent} of the ${kind} ${path}: ${asError(error).message}`,
         command('mkdir', '-p', parent),

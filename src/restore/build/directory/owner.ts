@@ -1,7 +1,8 @@
 /** Decides who owns the restored directories. On most hosts etcd runs as a dedicated user. */
 import { constants, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { isRoot, mayChownTo, currentOwner, findDataOwner, type Owner } from '../../../data-dir/owner.ts';
+import { isRoot } from '../../../util/links.ts';
+import { mayChownTo, currentOwner, findDataOwner, type Owner } from '../../../data-dir/owner.ts';
 import { refused, usageError } from '../../../errors.ts';
 import { command, quote } from '../../../util/quote.ts';
 import { runBinary } from '../../../util/run-binary.ts';

@@ -65,10 +65,13 @@ export async function finishStaging(
     const inner = join(wal.directory, WAL_DIRECTORY);
     await mkdir(inner, { mode: 0o700 });
     await writeNew(join(inner, BLOCKER), Buffer.from(`${JSON.stringify(blocker)}\n`));
-    await changeOwner(wal.directory, await resolveOwner(location.wal, owner, etcdUser), undefined);
-    await copyLabel(location.wal, wal.directory, signal);
+    const walOwner = await resolveOwner(location.wal, owner, etcdUser);
+    for (const path of [inner, wal.file]) {
+      await changeOwner(path, walOwner, undefined);
+      await copyLabel(location.wal, path, signal);
+    }
   }
-  // The staging directory itself keeps its owner until it is removed.
+  // The staging directories keep their owner, so that etcd's user reaches nothing before it is published.
   await changeOwner(data, dataOwner, location.data.built === 'beside' ? location.data.template?.stats : undefined);
   await copyLabel(location.data, data, signal);
 }

@@ -2,12 +2,13 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { diskError } from '../../../archive/disk-errors.ts';
+import { createPrivateDirectory, type PrivateDirectory } from '../../../data-dir/private-directory.ts';
 import { removeTree } from '../../../store/local/directories.ts';
 import { crashPoint } from '../../../util/runtime/crash-points.ts';
 import { temporaryName } from '../../../store/temporary-files.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { syncTree, writeNew } from './durable.ts';
-import { stagingName, type TargetLocation } from './location.ts';
+import { type Directory, stagingName, type TargetLocation } from './location.ts';
 import { encodeSnap, snapFileName } from './snap.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from './wal.ts';
 import { listenAsWriter } from './writer-socket.ts';
@@ -18,11 +19,13 @@ export interface Staging {
   readonly writer: string;
   /** The staging directory, next to the data directory or inside it. */
   readonly directory: string;
-  readonly closeWriterSocket: () => Promise<void>;
   readonly data: string;
   readonly database: string;
   /** Undefined if the WAL is in the data directory. */
   readonly wal: { readonly directory: string; readonly file: string } | undefined;
+  /** These paths may lead through open descriptors. This puts the real ones into the text of an error. */
+  explain(error: unknown): unknown;
+  remove(): Promise<void>;
 }
 
 /** Without the suffix `.wal`, etcd does not find the file. */
@@ -30,39 +33,48 @@ const STAGED_WAL = 'wal-to-be';
 
 export async function openStaging(location: TargetLocation): Promise<Staging> {
   const writer = temporaryName();
-  const directory = join(location.data.buildDirectory, stagingName(location.data.path, writer));
-  const walDirectory = location.wal === undefined ? undefined : join(location.wal.buildDirectory, stagingName(location.wal.path, writer));
-  const data = join(directory, 'data');
+  const own = await createStaging(location.data, writer);
+  const data = join(own.path, 'data');
+  let wal: PrivateDirectory | undefined;
   try {
-    await mkdir(directory, { mode: 0o700 });
-    if (walDirectory !== undefined) await mkdir(walDirectory, { mode: 0o700 });
+    wal = location.wal && (await createStaging(location.wal, writer));
     await mkdir(join(data, 'member', 'snap'), { recursive: true, mode: 0o700 });
   } catch (error) {
-    await removeTree(directory);
-    throw await diskError(error, 'create', directory, 0);
+    const failure = own.explain(await diskError(error, 'create', data, 0));
+    await wal?.remove();
+    await own.remove();
+    throw failure;
   }
-  const closeWriterSocket = await listenAsWriter(directory);
+  const closeWriterSocket = await listenAsWriter(own.path);
   crashPoint('restore-staged');
   return {
     location,
     writer,
-    directory,
-    closeWriterSocket,
+    directory: own.path,
     data,
     database: join(data, 'member', 'snap', 'db'),
-    wal: walDirectory === undefined ? undefined : { directory: walDirectory, file: join(walDirectory, STAGED_WAL) },
+    wal: wal && { directory: wal.path, file: join(wal.path, STAGED_WAL) },
+    explain: (error) => own.explain(wal?.explain(error) ?? error),
+    async remove() {
+      try {
+        // The socket outlives the data, in case this process is killed meanwhile.
+        await wal?.remove();
+        await removeTree(data);
+      } finally {
+        await closeWriterSocket();
+        await own.remove();
+      }
+    },
   };
 }
 
-export async function removeStaging({ directory, data, wal, closeWriterSocket }: Staging): Promise<void> {
+async function createStaging({ buildDirectory, path }: Directory, writer: string): Promise<PrivateDirectory> {
+  const directory = join(buildDirectory, stagingName(path, writer));
   try {
-    // The socket outlives the data, in case this process is killed meanwhile.
-    await removeTree(data);
-    if (wal !== undefined) await removeTree(wal.directory);
-  } finally {
-    await closeWriterSocket();
+    return await createPrivateDirectory(directory);
+  } catch (error) {
+    throw await diskError(error, 'create', directory, 0);
   }
-  await removeTree(directory);
 }
 
 export async function writeLogs({ location, data, wal }: Staging, cluster: NewCluster, minor: EtcdMinor): Promise<void> {
