@@ -16,16 +16,17 @@ import type { KeyDirectory, OpenedSnapshot, OpenSnapshotOptions } from './types.
 export async function openKeyDirectory(
   snapshot: OpenedSnapshot,
   options: Omit<OpenSnapshotOptions, 'catalog' | 'stores' | 'store'>,
-): Promise<{ readonly directory: KeyDirectory; readonly indexed: boolean }> {
+): Promise<{ readonly directory: KeyDirectory; readonly indexed: boolean; readonly isIndexUnsigned: boolean }> {
   const { identities, signal, note } = options;
   try {
     const directory = await openKeyIndex(snapshot, { identities, signal });
     if (directory !== undefined) {
-      if (options.signedObjects !== undefined && !(await isIndexSigned(snapshot, options.signedObjects, signal)))
+      const isIndexUnsigned = options.signedObjects !== undefined && !(await isIndexSigned(snapshot, options.signedObjects, signal));
+      if (isIndexUnsigned)
         note?.(
           `the key index of ${snapshot.name} has no trusted signature, so keys may be missing from this result; \`${command('etcd-warden', 'verify', snapshot.name, '--repair-index')}\` rebuilds the index`,
         );
-      return { directory, indexed: true };
+      return { directory, indexed: true, isIndexUnsigned };
     }
   } catch (error) {
     // Without the private key, the snapshot itself is unreadable too.
@@ -36,7 +37,11 @@ export async function openKeyDirectory(
   }
   await checkRevision(snapshot, signal);
   const scratch = inspectScratch(options.scratchDirectory, { encrypted: snapshot.file.encrypted });
-  return { directory: scanDirectory(snapshot, { scratch, identities, progress: options.progress }), indexed: false };
+  return {
+    directory: scanDirectory(snapshot, { scratch, identities, progress: options.progress }),
+    indexed: false,
+    isIndexUnsigned: false,
+  };
 }
 
 /**

@@ -40,7 +40,10 @@ export const GET_FLAGS = [
   ['--kubernetes', 'with --put: allow keys of a Kubernetes API server'],
   ['--accept-unreadable', 'with --put: write values that the API server cannot decrypt, which breaks every list of their kind'],
   ['--accept-cluster', 'with --put: allow a different cluster than the one in the backup'],
-  ['--accept-unsigned', 'with --put: use the backup with this ID even though no trusted key has signed it'],
+  [
+    '--accept-unsigned',
+    'with --put: use the backup with this ID even though no trusted key has signed it; with --yaml or --raw: do not warn of unsigned data',
+  ],
 ] as const;
 
 export const KEYS_FLAGS = [

@@ -10,6 +10,7 @@ import { command, optionalFlag } from '../../util/quote.ts';
 import { flagOf } from '../options.ts';
 import type { GetInvocation } from './flags.ts';
 import { selectionFlags } from './objects.ts';
+import { isPut } from './shared.ts';
 
 /** A part that is left out stays as the user typed it. */
 export interface GetVariant {
@@ -48,7 +49,8 @@ export function applyCommand(invocation: GetInvocation, variant: GetVariant, enc
 
 /** Returns the command that writes the stored bytes of Kubernetes objects. */
 export function putCommand(invocation: GetInvocation, target: readonly string[], flag: '--put' | '--put-prefix'): string {
-  const accepted = givenSwitches(invocation, ['acceptCluster', 'acceptUnsigned']);
+  // Silencing the warning of --yaml does not allow a write.
+  const accepted = isPut(invocation) ? givenSwitches(invocation, ['acceptCluster', 'acceptUnsigned']) : [];
   return getCommand(invocation, { target, action: [flag, '--kubernetes', ...accepted] });
 }
 

@@ -15,10 +15,10 @@ import { putCommand, targetArgs as typedTarget } from './get-command.ts';
 import { getStored } from './get-stored.ts';
 import { inspect } from './recovery-point.ts';
 import { locate, missingObjectError, type Target, targetOf, selectionFlags } from './objects.ts';
-import { isPut, LIVE, liveJson } from './shared.ts';
+import { isForPipe, isPut, LIVE, liveJson } from './shared.ts';
 import { showKey } from './show-key.ts';
 
-const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'kubernetes', 'acceptCluster', 'acceptUnreadable', 'acceptUnsigned'] as const;
+const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'kubernetes', 'acceptCluster', 'acceptUnreadable'] as const;
 const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored'] as const;
 
 export async function get(invocation: GetInvocation): Promise<CommandResult> {
@@ -26,6 +26,8 @@ export async function get(invocation: GetInvocation): Promise<CommandResult> {
   const put = isPut(invocation);
   const misplaced = firstGiven(options, put ? SHOW_FLAGS : PUT_FLAGS);
   if (misplaced !== undefined) throw usageError(`${misplaced} ${put ? 'does not work with' : 'also needs'} --put`);
+  if (options.acceptUnsigned === true && !put && !isForPipe(invocation))
+    throw usageError('--accept-unsigned also needs --put, --yaml or --raw');
   requireOneFormat(invocation);
   const targetArgs = args.slice(1);
   if (targetArgs.length === 0 && options.namespace === undefined && options.allNamespaces !== true)

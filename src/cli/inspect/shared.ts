@@ -36,11 +36,23 @@ export interface InspectedSnapshot {
   readonly directory: KeyDirectory;
   readonly indexed: boolean;
   readonly held: RevisionRange;
+  readonly isIndexUnsigned?: boolean;
+  /** Checked only if {@link warnsOfUnsigned}. */
+  readonly isChangeLogUnsigned?: boolean;
 }
 
 /** Whether the command writes keys from the backup to the cluster. */
 export function isPut({ options }: Pick<KeyInvocation, 'options'>): boolean {
   return options.put === true || options.putPrefix === true;
+}
+
+/** Whether the output is made for a pipe into another command, such as kubectl. */
+export function isForPipe({ options }: Pick<KeyInvocation, 'options'>): boolean {
+  return options.yaml === true || options.raw === true;
+}
+
+export function warnsOfUnsigned(invocation: Pick<KeyInvocation, 'options'>): boolean {
+  return isForPipe(invocation) && invocation.options.acceptUnsigned !== true;
 }
 
 /** Files require neither a store nor a configuration. */
@@ -91,9 +103,9 @@ export async function withSnapshot<Result>(
   try {
     const held = await readRevisionRange(snapshot, signal);
     if (held.newer !== undefined) note(`${snapshot.name} may contain more than is shown: ${held.newer}`);
-    const { directory, indexed } = await openKeyDirectory(snapshot, common);
+    const { directory, ...index } = await openKeyDirectory(snapshot, common);
     try {
-      return await work({ snapshot, directory, indexed, held });
+      return await work({ snapshot, directory, ...index, held });
     } finally {
       await directory.close();
     }

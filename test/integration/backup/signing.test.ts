@@ -111,6 +111,19 @@ test('a backup of a different cluster with an edited manifest is reported, and i
   const kept = await warden('prune', '--keep-last', '1', '--json', ...trustOurs);
   expect(kept.json<{ lines: { id: string; outcome: string }[] }>()).toMatchObject({ lines: [{ id: good, outcome: 'kept' }] });
 
+  const raw = await warden('get', foreign, 'name', '--raw', ...trustOurs);
+  expect(raw).toMatchObject({
+    code: 0,
+    text: expect.stringMatching(`warning: the backup ${foreign} has no trusted signature.*--accept-unsigned`),
+  });
+  for (const args of [
+    [foreign, 'name', '--raw', '--accept-unsigned', ...trustOurs],
+    [foreign, 'name', '--raw', '--from', store],
+    [foreign, 'name', ...trustOurs],
+    ['latest', 'name', '--raw', ...trustOurs],
+  ])
+    expect(await warden('get', ...args)).toMatchObject({ code: 0, text: expect.not.stringContaining('warning') });
+
   // An unsigned backup can be restored only by its ID.
   expect((await runRestore('--latest', '--accept-unsigned', ...trustOurs)).code).toBe(2);
   expect((await runRestore(foreign, '--accept-unsigned', ...trustOurs)).json()).toMatchObject({ source: { name: foreign } });
@@ -125,6 +138,7 @@ test('older backups count after `sign`, and keys are rotated without a gap', asy
   expect(await warden('sign', '--yes', ...trustOurs, '--signing-key-file', oldKey)).toMatchObject({ code: 0 });
   expect(await newest()).toBe(old);
   expect((await warden('get', old, 'name', ...trustOurs)).text).toContain('the key index of');
+  expect((await warden('get', old, 'name', '--raw', ...trustOurs)).text).toContain(`warning: the key index of ${old} has no trusted`);
 
   const both = from(trustedSigner.publicKey, untrustedSigner.publicKey);
   const next = await backup(newKey);
@@ -185,8 +199,12 @@ test('unsigned changes are not added to a signed backup', async () => {
   const wanted = [id, '--revision', String(unsigned.last)];
   expect(await runRestore(...wanted, ...trustOurs)).toMatchObject({ code: 14, text: expect.stringContaining('not-signed') });
   expect((await runRestore(...wanted, '--accept-unsigned', ...trustOurs)).code).toBe(0);
+  const getLater = (...args: string[]) => warden('get', 'latest', 'later', ...wanted.slice(1), '--raw', ...args, ...trustOurs);
+  expect(await getLater()).toMatchObject({ code: 0, text: expect.stringContaining(`warning: the change log after ${id} has no trusted`) });
+  expect(await getLater('--accept-unsigned')).toMatchObject({ code: 0, text: expect.not.stringContaining('warning') });
   rmSync(path);
   put(await record(trustedSigner));
+  expect(await getLater()).toMatchObject({ code: 0, text: expect.not.stringContaining('warning') });
   const result = await runRestore(...wanted, ...trustOurs);
   expect(result.code, result.text).toBe(0);
 });
