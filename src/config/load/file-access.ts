@@ -23,6 +23,7 @@ interface FoundFile {
   readonly kind: 'file' | 'directory' | 'stream';
   /** Permission bits. */
   readonly mode: number;
+  readonly uid?: number;
 }
 
 /** A larger file is certainly the wrong one. */
@@ -52,7 +53,7 @@ export const realFiles: FileAccess = {
   stat(path) {
     try {
       const stat = statSync(path);
-      return { kind: stat.isDirectory() ? 'directory' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777 };
+      return { kind: stat.isDirectory() ? 'directory' : stat.isFile() ? 'file' : 'stream', mode: stat.mode & 0o7777, uid: stat.uid };
     } catch (error) {
       return isErrno(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG') ? undefined : { kind: 'unknown', error };
     }

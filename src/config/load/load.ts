@@ -1,4 +1,5 @@
 /** Loads the configuration from the file, the environment and the flags. All errors are reported together. */
+import { randomBytes } from 'node:crypto';
 import { dirname, isAbsolute, join } from 'node:path';
 import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
 import { buildCluster } from './build-cluster.ts';
@@ -260,12 +261,12 @@ function loadDaemon(loading: LoadContext, content: FileContent | undefined): Ret
   if (state !== '' && !given.has('stateDir'))
     given.set('stateDir', { value: state, origin: { kind: 'environment', name: 'STATE_DIRECTORY' } });
   const section = openSection(loading, 'daemon', undefined, given, { use: 'daemon', fileless: content === undefined, stores: [] });
-  const isTemporary = !given.has('stateDir') && lacksHome(loading);
-  if (isTemporary)
+  const temporary = !given.has('stateDir') && lacksHome(loading) ? temporaryStateDir(loading) : undefined;
+  if (temporary !== undefined)
     loading.warnings.push(
-      `UID ${uid} has no home directory in this container, so its state is in ${TEMPORARY_STATE_DIR}: set --state-dir (ETCD_WARDEN_STATE_DIR) to a directory on a volume`,
+      `UID ${uid} has no home directory in this container, so its state is in ${temporary}: set --state-dir (ETCD_WARDEN_STATE_DIR) to a directory on a volume`,
     );
-  section.setDefault('stateDir', isTemporary ? TEMPORARY_STATE_DIR : defaultStateDir(env, uid));
+  section.setDefault('stateDir', temporary ?? defaultStateDir(env, uid));
   const daemon = buildDaemon(section);
   const isShown = ({ option, origin }: Entry): boolean => daemon.watch || origin.kind !== 'default' || !option.path.startsWith(WATCHED);
   loading.entries.push(...[...section.entries.values()].filter(isShown));
@@ -281,6 +282,17 @@ function loadWatched(loading: LoadContext, content: FileContent | undefined, sto
 }
 
 const TEMPORARY_STATE_DIR = '/tmp/etcd-warden';
+/** It stays the same across reloads. */
+let randomStateDir: string | undefined;
+
+/** The container may share /tmp with other users, and the owner of the directory can replace what is in it. */
+function temporaryStateDir({ uid, files }: LoadContext): string {
+  const found = files.stat(TEMPORARY_STATE_DIR);
+  const isTaken = found !== undefined && (found.kind !== 'directory' || ![0, uid].includes(found.uid ?? uid));
+  if (!isTaken) return TEMPORARY_STATE_DIR;
+  randomStateDir ??= `${TEMPORARY_STATE_DIR}-${randomBytes(6).toString('hex')}`;
+  return randomStateDir;
+}
 
 /** Docker sets HOME to `/` for a user that the image does not know. That user can write there only if a volume is mounted. */
 function lacksHome({ env, uid, files }: LoadContext): boolean {
