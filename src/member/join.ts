@@ -4,7 +4,7 @@ import { interruption } from '../etcd/client/call-errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView, ListedMember, Member } from '../etcd/types.ts';
-import { labelOf } from '../etcd/cluster/cluster-view.ts';
+import { argumentOf } from '../etcd/cluster/cluster-view.ts';
 import { writtenSettings } from '../platform/settings.ts';
 import { poll, AGAIN } from '../util/polling.ts';
 import { assignment, quote } from '../util/quote.ts';
@@ -22,11 +22,16 @@ export interface JoinSettings {
   readonly flags: readonly string[];
 }
 
+/** etcd matches the other members by their peer URLs, so an ID can stand for a name that would break the list. */
+function peerNameOf(member: ListedMember): string {
+  return /[,=]/u.test(member.name) ? hex(member.id) : argumentOf(member);
+}
+
 /** @param memberId the new member, whose name etcd does not know yet */
 export function joinSettings(name: string, memberId: bigint, members: readonly ListedMember[]): JoinSettings {
   const peerUrls = members.find(({ id }) => id === memberId)?.peerUrls ?? [];
   const initialCluster = members
-    .map((one) => ({ name: one.id === memberId ? name : labelOf(one), urls: one.peerUrls }))
+    .map((one) => ({ name: one.id === memberId ? name : peerNameOf(one), urls: one.peerUrls }))
     .toSorted((a, b) => compareNames(a.name, b.name))
     .flatMap((one) => one.urls.map((url) => `${one.name}=${url}`))
     .join(',');

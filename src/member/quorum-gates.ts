@@ -1,7 +1,7 @@
 /** Rules about quorum and unhealthy members. */
 import { knownQuorum, QUORUM_UNKNOWN } from '../etcd/cluster/quorum.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';
-import { labelOf } from '../etcd/cluster/cluster-view.ts';
+import { argumentOf, labelOf } from '../etcd/cluster/cluster-view.ts';
 import { memberText } from '../util/names.ts';
 import { command } from '../util/quote.ts';
 import { type Change, gate, type MemberGate } from './rules.ts';
@@ -149,7 +149,7 @@ export function pendingGates(
     const hint = (): string => {
       const commands = (['promote', 'remove'] as const)
         .filter((kind) => isPossible(view, kind, member))
-        .map((kind) => `\`${command('etcd-warden', 'member', kind, label, ...flags)}\``);
+        .map((kind) => `\`${command('etcd-warden', 'member', kind, argumentOf(member), ...flags)}\``);
       const remedies = [member.started ? 'wait until it has caught up' : 'start it', ...commands].join(', or ');
       return `${remedies}${member.started ? ': etcd allows one learner (since 3.6 more with --max-learners)' : (options.more?.(member) ?? '')}`;
     };

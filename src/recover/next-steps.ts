@@ -5,6 +5,7 @@ import { deleteKeysSteps, etcdctlOnHost } from '../restore/plan/delete-keys.ts';
 import { NEWER_OBJECTS_NOTE, restartCaches } from '../restore/plan/restart-caches.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { hostOf } from '../util/net/host.ts';
+import { memberArgument } from '../util/names.ts';
 import { command } from '../util/quote.ts';
 import { shortList } from '../util/plural.ts';
 import { sequence } from '../util/script.ts';
@@ -104,7 +105,18 @@ function otherClusterStep(member: LocalMember, other: OldMember): Step {
     title: 'another cluster KEEPS SERVING: unless it is unrelated, make its host a member of this one',
     why: 'what clients write there does not reach the recovered cluster',
     where: locationOf(other),
-    commands: [command('etcd-warden', 'member', 'replace', other.name, ...addresses, '--data-dir', member.dataDir, ...service)],
+    commands: [
+      command(
+        'etcd-warden',
+        'member',
+        'replace',
+        memberArgument(other.name, other.id),
+        ...addresses,
+        '--data-dir',
+        member.dataDir,
+        ...service,
+      ),
+    ],
     notes: ['the paths are those of this host. With TLS, add --cacert, --cert and --key'],
     answer: 'the writes that this gives up, then a question',
     decision: true,

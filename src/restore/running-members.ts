@@ -17,7 +17,7 @@ import {
   type PeerObservation,
 } from '../etcd/cluster/address-probes.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import { memberText } from '../util/names.ts';
+import { memberArgument, memberText } from '../util/names.ts';
 import { plural } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
 import { majority } from '../etcd/cluster/voters.ts';
@@ -123,7 +123,8 @@ export function evaluateRunningMembers(
   if (others.size >= majority(count)) {
     const summary = plural(count, 'the member is already running', `${others.size} of ${count} members are already running`);
     const replace =
-      targets.map((name) => `\`${command('etcd-warden', 'member', 'replace', name)}\``).join(', ') || '`etcd-warden member replace NAME`';
+      targets.map((name) => `\`${command('etcd-warden', 'member', 'replace', memberArgument(name))}\``).join(', ') ||
+      '`etcd-warden member replace NAME`';
     return refuse(
       `${summary}: ${descriptions.join(', ')}; this restore would create cluster ${newId}`,
       count === 1
@@ -146,7 +147,7 @@ export function evaluateRunningMembers(
   if (started !== undefined)
     return refuse(
       `${started} was already started in cluster ${newId}, which the same restore created and which is still running`,
-      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', started)}\`. To create a different cluster, give \`restore\` a different --attempt`,
+      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', memberArgument(started))}\`. To create a different cluster, give \`restore\` a different --attempt`,
     );
   return {
     foreign: foreignEndpoints.map(({ endpoint }) => endpoint),

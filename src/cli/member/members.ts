@@ -12,7 +12,7 @@ import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { compareNames, nullable } from '../../util/values.ts';
-import { memberText } from '../../util/names.ts';
+import { memberArgument, memberText } from '../../util/names.ts';
 
 type Row = ReturnType<typeof rowOf>;
 
@@ -95,7 +95,7 @@ function strayText({ endpoint, clusterId, memberId, advertisedBy, removed }: Str
   const where = `${endpoint}${advertisedBy === undefined ? '' : `, an address of ${advertisedBy},`}`;
   if (removed) return `${where} belongs to ${hex(memberId)}, which is not a current member`;
   if (clusterId === own) return `${where} belongs to a different etcd with the same cluster ID`;
-  const advice = `; if this member was started as a new cluster by mistake: \`${command('etcd-warden', 'member', 'replace', advertisedBy ?? '')}\``;
+  const advice = `; if this member was started as a new cluster by mistake: \`${command('etcd-warden', 'member', 'replace', memberArgument(advertisedBy ?? ''))}\``;
   return `${where} belongs to a different cluster (${hex(clusterId)})${advertisedBy === undefined ? '' : advice}`;
 }
 

@@ -43,7 +43,7 @@ function isCrowded(line: string): boolean {
 }
 
 test('no plan or procedure has a long line with several statements', () => {
-  const procedures = [RKE2, K3S].map((rancher) => stepsText(rancherReplacement(rancher, 'node-a-1a2b3c4d')));
+  const procedures = [RKE2, K3S].map((rancher) => stepsText(rancherReplacement(rancher, { name: 'node-a-1a2b3c4d', id: 1n })));
   const text = render([PLANS.map(planText), procedures, indentedCommands(OTHER_COMMANDS, 4)], Infinity);
   const commandLines = text.match(/(?<=^ {4,})[^\s#].*/gm)!;
   expect(commandLines.filter(isCrowded)).toEqual([]);

@@ -1,7 +1,7 @@
 /** Advice for members that are missing, foreign or not part of the quorum. */
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { gatesFor } from '../../member/gates.ts';
 import { refusedBy } from '../../member/rules.ts';
@@ -222,7 +222,7 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
   const noWaitFlags = known === 'named' ? ['--no-wait'] : [];
   const remove: Step = {
     title: `remove ${label}${isAllowed('promote') ? ', if it should not become a voter' : ''}`,
-    commands: [warden('member', 'remove', label, '--yes', ...withoutLock(facts))],
+    commands: [warden('member', 'remove', argumentOf(member), '--yes', ...withoutLock(facts))],
     answer: '"was removed"',
     decision: true,
   };
@@ -232,7 +232,7 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
           {
             title: `promote ${label} to voter`,
             why: 'it has caught up, but does not count toward quorum',
-            commands: [warden('member', 'promote', label, ...noWaitFlags, ...withoutLock(facts))],
+            commands: [warden('member', 'promote', argumentOf(member), ...noWaitFlags, ...withoutLock(facts))],
             answer: `"${label} is a voter"`,
           },
         ]

@@ -1,5 +1,5 @@
 /** Advice for members that are pods of a StatefulSet. */
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { strayOf } from '../../etcd/cluster/presence.ts';
 import type { Member } from '../../etcd/types.ts';
 import { setAsideClusterCommand } from '../../platform/data-commands.ts';
@@ -33,7 +33,7 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
   const { host, sidecar, view, warden } = facts;
   const unit = host?.unit ?? '/';
   const pod = podOf(member, facts);
-  if (sidecar === undefined || pod === undefined) return manualReplacement(labelOf({ id: 0n, name: '', ...member }), flags, why, facts);
+  if (sidecar === undefined || pod === undefined) return manualReplacement({ id: 0n, name: '', ...member }, flags, why, facts);
   const [, set = ''] = unit.split('/');
   const kubectl = (...args: readonly string[]): string => kubectlFor(unit, ...args);
   const patch = (body: object): string => kubectl('patch', 'statefulset', set, '-p', JSON.stringify(body));
@@ -106,7 +106,13 @@ export function guardPatch(isOn: boolean): object {
 }
 
 /** Only the operator knows how another chart starts its pods. */
-function manualReplacement(label: string, flags: readonly string[], why: string, { warden, host }: AdviceFacts): Step[] {
+function manualReplacement(
+  member: Pick<Member, 'id' | 'name'>,
+  flags: readonly string[],
+  why: string,
+  { warden, host }: AdviceFacts,
+): Step[] {
+  const label = labelOf(member);
   return [
     { ...recoverPodsStep(host?.unit ?? 'NAMESPACE/NAME', `replace ${label} with one command`), why },
     {
@@ -117,7 +123,7 @@ function manualReplacement(label: string, flags: readonly string[], why: string,
     },
     {
       title: `replace ${label}: it resyncs from the other members`,
-      commands: [warden('member', 'replace', label, ...flags, '--data-moved', '--platform', 'plain')],
+      commands: [warden('member', 'replace', argumentOf(member), ...flags, '--data-moved', '--platform', 'plain')],
       answer: `"${label} was replaced"`,
     },
   ];

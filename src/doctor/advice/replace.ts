@@ -1,6 +1,6 @@
 /** Advice for replacing a broken member. */
 import type { Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { refusedBy, type MemberGate } from '../../member/rules.ts';
 import { replaceGates } from '../../member/replace/gates.ts';
@@ -19,7 +19,7 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
   const { host, warden } = facts;
   const where = locationOf(member);
   const rancher = host && PLATFORM_TABLE[host.platform].rancher;
-  if (rancher !== undefined) return rancherReplacement(rancher, label, host?.rancherNode);
+  if (rancher !== undefined) return rancherReplacement(rancher, member, host?.rancherNode);
   if (host?.openshift === true) {
     const procedure = 'follow the OpenShift procedure for replacing an unhealthy etcd member';
     return [{ title: `replace ${label} with the procedure of its platform`, why, commands: [], notes: [procedure], decision: true }];
@@ -33,7 +33,7 @@ export function replaceSteps(member: Member, why: string, facts: AdviceFacts): r
   const args = [
     'member',
     'replace',
-    label,
+    argumentOf(member),
     ...(refusals[0]!.length > 0 ? ['--degraded'] : []),
     // The command compares the hashes again when it runs.
     '--yes',

@@ -1,3 +1,4 @@
+import { memberArgument, nameText } from '../../util/names.ts';
 import { hex } from '../ids.ts';
 import type { ClusterView, ListedMember, MemberError, MemberStatus, Stray } from '../types.ts';
 import { isUnknown, reachHint, unknownText } from './presence.ts';
@@ -71,7 +72,12 @@ export function statusesOf({ members }: Pick<ClusterView, 'members'>): MemberSta
 
 /** Returns the member's name, or its ID if it has no name yet. */
 export function labelOf({ id, name }: Pick<ListedMember, 'id' | 'name'>): string {
-  return name || hex(id);
+  return nameText(name) || hex(id);
+}
+
+/** Returns the name or the ID that selects this member in a printed command. */
+export function argumentOf({ id, name }: Pick<ListedMember, 'id' | 'name'>): string {
+  return memberArgument(name, hex(id));
 }
 
 /** Finds a member name that differs only in letter case. Fuzzier matching would confuse m1 and m2. */

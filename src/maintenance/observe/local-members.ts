@@ -1,4 +1,5 @@
 /** Finds the members of a cluster that run on this host. */
+import { nameText } from '../../util/names.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -27,7 +28,9 @@ async function searchHost(view: ClusterView, endpoints: readonly string[], signa
   const matches = await matchInstances(instances, { clusterIds: [hex(view.clusterId)], members: view.members, endpoints }, signal);
   const launches = new Map<bigint, Launch>();
   for (const member of view.members) {
-    const [match, ...others] = matches.filter(({ member: name, isForeign }) => name === labelOf(member) && !isForeign);
+    const [match, ...others] = matches.filter(
+      ({ member: name, isForeign }) => name !== undefined && nameText(name) === labelOf(member) && !isForeign,
+    );
     if (match !== undefined && others.length === 0) launches.set(member.id, match.instance.effective);
   }
   const unidentified = instances.filter(({ effective }) => lacksIdentity(effective)).map(({ label }) => label);

@@ -2,7 +2,7 @@
  * A defragmentation writes a second copy of the database next to the first. If the disk fills up, the copy can stay
  * behind, and etcd can no longer write its WAL.
  */
-import { memberText } from '../../util/names.ts';
+import { memberArgument, memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
 import { checkOf, refusedCheck, type RuleCheck } from './check.ts';
@@ -49,7 +49,7 @@ export function diskFilled(view: View): readonly RuleCheck[] {
       : `the last defragmentation filled the disk of ${memberText(name)}`;
   const message = `${what}, and may have left ${file} behind`;
   if (request.kind !== 'routine') return [checkOf('disk-filled', isConfirmed(view) ? 'overridden' : 'warned', message, { member: name })];
-  const args = noSpace.length > 0 ? ['--all', '--yes', '--no-coordinate'] : ['--member', name, '--yes'];
+  const args = noSpace.length > 0 ? ['--all', '--yes', '--no-coordinate'] : ['--member', memberArgument(name, member.id), '--yes'];
   const room = `make room for ${formatBytes(Math.max(SPARE_BYTES, member.dbSizeInUse * COPY_FACTOR))} or more`;
   const hint = `on the host of ${memberText(name)}, delete that file if it exists, and ${room}. Then run \`${command('etcd-warden', 'defrag', ...args)}\``;
   return [refusedCheck('disk-filled', `${message}; automatic defragmentation is paused`, { member: name, hint })];

@@ -105,7 +105,7 @@ function down(purpose: Purpose, view: View): readonly RuleCheck[] {
       if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', text, { member: name });
       return refusedCheck('member-down', text, { member: name, hint: unknown.hint });
     }
-    if (member.neverStarted && !view.degraded) return neverStarted(purpose, name, view);
+    if (member.neverStarted && !view.degraded) return neverStarted(purpose, member, view);
     const message = `${memberText(name)} ${member.partitioned === true ? 'is cut off from its peers' : 'does not respond'}: ${member.error ?? 'reason unknown'}`;
     if (purpose === 'compaction' || purpose === 'orphans') return checkOf('member-down', 'warned', message, { member: name });
     if (member.partitioned === true && !member.stopped && !view.degraded) return mayBePartitioned(member, message, view);
@@ -157,7 +157,7 @@ function memberDownHint(member: MemberState, view: View, all: string | undefined
   if (mayBeDefragmenting(member)) return `${BLOCKED_HINT}. Otherwise, restart ${memberText(name)}`;
   const { members, down, noSpace } = view;
   const isReplaceable = down.length === 1 && members.every(({ voter, neverStarted }) => voter && !neverStarted);
-  const replace = isReplaceable ? `, or replace it: ${memberCommand('replace', name, view)}` : '';
+  const replace = isReplaceable ? `, or replace it: ${memberCommand('replace', member, view)}` : '';
   const recovery = `; NOSPACE recovery then continues${all === undefined ? '' : `. Or recover without it, although each defragmentation may pause the cluster: ${all}`}`;
   const remedy =
     partitioned === true ? `restore the network between ${memberText(name)} and the peer ports of the others` : `start ${memberText(name)}`;
@@ -165,12 +165,13 @@ function memberDownHint(member: MemberState, view: View, all: string | undefined
 }
 
 /** This voter counts toward quorum, but it has no data, so it cannot be too full. */
-function neverStarted(purpose: Purpose, name: string, view: View): RuleCheck {
+function neverStarted(purpose: Purpose, member: MemberState, view: View): RuleCheck {
+  const { name } = member;
   const message = `the voter ${memberText(name)} was added but never started`;
   if (purpose !== 'defrag') return checkOf('member-down', 'warned', message, { member: name });
   return refusedCheck('member-down', `${message}, and it counts toward quorum`, {
     member: name,
-    hint: view.down.length === 1 ? `start it, or remove it: ${memberCommand('remove', name, view)}` : 'start it',
+    hint: view.down.length === 1 ? `start it, or remove it: ${memberCommand('remove', member, view)}` : 'start it',
   });
 }
 

@@ -1,4 +1,5 @@
 /** etcd rejects Defragment on a learner. But a learner applies every write, and its NOSPACE alarm stops the whole cluster. */
+import { memberArgument, nameText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { formatBytes } from '../../util/units.ts';
 import { refusedCheck, type RuleCheck } from './check.ts';
@@ -23,8 +24,8 @@ export function learnerRefusal(learner: MemberState, policy: Policy): RuleCheck 
 }
 
 /** A learner does not vote, so stopping it does not affect quorum. */
-export function learnerRemedy({ name, version }: MemberState): string {
+export function learnerRemedy({ id, name, version }: MemberState): string {
   const tool = version.startsWith('3.4.') ? 'etcdctl' : 'etcdutl';
-  const offline = `stop ${name}, run \`${tool} defrag --data-dir DIRECTORY\` as the user of etcd, and start it again`;
-  return `${offline}; or make it a voter first: \`${command('etcd-warden', 'member', 'promote', name)}\``;
+  const offline = `stop ${nameText(name)}, run \`${tool} defrag --data-dir DIRECTORY\` as the user of etcd, and start it again`;
+  return `${offline}; or make it a voter first: \`${command('etcd-warden', 'member', 'promote', memberArgument(name, id))}\``;
 }

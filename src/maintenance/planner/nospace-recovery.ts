@@ -93,7 +93,7 @@ function aboveThreshold(view: View): readonly RuleCheck[] {
     const message = `the database of ${memberText(name)} is ${formatBytes(dbSize)}, which is not below ${limit} of ${ofQuota}; ${formatBytes(dbSizeInUse)} are in use`;
     const hint = voter
       ? (commands: ManualCommands) => `${freeSpaceHint(view, commands)}, or restart the members with a larger --quota-backend-bytes`
-      : `etcd does not defragment learners: promote the learner, or remove it and add it again (${memberCommand('remove', name, view)})`;
+      : `etcd does not defragment learners: promote the learner, or remove it and add it again (${memberCommand('remove', member, view)})`;
     return refusedCheck('above-threshold', message, { member: name, hint });
   });
 }

@@ -2,6 +2,7 @@
  * Determines which commands an operator can run now. All code that suggests a maintenance command uses this module, so
  * that no suggested command is refused.
  */
+import { memberArgument } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import type { ManualCommands, RuleCheck } from './check.ts';
 import { draftPlan } from './next-step.ts';
@@ -102,7 +103,7 @@ export function hasEffect(work: ManualWork, state: ClusterState, policy: Policy)
 export function argsOf(work: ManualWork, { alarms, members: all }: Pick<ClusterState, 'alarms' | 'members'>): readonly string[] {
   const nameOf = (id: string): string => {
     const { name = id } = all.find((member) => member.id === id) ?? {};
-    return all.filter((member) => member.name === name).length === 1 ? name : id;
+    return all.filter((member) => member.name === name).length === 1 ? memberArgument(name, id) : id;
   };
   const members =
     work.kind !== 'defrag' || work.worthwhile

@@ -1,5 +1,6 @@
 /** What all rules need to know about the cluster, computed once. */
 import { majority, MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { memberArgument } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import type { AlarmState, ClusterState, MemberState, Policy, RoundRequest } from './types.ts';
 
@@ -70,8 +71,12 @@ export function isConfirmed({ request }: Pick<View, 'request'>): boolean {
  * Formats a member command for a hint. Under NOSPACE etcd grants no lock, so without --no-coordinate the command would
  * leave the work to the active daemon.
  */
-export function memberCommand(kind: 'remove' | 'replace', name: string, { noSpace }: Pick<View, 'noSpace'>): string {
-  return `\`${command('etcd-warden', 'member', kind, name, ...(noSpace.length > 0 ? ['--no-coordinate'] : []))}\``;
+export function memberCommand(
+  kind: 'remove' | 'replace',
+  { id, name }: Pick<MemberState, 'id' | 'name'>,
+  { noSpace }: Pick<View, 'noSpace'>,
+): string {
+  return `\`${command('etcd-warden', 'member', kind, memberArgument(name, id), ...(noSpace.length > 0 ? ['--no-coordinate'] : []))}\``;
 }
 
 /** Explains why recovery may continue although a member is down. */

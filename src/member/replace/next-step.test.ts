@@ -457,7 +457,7 @@ describe('the plan', () => {
 
   test('for RKE2 and k3s is their own procedure, without `member add`', () => {
     const commands = (rancher: typeof RKE2): string[] =>
-      rancherReplacement(rancher, 'node-a-1a2b3c4d').flatMap((step) => step.commands.map(lineOf));
+      rancherReplacement(rancher, { name: 'node-a-1a2b3c4d', id: 1n }).flatMap((step) => step.commands.map(lineOf));
     for (const rancher of [RKE2, K3S]) {
       expect(commands(rancher)).toContain(`${rancher.kubectl} delete node node-a`);
       expect(commands(rancher).join()).not.toContain('member add');
@@ -466,12 +466,22 @@ describe('the plan', () => {
   });
 
   test('for RKE2 and k3s moves the data to the same name each time, so that a repetition spares the rejoined member', () => {
-    const [stopAndMove] = rancherReplacement(RKE2, 'node-a-1a2b3c4d');
+    const [stopAndMove] = rancherReplacement(RKE2, { name: 'node-a-1a2b3c4d', id: 1n });
     expect(lineOf(stopAndMove!.commands.at(-1)!)).toContain('suffix=.replaced-node-a-1a2b3c4d;');
   });
 
+  test.each(['--all-1a2b3c4d', 'x/../../up-1a2b3c4d', 'm3\n\n    touch marker #', `${'a'.repeat(250)}-1a2b3c4d`])(
+    'for RKE2 and k3s uses the odd name %j as no option, path or line',
+    (name) => {
+      const steps = rancherReplacement(K3S, { name, id: 0xabcn });
+      expect(lineOf(steps[0]!.commands.at(-1)!)).toContain('suffix=.replaced-abc;');
+      expect(steps[1]).toMatchObject({ commands: [`${K3S.kubectl} get nodes -o wide`], decision: true });
+      expect(JSON.stringify(steps)).not.toMatch(/(?<!\\)\\n|remove --all/u);
+    },
+  );
+
   test('for a cluster that Rancher manages is done in Rancher', () => {
-    const steps = rancherReplacement(RKE2, 'node-a-1a2b3c4d', { managedBy: '/marker', splitRoles: false });
+    const steps = rancherReplacement(RKE2, { name: 'node-a-1a2b3c4d', id: 1n }, { managedBy: '/marker', splitRoles: false });
     expect(steps[0]).toMatchObject({ title: expect.stringContaining('delete the machine node-a in Rancher'), decision: true });
     expect(steps.flatMap((step) => step.commands)).toEqual(['etcd-warden member list']);
   });

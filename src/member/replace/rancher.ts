@@ -2,20 +2,39 @@ import type { Rancher } from '../../platform/rancher.ts';
 import { setAsideCommand } from '../../platform/data-commands.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
-import { command, quote } from '../../util/quote.ts';
+import { hex } from '../../etcd/ids.ts';
+import { memberArgument, nameText } from '../../util/names.ts';
+import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
+
+/** Matches the names that RKE2 and k3s choose. They are safe as arguments and in file names. */
+const ORDINARY_NAME = /^\w[\w.-]{0,199}$/u;
+
+export interface ReplacedMember {
+  /** The node name, followed by eight hex digits. */
+  readonly name: string;
+  /** Undefined if the member is no longer listed. */
+  readonly id: bigint | undefined;
+}
 
 /**
  * RKE2 and k3s add and remove etcd members themselves, and a manually added member would lack their certificates and
  * settings. Their procedure is to delete the node, which removes its member, and to let the emptied server rejoin.
- * @param member the node name, followed by eight hex digits
  * @param host undefined if the files of the server were not read
  */
-export function rancherReplacement({ name, product, server, config, port, kubectl }: Rancher, member: string, host?: RancherNode): Step[] {
+export function rancherReplacement(
+  { name, product, server, config, port, kubectl }: Rancher,
+  replaced: ReplacedMember,
+  host?: RancherNode,
+): Step[] {
   const { stop, start } = PLATFORM_TABLE[name];
-  const node = member.replace(/-[0-9a-f]{8}$/, '');
-  const nodeLocation = `the node ${node}`;
-  const inRancher = `delete the machine ${node} in Rancher (Cluster Management, Machines), and add a new one with the same roles`;
+  const id = replaced.id === undefined ? undefined : hex(replaced.id);
+  const member = nameText(replaced.name) || (id ?? '');
+  // Any other name does not tell the node.
+  const node = ORDINARY_NAME.test(member) ? member.replace(/-[0-9a-f]{8}$/, '') : undefined;
+  const nodeText = node ?? `of member ${member}`;
+  const nodeLocation = `the node ${nodeText}`;
+  const inRancher = `delete the machine ${nodeText} in Rancher (Cluster Management, Machines), and add a new one with the same roles`;
   if (host?.managedBy !== undefined)
     return [
       {
@@ -30,7 +49,7 @@ export function rancherReplacement({ name, product, server, config, port, kubect
 
   // The suffix names the old member, so a repeated command leaves the data of its successor alone.
   const dataDir = `${server}/db/etcd`;
-  const moveAside = setAsideCommand(dataDir, [dataDir], quote(`.replaced-${member}`));
+  const moveAside = setAsideCommand(dataDir, [dataDir], `.replaced-${node === undefined ? (id ?? 'member') : member}`);
   return [
     {
       title: 'stop the server and move its database aside',
@@ -42,8 +61,7 @@ export function rancherReplacement({ name, product, server, config, port, kubect
     {
       title: 'delete the node, which also removes the member',
       where: 'another server that runs an API server',
-      commands: [`${kubectl} ${command('delete', 'node', node)}`],
-      notes: ['never use `kubectl delete --force`, which leaves the member in the member list'],
+      ...nodeDeletionOf(kubectl, node),
     },
     {
       title: 'let the server rejoin',
@@ -53,7 +71,20 @@ export function rancherReplacement({ name, product, server, config, port, kubect
         `before the start, ${config} must contain \`server: https://OTHER-SERVER:${port}\` and the token, but not cluster-init, which would start a new cluster`,
       ],
     },
-    { title: `wait until a new ${node}-... is a voter`, commands: ['etcd-warden member list'] },
-    { title: `only if ${member} is still in this list: remove it`, commands: [command('etcd-warden', 'member', 'remove', member)] },
+    {
+      title: `wait until ${node === undefined ? 'the new member' : `a new ${node}-...`} is a voter`,
+      commands: ['etcd-warden member list'],
+    },
+    {
+      title: `only if ${member} is still in this list: remove it`,
+      commands: [command('etcd-warden', 'member', 'remove', memberArgument(replaced.name, id))],
+    },
   ];
+}
+
+function nodeDeletionOf(kubectl: string, node: string | undefined): Pick<Step, 'commands' | 'notes' | 'decision'> {
+  const neverForce = 'never use `kubectl delete --force`, which leaves the member in the member list';
+  if (node !== undefined) return { commands: [`${kubectl} ${command('delete', 'node', node)}`], notes: [neverForce] };
+  const byAddress = `the member is not named after a node: find the node by the address of the member, then run \`${kubectl} delete node NODE\``;
+  return { commands: [`${kubectl} get nodes -o wide`], notes: [byAddress, neverForce], decision: true };
 }

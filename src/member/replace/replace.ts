@@ -161,7 +161,11 @@ export async function openReplace(
     const managedBy = rancher && {
       platform,
       reason,
-      procedure: rancherReplacement(rancher, nameOf(first), await readRancherNode(rancher, options.root)),
+      procedure: rancherReplacement(
+        rancher,
+        { name: nameOf(first), id: subjectOf(first).old?.id },
+        await readRancherNode(rancher, options.root),
+      ),
     };
     const namespace = pod && (await readOwnNamespace());
     const podFacts = { pod, namespace, isManaged: manager !== undefined, hasPlatform: request.platform !== undefined };

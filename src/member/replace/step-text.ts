@@ -78,10 +78,9 @@ function textOf(
           : ['move the old data aside; nothing is deleted', moveDirectoryCommand(dataDir)];
     case 'add': {
       const { as, why } = joinRoleOf(state, subject);
-      return [
-        `add ${name} again as a ${as}, with its old addresses: ${why}`,
-        etcdctl(access, 'member', 'add', name, ...(as === 'learner' ? ['--learner'] : []), `--peer-urls=${peerUrls.join(',')}`),
-      ];
+      const flags = [...(as === 'learner' ? ['--learner'] : []), `--peer-urls=${peerUrls.join(',')}`];
+      const args = name.startsWith('-') ? [...flags, '--', name] : [name, ...flags];
+      return [`add ${name} again as a ${as}, with its old addresses: ${why}`, etcdctl(access, 'member', 'add', ...args)];
     }
     case 'start':
       return manager === undefined

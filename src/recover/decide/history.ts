@@ -1,4 +1,5 @@
 /** Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that. */
+import { memberArgument } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { isRunning, locationOf, ownClusterOf } from './members.ts';
 import { Refusal } from './refusal.ts';
@@ -84,5 +85,5 @@ function keepOwnData(found: string, host: NamedHost): Refusal {
 
 /** Says how the operator gives up the data of this member. */
 export function toReplace({ name, isPod }: NamedHost): string {
-  return isPod === true ? `add ${command('--lost', name)}` : `use \`${command('etcd-warden', 'member', 'replace', name)}\``;
+  return isPod === true ? `add ${command('--lost', name)}` : `use \`${command('etcd-warden', 'member', 'replace', memberArgument(name))}\``;
 }

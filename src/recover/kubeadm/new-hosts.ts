@@ -1,6 +1,6 @@
 /** The steps that add a new control-plane host to a recovered kubeadm cluster. */
 import type { Step } from '../../step.ts';
-import { command } from '../../util/quote.ts';
+import { command, operands } from '../../util/quote.ts';
 import { ADMIN_KUBECONFIG } from './client.ts';
 
 export interface NewHostOptions {
@@ -20,7 +20,9 @@ export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): St
     title: 'delete the Node object of each host that will not return',
     why: 'kubeadm join refuses the name of a node that is still listed as ready, and the StatefulSet pods of a lost node move only once it is deleted.',
     where: here,
-    commands: lost.map((name) => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, 'delete', 'node', '--ignore-not-found', name)),
+    commands: lost.map((name) =>
+      command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, 'delete', 'node', '--ignore-not-found', ...operands(name)),
+    ),
     decision: true,
   };
   const removals = lost.length === 0 ? [] : [removal];

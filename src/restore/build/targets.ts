@@ -117,7 +117,9 @@ export function resolveMembers(options: MemberOptions): ResolvedMembers {
         .join(','),
   );
   const all = [...initialCluster.keys()];
-  const names = given.includes('all') || (given.length === 0 && all.length === 1) ? all : given;
+  // A member can be called `all` too.
+  const isEveryMember = given.includes('all') && !initialCluster.has('all');
+  const names = isEveryMember || (given.length === 0 && all.length === 1) ? all : given;
   const unknown = names.find((name) => !initialCluster.has(name));
   if (unknown !== undefined)
     throw usageError(
