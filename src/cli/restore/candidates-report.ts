@@ -121,7 +121,7 @@ export function planOnOtherHost(
           'if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:',
           pipe(
             ssh(hostName, command('tar', '-C', dataDir, '-cf', '-', '.')),
-            inStagingDir(stagingDir, and(`mkdir -p ${copy}`, `tar -C ${copy} -xf -`)),
+            inStagingDir(stagingDir, and(command('mkdir', '-p', copy), command('tar', '-C', copy, '-xf', '-'))),
           ),
         ),
         `such a copy contains every secret in the cluster: remove ${stagingDir} after the restore`,
