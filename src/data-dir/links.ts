@@ -8,7 +8,13 @@ import { findMemberDirectory } from './member-directory.ts';
  * Checks the directories and each file of the database and the WAL, before root reads or moves them.
  * @throws WardenError `refused`
  */
-export async function refuseUntrustedDataLinks({ dataDir, walDir }: { readonly dataDir: string; readonly walDir: string | undefined }): Promise<void> {
+export async function refuseUntrustedDataLinks({
+  dataDir,
+  walDir,
+}: {
+  readonly dataDir: string;
+  readonly walDir: string | undefined;
+}): Promise<void> {
   if (!isRoot()) return;
   const member = findMemberDirectory(dataDir);
   for (const directory of [join(member, 'snap'), walDir ?? join(member, 'wal')]) {

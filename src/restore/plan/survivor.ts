@@ -108,7 +108,10 @@ function binarySteps({ noEtcd, stagingDir }: PlannedSurvivor): PlanStep[] {
       commands: [
         described(
           'Copy the binary to a directory that only you can change, and test it.',
-          inStagingDir(directory, and(command('cp', running ?? './etcd', binary), command('chmod', '0700', binary), command(binary, '--version'))),
+          inStagingDir(
+            directory,
+            and(command('cp', running ?? './etcd', binary), command('chmod', '0700', binary), command(binary, '--version')),
+          ),
         ),
       ],
       answer: '"etcd Version: ..."; do not continue without it',
