@@ -161,7 +161,7 @@ describe('a partition isolates this host', () => {
     const heal = await partition([a], [b, c]);
     const writer = await victim.startWriter(b);
     await writer.waitFor(5);
-    await untilSucceeds(b, 'etcd-warden changes /writes/ | grep -q /writes/');
+    await untilSucceeds(b, 'etcd-warden changes /writes/ | grep /writes/ >/dev/null');
     expect(await recover(a, [], { code: 14 })).toContain('this host may be the one that is cut off');
     const output = await recover(a, ['--lost', 'p2,p3', ...from()], { ...bucket, code: 14, transcript: 'systemd-partition' });
     expect(output).toContain('is still running');
@@ -172,7 +172,7 @@ describe('a partition isolates this host', () => {
   test('once the others are off, it uses the change log, which is newer than its own data', async () => {
     await partition([a], [b, c]);
     await put(b, 'only in the change log');
-    await untilSucceeds(b, 'etcd-warden changes key | grep -q key');
+    await untilSucceeds(b, 'etcd-warden changes key | grep key >/dev/null');
     await Promise.all([b.powerOff(), c.powerOff()]);
     expect(await recover(a, ['--lost', 'p2,p3', ...from()], bucket)).toContain('plus the change log');
     expect(await victim.read(a, 'key')).toBe('only in the change log');

@@ -121,7 +121,7 @@ test('the daemon stores the current host files wherever they lie, and reports on
   expect(status).toContain('systemctl restart etcd-warden');
   expect(status).not.toMatch(/^protected/m);
   await host.sh('systemctl restart etcd-warden');
-  await untilSucceeds(host, 'etcd-warden status | grep -q ^protected');
+  await untilSucceeds(host, 'etcd-warden status | grep ^protected');
 });
 
 test('a symbolic link directly in a home directory is stored with the content of its target, and named as possibly stale', async () => {
