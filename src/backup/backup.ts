@@ -42,20 +42,20 @@ export async function backUpEachCluster(
   request: BackupRequest,
   stores: readonly Store[],
   context: JobContext,
-  afterListing?: BackupHooks['afterListing'],
+  hooks: Omit<BackupHooks, 'onRelatives'> = { afterListing: undefined },
 ): Promise<TakenBackups> {
   const cluster = clusterOf(context.config, request.cluster);
   let relatives: Relatives = { endpoints: [], isSuperseded: false };
   const onRelatives = (found: Relatives): void => {
     relatives = found;
   };
-  const first = await takeBackup(request, stores, context, { afterListing, onRelatives }).catch(asError);
+  const first = await takeBackup(request, stores, context, { ...hooks, onRelatives }).catch(asError);
 
   const others: (TakenBackup | Error)[] = [];
   for (const endpoints of relatives.endpoints) {
     context.signal.throwIfAborted();
     const narrowed = withEndpoints(context, cluster, endpoints);
-    const outcome = await takeBackup(request, stores, narrowed, { afterListing }).catch(asError);
+    const outcome = await takeBackup(request, stores, narrowed, hooks).catch(asError);
     others.push(outcome);
   }
 

@@ -9,7 +9,7 @@ import type { Store } from '../store/types.ts';
 import { backUpEachCluster, type BackupResult } from './backup.ts';
 import { pruneCluster, type PruneResult } from './cleanup/prune.ts';
 import { sweepListed } from './cleanup/sweep.ts';
-import type { BackupRequest } from './take/backup-run.ts';
+import type { BackupHooks, BackupRequest } from './take/backup-run.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
 import { recordAttempt } from './failed-attempts.ts';
 import { checkForOtherNames } from './second-name.ts';
@@ -49,7 +49,7 @@ async function recordIfScheduled({ cluster }: BackupRequest, error: Error | unde
 export async function backUpTo(
   stores: readonly Store[],
   request: BackupRequest,
-  { prune }: { readonly prune: boolean },
+  { prune, afterLock }: { readonly prune: boolean } & Pick<BackupHooks, 'afterLock'>,
   context: JobContext,
 ): Promise<BackupAndPruning> {
   const { config, signal } = context;
@@ -60,7 +60,8 @@ export async function backUpTo(
     isFirstBackup = listed.backups.length === 0;
     await sweepListed(stores, listed, { ...context, signal: limited });
   };
-  const { result: taken, catalog, backups } = await backUpEachCluster({ ...request, freeUpSpace: prune }, stores, context, sweep);
+  const hooks = { afterLock, afterListing: sweep };
+  const { result: taken, catalog, backups } = await backUpEachCluster({ ...request, freeUpSpace: prune }, stores, context, hooks);
   const maxAgeMs = maxAgeFor(backup, backups);
   const warnings = [
     ...taken.warnings,

@@ -53,7 +53,7 @@ export function reuseConcurrentBackup(
 ): BackupResult | undefined {
   const { request, cluster, lock, context } = run;
   if (lock.waitedFor === undefined || assignment.parent === undefined) return undefined;
-  if (request.acceptLessProtection === true) return undefined;
+  if (request.acceptLessProtection === true || request.needsOwnSnapshot === true) return undefined;
   if (!canReuseBackup(assignment, initialView, cluster, request.label)) return undefined;
   return resultOfConcurrentBackup(assignment.parent, targetStoresOf(cluster), lock.waitedFor, context.now().getTime());
 }

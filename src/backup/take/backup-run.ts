@@ -37,6 +37,8 @@ export interface BackupRequest extends HistoryRequest {
   readonly manual?: boolean | undefined;
   /** The backup is meant to lack the encryption, signature or host files that earlier ones had. */
   readonly acceptLessProtection?: boolean | undefined;
+  /** The backup of another process does not satisfy this request, because it may be encrypted with another key. */
+  readonly needsOwnSnapshot?: boolean | undefined;
   /** `recover` takes this backup, so it may cross the kubelet's eviction thresholds. */
   readonly endsRecovery?: boolean | undefined;
 }
@@ -48,6 +50,8 @@ export interface TakenBackup {
 }
 
 export interface BackupHooks {
+  /** Runs under the lock, if etcd can grant it, and before anything is written. Its failure is that of the backup. */
+  readonly afterLock?: (() => Promise<void>) | undefined;
   /** Removes leftovers before the backup needs any space. Its failure is only a warning. */
   readonly afterListing: ((catalog: Catalog, signal: AbortSignal) => Promise<void>) | undefined;
   /** Receives the other clusters of a recovery as soon as they are known, because this backup may still fail. */

@@ -55,6 +55,7 @@ export async function takeBackup(
 async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
   try {
     const initialView = await probeAndLock(run);
+    await run.hooks.afterLock?.();
     // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
     const listed = await listStores(run, initialView);
     warnIfSuperseded(run, listed, initialView);
