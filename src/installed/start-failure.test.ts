@@ -16,6 +16,12 @@ test.each([
   expect(startFailureOf(UNIT, journal.join('\n'), false)).toBe(NAMESPACE);
 });
 
+test('the optional credentials that systemd 257 skips are not the cause', () => {
+  const skipped = `${UNIT}: Couldn't read inherited credential 'etcd-warden.api-token', skipping: No such file or directory`;
+  expect(startFailureOf(UNIT, ['Starting probe...', skipped, skipped, `${UNIT}: ${NAMESPACE}`].join('\n'), false)).toBe(NAMESPACE);
+  expect(startFailureOf(UNIT, `${skipped}\n${credentialsFailure('Permission denied')}`, true)).toContain('SELinux');
+});
+
 test('an error that keeps the unit from loading is the cause', () => {
   const error = `${DROP_IN}:90: Executable "etcd-warden" not found in path "/usr/bin"`;
   expect(startFailureOf(UNIT, error, false)).toBe(error);
