@@ -9,6 +9,7 @@ import { credentialStorePath } from '../config/load/secret.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import { IDENTITY } from './encryption.ts';
+import { checkExistingKey } from './existing-key.ts';
 import { createFile } from './files.ts';
 import { giveToService } from './handover.ts';
 import type { InitContext, InitPlan } from './plan.ts';
@@ -17,13 +18,15 @@ import { layOutStateDirectories } from './state-directories.ts';
 import { requireWorkingStores } from './stores.ts';
 import { testWithoutBackup } from './without-backup.ts';
 
+const UNSHARED_KEY = `until the first backup exists, init on another host generates another key: give it --identity-file with a copy of ${credentialStorePath(IDENTITY)}`;
+
 export interface InitResult {
   /** Undefined if only the service can write to a store. */
   readonly backup: BackupResult | undefined;
   readonly warnings: readonly string[];
 }
 
-/** @throws WardenError if a store fails its test, or no store has the first backup */
+/** @throws WardenError if a store fails its test, another host has chosen the key meanwhile, or no store has the first backup */
 export async function applyInit(plan: InitPlan, acceptCluster: boolean, initContext: InitContext): Promise<InitResult> {
   const { config, draft } = plan;
   const context = { ...initContext, config };
@@ -34,18 +37,27 @@ export async function applyInit(plan: InitPlan, acceptCluster: boolean, initCont
   const closedToRoot = needsUser ? await giveToService(plan.directories, draft.cluster, context.signal) : [];
   if (plan.laysOutState) warnings.push(...(await layOutStateDirectories(await readServiceUser())));
 
+  // Another host may have stored a backup since the plan. No backup may exist before its key is on the disk.
+  const settleKey = async (): Promise<void> => {
+    const warning = await checkExistingKey(draft, plan.identity, context);
+    if (warning !== undefined && !plan.hasWarnedOfKey) warnings.push(warning);
+    if (identity !== undefined) await createFile(identity);
+  };
+
   let backup: BackupResult | undefined;
   if (closedToRoot.length > 0) {
     warnings.push(...(await testWithoutBackup(plan, closedToRoot, context)));
     if (acceptCluster) warnings.push(`--accept-cluster needs a first backup: run \`sudo -u ${USER} etcd-warden accept-cluster\` instead`);
-    if (identity !== undefined) await createFile(identity);
+    await settleKey();
+    if (plan.identity === 'generated') warnings.push(UNSHARED_KEY);
   } else {
     backup = await withStores(config, Object.keys(config.stores), context.logger, async (stores) => {
       warnings.push(...(await requireWorkingStores(stores, context, STEPS)));
-      // No backup may exist before its key is on the disk.
-      if (identity !== undefined) await createFile(identity);
-      const request = { cluster: draft.cluster, acceptCluster, onNewGeneration: 'refuse', manual: true } as const;
-      return (await backUpTo(stores, request, { prune: false }, context)).result;
+      const request = { cluster: draft.cluster, acceptCluster, onNewGeneration: 'refuse', manual: true, needsOwnSnapshot: true } as const;
+      // After a recovery, each of several clusters gets a backup. The second must not find the first.
+      let settling: Promise<void> | undefined;
+      const afterLock = (): Promise<void> => (settling ??= settleKey());
+      return (await backUpTo(stores, request, { prune: false, afterLock }, context)).result;
     });
   }
 

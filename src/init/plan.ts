@@ -21,6 +21,7 @@ import { readDraft, type Draft } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
 import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
 import { planRecord } from './etcd-record.ts';
+import { checkExistingKey } from './existing-key.ts';
 import { exists, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment } from './network.ts';
@@ -28,7 +29,7 @@ import { isExample } from './packaged-files.ts';
 import { retentionFor } from './retention.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
-import { checkExistingStores, findUnnamedBackups } from './stores.ts';
+import { findUnnamedBackups } from './stores.ts';
 import { refuseSpecialFile } from '../store/local/special-file.ts';
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';
@@ -42,6 +43,8 @@ export interface InitPlan extends Omit<ServicePlan, 'files'> {
   readonly view: ClusterView;
   /** Undefined without encryption. */
   readonly identity: IdentitySource | undefined;
+  /** The identity cannot decrypt the newest backup, and the warnings say so. */
+  readonly hasWarnedOfKey: boolean;
   /** The configuration is last. */
   readonly files: readonly (NewFile & { readonly exists: boolean })[];
   /** The new name of the example configuration, if that is in the way. */
@@ -79,7 +82,8 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const warnings = [...first.warnings, ...access.warnings, ...(await addDiskSettings(draft, preliminary, view, etcd, identity))];
   if (given('cluster') === undefined)
     warnings.push(...(await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary })));
-  await checkExistingStores(draft.cluster, identity, { ...context, config: draft.load().config });
+  const keyWarning = await checkExistingKey(draft, identity, { ...context, config: draft.load().config });
+  if (keyWarning !== undefined) warnings.push(keyWarning);
   warnings.push(...(await addDrillBinary(draft, etcd.binary)));
   if (identity === undefined)
     warnings.push(
@@ -97,6 +101,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
     etcd,
     view,
     identity,
+    hasWarnedOfKey: keyWarning !== undefined,
     warnings: [...warnings, ...service.warnings],
   };
 }

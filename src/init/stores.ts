@@ -5,7 +5,6 @@ import { listClusters } from '../catalog/clusters.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { UNNAMED_CLUSTER } from '../config/load/load.ts';
-import { credentialStorePath } from '../config/load/secret.ts';
 import type { LocalStoreConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { isRoot } from '../util/links.ts';
@@ -16,9 +15,7 @@ import { DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
 import { type STEPS, testStores } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
-import { clusterText } from '../util/names.ts';
 import { command } from '../util/quote.ts';
-import { IDENTITY, type IdentitySource } from './encryption.ts';
 import { deniedError, isClosedToRoot } from './handover.ts';
 import { ADD_USER, asServiceUser, readServiceUser, USER } from './service-user.ts';
 
@@ -50,7 +47,7 @@ export function withoutState(context: JobContext): JobContext {
  * `find`, as the service's user.
  * @returns the first result that is not undefined
  */
-async function findInExistingStores<Result>(
+export async function findInExistingStores<Result>(
   given: JobContext,
   find: (stores: readonly Store[], context: JobContext) => Promise<Result | undefined>,
 ): Promise<Result | undefined> {
@@ -113,17 +110,4 @@ function isCatalogOf(view: ClusterView, catalog: Catalog): boolean {
   if (clusterId !== DEFAULT_CLUSTER_ID) return true;
   // Unrelated hosts share this ID, so the name of the member must match too.
   return catalog.backups.some(({ manifest }) => view.members.some(({ name }) => name === manifest.member?.name));
-}
-
-/** @throws WardenError `refused` if this host would add backups with a new key, or none, to encrypted ones */
-export async function checkExistingStores(cluster: string, identity: IdentitySource | undefined, given: JobContext): Promise<void> {
-  const encrypted = await findInExistingStores(given, async (stores, context) => {
-    if (identity === 'kept' || identity === 'elsewhere') return undefined;
-    return (await loadCatalog(stores, cluster, context)).backups.find(({ manifest }) => manifest.stored.encryption === 'age');
-  });
-  if (encrypted === undefined) return;
-  throw refused(
-    `the store has encrypted backups of ${clusterText(cluster)}, such as ${encrypted.id}, and new ones need the same key`,
-    `add --identity-file with ${credentialStorePath(IDENTITY)} of the host that took them. For another cluster, add --cluster NAME`,
-  );
 }
