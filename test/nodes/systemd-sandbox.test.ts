@@ -35,9 +35,13 @@ async function addApiServer(host: SystemdHost, path: string): Promise<string[]> 
   return flags;
 }
 
+function readPage(page: string): string {
+  return readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8');
+}
+
 /** Returns the indented blocks of a section of the manual. */
 function blocksOf(page: string, heading: string): string[] {
-  const [, rest = ''] = readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8').split(`${heading}\n`);
+  const [, rest = ''] = readPage(page).split(`${heading}\n`);
   const [section = ''] = rest.split('\n#');
   return section.match(/(?:^ {4}.*\n)+/gm) ?? [];
 }
@@ -178,6 +182,30 @@ test('doctor warns of an added directory that the service cannot write, and the 
   await untilSucceeds(host, "journalctl -u etcd-warden-once | grep -E 'Finished|Failed'");
   expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*offsite.*Finished/s);
   expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
+});
+
+test("with the steps of the manual, both timers write their metrics, and leave the collector's directory to its owner", async () => {
+  const host = await addHost('metrics');
+  const collector = '/var/lib/node_exporter/textfile';
+  // The state directory starts out with a dynamic user.
+  await host.sh(`etcd-warden init --yes; install -d -o daemon -g daemon -m 775 ${collector}`);
+  await runUnit(host, 'etcd-warden-once');
+
+  const [prepare = '', check = ''] = blocksOf('messages.md', '## Metrics without a daemon');
+  const [dropIn = ''] = /^\[Service\]\n[^`]*--metrics-file[^`]*/m.exec(readPage('messages.md')) ?? [];
+  await host.sh(`umask 077\n${prepare}${prepare}`);
+  const commands = { 'etcd-warden-once': 'run --once', 'etcd-warden-backup': 'backup --prune' };
+  for (const [unit, command] of Object.entries(commands)) {
+    await host.write(`/etc/systemd/system/${unit}.service.d/override.conf`, dropIn.replace('run --once', command));
+    await host.sh(`rm -f ${collector}/etcd-warden/*; systemctl daemon-reload`);
+    expect(await host.sh(check.replace('etcd-warden-once', unit))).toMatch(/^etcd_warden_run_exit_code\S* 0$/m);
+    const collected = await host.sh(`setpriv --reuid=65534 --regid=65534 --clear-groups cat ${collector}/*.prom`);
+    expect(collected).toContain('etcd_warden_backup_last_success');
+  }
+  expect(await host.sh(`stat -c '%U:%G %a' ${collector}`)).toBe('daemon:daemon 775\n');
+
+  await host.sh(`rm -r ${collector}`);
+  expect(await runUnit(host)).toMatch(/cannot write the metrics.*Finished/s);
 });
 
 test('a dynamic user that has neither a home directory nor an entry in the user database reaches a bucket', async () => {
