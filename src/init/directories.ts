@@ -2,8 +2,12 @@
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { refused, WardenError } from '../errors.ts';
+import { readMountFacts } from '../platform/start/storage.ts';
+import { registerDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { command } from '../util/quote.ts';
 import { isDenied } from '../util/permission.ts';
+import { exists } from './files.ts';
 import { isClosedToRoot } from './handover.ts';
 import { findForeignEntry } from './own-store.ts';
 import { ADD_USER, readServiceUser, USER } from './service-user.ts';
@@ -25,6 +29,28 @@ export async function readUsedPath(given: string, writable: boolean): Promise<Us
 /** Resolves the symbolic links in a path whose last parts may not exist yet. */
 export async function resolveLinks(path: string): Promise<string> {
   return realpath(path).catch(async () => (path === '/' ? path : join(await resolveLinks(dirname(path)), basename(path))));
+}
+
+/**
+ * The other steps of `init` examine a store without a timeout. A share can list a directory from its cache, but not its
+ * free space.
+ * @throws WardenError `disk-failed` if the disk hangs
+ */
+export async function requireResponsiveDisk(store: string, signal: AbortSignal): Promise<void> {
+  registerDisk(store);
+  await withDiskTimeout(store, () => isClosedToRoot(store), { signal });
+  await withDiskTimeout(store, () => readNearestFreeBytes(store), { signal });
+}
+
+/** @throws WardenError `refused` if `init` would write below an empty mount point */
+export async function requireMounted(path: string, signal: AbortSignal): Promise<void> {
+  const { unmounted } = await readMountFacts([await resolveLinks(path)], await exists(path), signal);
+  const [first] = unmounted;
+  if (first === undefined) return;
+  throw refused(
+    `${path} belongs on ${first.path}, which ${first.source} names, but that is not mounted`,
+    `run \`${command('systemctl', 'start', first.path)}\`, then init again`,
+  );
 }
 
 /** @throws WardenError `refused` if the directory has files that init does not take over: all but the backups of root */

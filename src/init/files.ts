@@ -3,6 +3,7 @@ import { lstat, readFile, readlink, symlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
+import { command } from '../util/quote.ts';
 import { succeeds } from '../util/waiting.ts';
 
 export type NewFile =
@@ -23,6 +24,11 @@ export async function readState(file: NewFile): Promise<'missing' | 'same' | 'di
 /** The comments at the top of a file differ between releases. A secret has no comments. */
 function essenceOf(text: string, file: NewFile): string {
   return ('secret' in file ? text : text.replace(/^(?:#.*\n)+/, '')).trim();
+}
+
+/** Returns the command that makes room for new files, and keeps the old ones. */
+export function moveAsideCommandOf(paths: readonly string[]): string {
+  return paths.map((path) => command('mv', '--backup=numbered', path, `${path}.old`)).join(' && ');
 }
 
 export function exists(path: string): Promise<boolean> {

@@ -14,15 +14,14 @@ import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { drillBytesOf } from '../data-dir/drill-directory.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { borrowNetworkVariables } from '../util/net/environment.ts';
-import { command } from '../util/quote.ts';
 import { describeCompaction } from './compaction.ts';
-import { resolveLinks } from './directories.ts';
+import { requireResponsiveDisk, resolveLinks } from './directories.ts';
 import { readDraft, type Draft } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
 import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
 import { planRecord } from './etcd-record.ts';
 import { checkExistingKey } from './existing-key.ts';
-import { exists, readState, type NewFile } from './files.ts';
+import { exists, moveAsideCommandOf, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment } from './network.ts';
 import { isExample } from './packaged-files.ts';
@@ -68,6 +67,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const store = (given('to') ?? given('from')) === undefined ? { to: (await ask?.(question, DEFAULT_STORE)) ?? DEFAULT_STORE } : {};
   const flags = { ...request.flags, ...etcd.flags, ...store, cluster: given('cluster') ?? 'main' };
   const { draft, given: first } = readDraft(path, flags, env);
+  for (const each of Object.values(first.config.stores)) if (each.type === 'local') await requireResponsiveDisk(each.path, signal);
   const saved = await readSavedEnvironment();
   borrowNetworkVariables(saved?.outside ?? {}, env);
   const storeAccess = await addStoreAccess(draft, Object.values(first.config.stores), env);
@@ -211,7 +211,7 @@ async function readExisting(others: readonly NewFile[], configuration: NewFile):
   if (different.length > 0)
     throw refused(
       `init overwrites nothing, and these files have other content: ${different.join(', ')}`,
-      `edit them, or move them aside and run init again: \`${different.map((path) => command('mv', '--backup=numbered', path, `${path}.old`)).join(' && ')}\``,
+      `edit them, or move them aside and run init again: \`${moveAsideCommandOf(different)}\``,
     );
   return {
     files: files.map((file, index) => ({ ...file, exists: states[index] === 'same' })),

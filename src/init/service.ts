@@ -11,8 +11,9 @@ import { runHostCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { addApiServerKeys, keysUnitsOf } from './api-server-keys.ts';
-import { isStateDirectory, readUsedPath, requireUsableDirectory } from './directories.ts';
+import { isStateDirectory, readUsedPath, requireMounted, requireUsableDirectory, resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
+import { planDropIns } from './drop-ins.ts';
 import { findExposedHomes } from './exposed-homes.ts';
 import type { NewFile } from './files.ts';
 import { listHostFileMounts, listHostFiles } from './host-files.ts';
@@ -23,7 +24,7 @@ import { renewalUnitsOf } from './renewal-units.ts';
 import { readServiceUser } from './service-user.ts';
 import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
-import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, environmentFileOf, type ServiceNeeds, type UsedPath } from './units.ts';
+import { CERTIFICATES_UNIT, certificateUnitsOf, environmentFileOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
 const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
 const UNITS = [DAEMON_UNIT, ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
@@ -65,6 +66,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const createsUser = needsUser && (await readServiceUser()) === undefined;
   if (createsUser && systemd.isServiceRunning) throw dynamicUserError(directories);
   for (const path of directories) await requireUsableDirectory(path);
+  if (systemd.isInstalled) for (const path of directories) await requireMounted(path, signal);
 
   const credentials = credentialsOf(draft, loaded);
   const hasSecrets = credentials.size > 0 || cluster.kubernetes.encryptionConfig !== undefined;
@@ -91,9 +93,18 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
 
   const keysFile = systemd.supportsCredentials ? await addApiServerKeys(draft, cluster, readsAllFiles, signal) : undefined;
   const missingUnits = await readMissingUnits(UNITS);
-  const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...generatedUnitsOf(draft, systemd, needs, keysFile)];
+  const hasSeveralStores = Object.keys(config.stores).length > 1;
+  const dropIns = await planDropIns({
+    needs,
+    daemonWants: watchesCertificates(draft, systemd) ? `${CERTIFICATES_UNIT}.path` : undefined,
+    optionalStores: hasSeveralStores ? await Promise.all(storeDirectoriesOf(config).map(resolveLinks)) : [],
+    stateDir: await resolveLinks(config.stateDir),
+  });
+  const watchUnits = watchUnitsOf(draft, systemd, needs, keysFile);
+  const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...watchUnits, ...dropIns.files];
   const warnings = [
     ...storeWarningsOf(config),
+    ...dropIns.warnings,
     ...credentialWarningsOf(systemd, readsSecretsDirectly),
     ...hostFiles.warnings,
     ...missingUnits.warnings,
@@ -194,15 +205,18 @@ function secretFilesOf(draft: Draft, { environment }: StoreAccess, { environment
   return files;
 }
 
-/** Returns the units that watch the certificates and the API server's keys, and a drop-in for each service. */
-function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, keysFile: string | undefined): NewFile[] {
+function watchesCertificates(draft: Draft, systemd: Systemd): boolean {
+  return systemd.supportsCredentials && draft.files.size > 0;
+}
+
+/** Returns the units that watch the certificates and the API server's keys. */
+function watchUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, keysFile: string | undefined): NewFile[] {
   const contents = new Map<string, string>();
-  const watchesCertificates = systemd.supportsCredentials && draft.files.size > 0;
-  if (watchesCertificates) {
+  if (watchesCertificates(draft, systemd)) {
     const units = certificateUnitsOf([...draft.files.values()]);
     for (const [type, content] of Object.entries(units)) contents.set(`${CERTIFICATES_UNIT}.${type}`, content);
   }
-  const renewable = new Map(watchesCertificates ? draft.files : []);
+  const renewable = new Map(watchesCertificates(draft, systemd) ? draft.files : []);
   if (keysFile !== undefined) {
     renewable.set(keysCredentialOf(keysFile), keysFile);
     const services = UNITS.filter((name) => name.endsWith('.service'));
@@ -211,9 +225,6 @@ function generatedUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, k
   if (renewable.size > 0) {
     for (const [name, content] of Object.entries(renewalUnitsOf(renewable, needs.optionalCredentials))) contents.set(name, content);
   }
-  const wants = watchesCertificates ? `${CERTIFICATES_UNIT}.path` : undefined;
-  contents.set(`${DAEMON_UNIT}.d/init.conf`, dropInOf(needs, wants));
-  for (const timer of TIMERS) contents.set(`${timer}.service.d/init.conf`, dropInOf(needs));
   return Array.from(contents, ([name, content]) => ({ path: join(UNIT_DIRECTORY, name), content }));
 }
 

@@ -12,6 +12,8 @@ export interface UsedPath {
   readonly writable: boolean;
   /** The topmost parent directory that the service user cannot enter. */
   readonly closedParent: string | undefined;
+  /** The service starts without this writable path, and without its mount. */
+  readonly isOptional?: boolean;
 }
 
 export interface ServiceNeeds {
@@ -29,6 +31,10 @@ export interface ServiceNeeds {
   /** The service must read files that only root can read. */
   readonly readsAllFiles: boolean;
   readonly lacksUserNamespaces?: boolean;
+  /** A unit that runs before each start. The service also starts if it fails. */
+  readonly startsAfter?: string | undefined;
+  /** Since systemd 257, the empty /root of `ProtectHome=tmpfs` has mode 0700, which hides the paths that are bound into it. */
+  readonly opensRootHome?: boolean;
 }
 
 export function dropInOf(needs: ServiceNeeds, wants?: string): string {
@@ -36,7 +42,8 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
   const failsWithoutCredential = systemd === 247 || systemd === 248;
   const unit = [
     ...(wants === undefined ? [] : [`Wants=${wants}`]),
-    ...paths.filter(({ writable }) => writable).map(({ path }) => `RequiresMountsFor=${word(path)}`),
+    ...(needs.startsAfter === undefined ? [] : [`Wants=${needs.startsAfter}`, `After=${needs.startsAfter}`]),
+    ...paths.filter(({ writable, isOptional }) => writable && isOptional !== true).map(({ path }) => `RequiresMountsFor=${word(path)}`),
   ];
   return fileOf([
     ...(unit.length === 0 ? [] : ['[Unit]', ...unit, '']),
@@ -48,6 +55,7 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
     ...[...credentials].map(([name, path]) => `LoadCredential=${name}:${escaped(path)}`),
     ...(needs.optionalCredentials ?? []).map((name) => `SetCredential=${name}:${MISSING_FILE}`),
     ...new Set(paths.flatMap(accessTo)),
+    ...(needs.opensRootHome === true ? ['TemporaryFileSystem=/root:ro'] : []),
     ...(lacksUserNamespaces && !readsAllFiles ? ['# This host has user.max_user_namespaces=0.', 'PrivateUsers=no'] : []),
     ...(readsAllFiles
       ? [
@@ -61,12 +69,13 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
 }
 
 /** A directory that is closed to the service is replaced with an empty one, which shows only the path. */
-function accessTo({ path, writable, closedParent }: UsedPath): string[] {
-  const bind = writable ? `BindPaths=${word(path)}` : readOnlyBindOf(path);
+function accessTo({ path, writable, closedParent, isOptional }: UsedPath): string[] {
+  const value = word(isOptional === true ? `-${path}` : path);
+  const bind = writable ? `BindPaths=${value}` : readOnlyBindOf(path);
   if (isTemporary(path)) return [bind];
   if (isInHome(path)) return ['ProtectHome=tmpfs', bind];
   if (closedParent !== undefined) return [`TemporaryFileSystem=${word(closedParent)}:ro`, bind];
-  return writable ? [`ReadWritePaths=${word(path)}`] : [];
+  return writable ? [`ReadWritePaths=${value}`] : [];
 }
 
 /** With a leading hyphen, a missing file does not keep the service from starting. */

@@ -25,6 +25,11 @@ test('the probe starts no other unit, runs no hook, and takes no file of the ser
   expect(probeWith(`${ofUnit}${ofService}`)).not.toContain('harm');
 });
 
+test('the probe waits for mounts as the service does', () => {
+  const dependencies = 'Wants=etcd-warden-mounts.service\nAfter=etcd-warden-mounts.service\nWants=a.mount b.mount\nAfter=a.mount\n';
+  expect(probeWith(`[Unit]\n${dependencies}Conflicts=c.mount\nWants=d.mount harm.service\n`)).toContain(`[Unit]\n${dependencies}[Service]`);
+});
+
 test('the probe reads the files that are named after the service, but its own copies of the credentials', () => {
   const text = probeWith('[Service]\nEnvironmentFile=/etc/default/%p\nEnvironment=A=/run/credentials/%n/ca B=100%%n');
   expect(text).toContain('EnvironmentFile=/etc/default/etcd-warden\nEnvironment=A=/run/credentials/probe.service/ca B=100%%n\n');

@@ -2,6 +2,7 @@
 import { basename } from 'node:path';
 import { flagOptions } from '../config/options/flags.ts';
 import { DISKS_UNIT } from '../init/disk-units.ts';
+import { MOUNTS_UNIT } from '../init/store-mounts.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { directivesOf } from '../platform/instances/unit-syntax.ts';
 import { PROBE_VARIABLE, type ProbeScope } from './probe-protocol.ts';
@@ -9,8 +10,6 @@ import type { InstalledUnit } from './units.ts';
 
 export const PROBE_TIMEOUT_MS = 90_000;
 
-/** Other dependencies would start or stop units, and `OnFailure=` would notify. The unit that links etcd's disks also stays. */
-const KEPT_OF_UNIT = /^(RequiresMountsFor|JoinsNamespaceOf)$/;
 /** These run commands, supervise the process, or claim something that the running service has. */
 const DROPPED_OF_SERVICE =
   /^(Exec(Condition|Start|Reload|Stop)\w*|Type|ExitType|Restart\w*|RemainAfterExit|Watchdog\w+|Timeout\w+|RuntimeMaxSec|PIDFile|BusName|Sockets|\w+Action|Standard\w+)$/;
@@ -54,7 +53,7 @@ export function probeUnitOf(service: Pick<InstalledUnit, 'name' | 'texts'>, { na
     directives.filter((each) => each.section === section && isKept(each.name, each.value)).map((each) => `${each.name}=${each.value}`);
   const text = [
     '[Unit]',
-    ...linesOf('Unit', (directive, value) => KEPT_OF_UNIT.test(directive) || value === DISKS_UNIT),
+    ...linesOf('Unit', isKeptOfUnit),
     '[Service]',
     ...linesOf('Service', (directive) => !DROPPED_OF_SERVICE.test(directive)),
     'Type=oneshot',
@@ -70,6 +69,13 @@ export function probeUnitOf(service: Pick<InstalledUnit, 'name' | 'texts'>, { na
     '',
   ].join('\n');
   return withUnitName(text, service.name).replaceAll(credentialsDirectoryOf(service.name), credentialsDirectoryOf(name));
+}
+
+/** Only mounts, and the units that prepare them, stay. Other dependencies would start or stop units, and `OnFailure=` would notify. */
+function isKeptOfUnit(directive: string, value: string): boolean {
+  if (/^((Requires|Wants)MountsFor|JoinsNamespaceOf)$/.test(directive)) return true;
+  const preparesMount = (unit: string): boolean => unit === DISKS_UNIT || unit === MOUNTS_UNIT || /\.(auto)?mount$/.test(unit);
+  return (directive === 'Wants' || directive === 'After') && value.split(/\s+/).every(preparesMount);
 }
 
 /** Resolves the specifiers that would otherwise stand for the name of the probe. */

@@ -11,6 +11,8 @@ export const FIRST_RELEASE = 'eb648394';
 export const RELEASE_1_6 = '7df86024';
 /** Its chart has no readiness probe, and its values lack `podDisruptionBudget`, `commonLabels` and others. */
 export const RELEASE_1_8 = '9f2aa246';
+/** Its `init` tied the services to the mount of each store. */
+export const RELEASE_1_9 = '34fc6d1b';
 /** 1.8.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
 export const LAST_RELEASE = '9f2aa246';
 

@@ -71,7 +71,7 @@ export async function readDirectoryFacts(
 }
 
 /** @param hasData the directory is in use as it is, so a mount that nothing starts at boot is no concern */
-async function readMountFacts(
+export async function readMountFacts(
   paths: readonly string[],
   hasData: boolean,
   signal: AbortSignal,

@@ -1,0 +1,78 @@
+/** Plans the drop-ins `init.conf`. A drop-in of an earlier release stays, so that the same `init` succeeds after an upgrade. */
+import { join } from 'node:path';
+import { isWithin, readMounts } from '../util/mounts.ts';
+import { readUsedPath } from './directories.ts';
+import { moveAsideCommandOf, type NewFile, readState } from './files.ts';
+import { APPLY_DROP_INS, DAEMON_UNIT, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
+import { readServiceUser } from './service-user.ts';
+import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, type StoreOpening } from './store-mounts.ts';
+import { dropInOf, type ServiceNeeds, type UsedPath } from './units.ts';
+
+export interface DropInRequest {
+  /** Releases up to 1.9.0 wrote the drop-in for exactly these needs. */
+  readonly needs: ServiceNeeds;
+  /** The unit that the daemon starts with itself. */
+  readonly daemonWants: string | undefined;
+  /** The directories of the stores, without symbolic links. Empty for a sole store, which the services need. */
+  readonly optionalStores: readonly string[];
+  /** It has no symbolic links. */
+  readonly stateDir: string;
+}
+
+export async function planDropIns(request: DropInRequest): Promise<{ files: NewFile[]; warnings: string[] }> {
+  const earlier = request.needs;
+  const openings = await chooseOpenings(request);
+  const mountPoints = [...new Set([...openings.values()].flatMap((opening) => opening.mountPoints))];
+  const current: ServiceNeeds = {
+    ...earlier,
+    paths: await Promise.all(earlier.paths.map((used) => withOpening(used, openings, earlier.readsAllFiles))),
+    startsAfter: mountPoints.length === 0 ? undefined : MOUNTS_UNIT,
+    opensRootHome: !earlier.readsAllFiles && earlier.paths.some(({ path }) => isWithin(path, '/root')),
+  };
+
+  const files: NewFile[] = [];
+  const outdated: string[] = [];
+  for (const path of dropInPathsOf('init.conf')) {
+    const wants = path.includes(`/${DAEMON_UNIT}.d/`) ? request.daemonWants : undefined;
+    const wanted = { path, content: dropInOf(current, wants) };
+    const previous = { path, content: dropInOf(earlier, wants) };
+    const isOutdated = previous.content !== wanted.content && (await readState(previous)) === 'same';
+    if (isOutdated) outdated.push(path);
+    files.push(isOutdated ? previous : wanted);
+  }
+
+  const usesMountsUnit = mountPoints.length > 0 && outdated.length < files.length;
+  if (usesMountsUnit) files.unshift({ path: join(UNIT_DIRECTORY, MOUNTS_UNIT), content: mountsUnitOf(mountPoints), replaces: true });
+  const limits = new Set([...openings.values()].flatMap(({ warning }) => warning ?? []));
+  return { files, warnings: [...(outdated.length === 0 ? [] : [renewalWarningOf(outdated, current)]), ...limits] };
+}
+
+/** Returns the opening for each writable directory without which the services must start. */
+async function chooseOpenings({ needs, optionalStores, stateDir }: DropInRequest): Promise<Map<string, StoreOpening>> {
+  const [mounts, user] = await Promise.all([readMounts(), readServiceUser()]);
+  const canEnter = async (directory: string): Promise<boolean> => needs.readsAllFiles || canUserEnter(directory, user);
+  const openings = new Map<string, StoreOpening>();
+  for (const { path, writable } of needs.paths) {
+    if (writable && path !== stateDir) openings.set(path, await chooseOpening(path, mounts, canEnter));
+  }
+  // The directory of drills or of the change log must not tie the services to the mount of a store either.
+  const ofStores = optionalStores.flatMap((path) => openings.get(path)?.mountPoints ?? []);
+  const isOptional = (path: string): boolean => optionalStores.includes(path) || ofStores.some((point) => isWithin(path, point));
+  return new Map([...openings].filter(([path]) => isOptional(path)));
+}
+
+async function withOpening(used: UsedPath, openings: ReadonlyMap<string, StoreOpening>, readsAllFiles: boolean): Promise<UsedPath> {
+  const opening = used.writable ? openings.get(used.path) : undefined;
+  if (opening === undefined) return used;
+  const opened = await readUsedPath(opening.directory, true);
+  return { ...opened, closedParent: readsAllFiles ? undefined : opened.closedParent, isOptional: true };
+}
+
+function renewalWarningOf(outdated: readonly string[], { paths, opensRootHome }: ServiceNeeds): string {
+  const faults = [
+    ...(paths.some(({ isOptional }) => isOptional) ? ['do not start while the directory of one store is away'] : []),
+    ...(opensRootHome === true ? ['cannot reach their files in /root on systemd 257 and newer'] : []),
+  ];
+  const steps = `run \`${moveAsideCommandOf(outdated)}\`, this init again, and \`${APPLY_DROP_INS}\``;
+  return `init keeps the drop-ins of an earlier release, with which the services ${faults.join(', and ')}. To renew them, ${steps}`;
+}

@@ -1,0 +1,145 @@
+// @programs debian-root ip
+/** A store whose mount is away costs only itself, and `init` leaves the drop-ins of earlier releases alone. */
+import { dirname } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { SHARED } from '../support/nodes/network.ts';
+import { startEtcd } from '../support/nodes/systemd/etcd.ts';
+import type { SystemdHost } from '../support/nodes/systemd/host.ts';
+import { type InitOutput, untilSucceeds } from '../support/nodes/systemd/service.ts';
+import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { buildCommit, RELEASE_1_6, RELEASE_1_9 } from '../support/releases.ts';
+import { temporaryDirectory } from '../support/watchdog.ts';
+
+const DISK = '/opt/backups';
+/** The directory of the file server. */
+const EXPORT = '/var/export';
+/** The file /var/server has the state of the file server. */
+const MOUNT_HELPER = `#!/bin/sh
+while grep -q slow /var/server; do sleep 1; done
+grep -q up /var/server && exec mount -i --bind ${EXPORT} "$2"
+exit 32
+`;
+const RELEASES = { '1.9.0': RELEASE_1_9, '1.6.0': RELEASE_1_6 };
+
+let site: Site;
+beforeAll(async () => void (site = await startSite()));
+afterAll(() => site.stop());
+
+async function addHost(name: string, mountPoint: string): Promise<SystemdHost> {
+  const host = await site.addHost(name);
+  onTestFinished(() => host.powerOff());
+  await site.installProduct(host);
+  await startEtcd([host]);
+  await host.write('/sbin/mount.share', MOUNT_HELPER, '755');
+  // systemd gives the NFS option `bg` this timeout.
+  const options = '_netdev,nofail,x-systemd.mount-timeout=infinity';
+  await host.write('/etc/fstab', `nas:/export ${mountPoint.replaceAll(' ', '\\040')} share ${options} 0 0\n`);
+  await host.sh(`mkdir -p ${EXPORT} '${mountPoint}'; echo up >/var/server; systemctl daemon-reload; systemctl start '${mountPoint}'`);
+  return host;
+}
+
+async function init(host: SystemdHost, flags: readonly string[], binary = 'etcd-warden'): Promise<InitOutput> {
+  const output = JSON.parse(await host.sh([binary, 'init', '--yes', '--json', ...flags])) as InitOutput;
+  await host.sh('systemctl daemon-reload');
+  return output;
+}
+
+async function untilNewBackup(host: SystemdHost, directory: string): Promise<void> {
+  await host.sh('touch /run/mark');
+  await untilSucceeds(host, `find ${directory} -name '*.r[0-9]*.json' -newer /run/mark | grep .`);
+}
+
+/** Runs the service of a timer, and returns the directories that got its backup. */
+async function listStoresServed(host: SystemdHost, unit = 'etcd-warden-backup'): Promise<string[]> {
+  await host.sh(`touch /run/mark; systemctl start ${unit} || true`, { timeoutMs: 120_000 });
+  const manifests = await host.sh(`find ${DISK} ${EXPORT} -name '*.r[0-9]*.json' -newer /run/mark`);
+  return [DISK, EXPORT].filter((directory) => manifests.includes(directory));
+}
+
+test.each([
+  ['deep', '/srv/my nas'],
+  ['top', '/nas'],
+  ['home', '/home/ops/mounts/nas'],
+])('the daemon outlasts a failed mount at boot and an unmount, and uses each new mount (%s: %s)', async (name, mountPoint) => {
+  const host = await addHost(name, mountPoint);
+  const flags = ['--to', DISK, '--to', `${mountPoint}/etcd`, '--schedule=*/10 * * * * *'];
+  expect((await init(host, flags)).warnings.join()).not.toMatch(/will not start|inside etcd-warden/);
+  await host.sh('systemctl enable etcd-warden; echo down >/var/server');
+  await host.powerOff();
+  await host.boot();
+  await untilNewBackup(host, DISK);
+  const daemon = await host.property('etcd-warden', 'MainPID');
+
+  await host.sh(`echo up >/var/server; systemctl start '${mountPoint}'`);
+  await untilNewBackup(host, EXPORT);
+  await untilSucceeds(host, `systemctl stop '${mountPoint}'`);
+  await untilNewBackup(host, DISK);
+  expect(await host.sh(['ls', '-A', mountPoint])).toBe('');
+  await host.sh(['systemctl', 'start', mountPoint]);
+  await untilNewBackup(host, EXPORT);
+  expect(await host.property('etcd-warden', 'MainPID')).toBe(daemon);
+});
+
+test("a timer's service mounts the share, and starts without a mount that fails, never ends or has errors", async () => {
+  const host = await addHost('timers', '/srv/nas');
+  const flags = ['--to', DISK, '--to', '/srv/nas/etcd'];
+  await init(host, flags);
+  await host.sh('systemctl stop /srv/nas');
+  expect(await listStoresServed(host)).toEqual([DISK, EXPORT]);
+
+  await host.sh('systemctl mask --runtime --now srv-nas.mount');
+  expect(await listStoresServed(host)).toEqual([DISK]);
+
+  await host.sh('systemctl unmask --runtime srv-nas.mount; echo down >/var/server');
+  expect(await listStoresServed(host, 'etcd-warden-once')).toEqual([DISK]);
+  const refused = await host.attempt(['etcd-warden', 'init', '--yes', ...flags]);
+  expect(refused).toMatchObject({ code: 14, stderr: expect.stringContaining('systemctl start /srv/nas') });
+  expect(await host.sh('ls -A /srv/nas')).toBe('');
+
+  await host.sh('echo slow >/var/server');
+  expect(await listStoresServed(host)).toEqual([DISK]);
+
+  // To systemd, a loop of links is like a stale share: an error other than ENOENT.
+  await host.sh(`mv ${EXPORT}/etcd ${EXPORT}/kept; ln -s etcd ${EXPORT}/etcd; echo up >/var/server; systemctl start /srv/nas`);
+  expect(await listStoresServed(host)).toEqual([DISK]);
+});
+
+test('a sole store keeps its dependency on the mount', async () => {
+  const host = await addHost('sole', '/srv/nas');
+  await init(host, ['--to', '/srv/nas/etcd']);
+  expect(await host.property('etcd-warden', 'Requires')).toContain('srv-nas.mount');
+  expect(await host.property('etcd-warden', 'ReadWritePaths')).toBe('/srv/nas/etcd');
+});
+
+test('the service reads a configuration in /root, and sees nothing else there', async () => {
+  const host = await addHost('root', '/srv/nas');
+  await host.write('/root/private', 'text');
+  await init(host, ['--to', DISK, '--config', '/root/warden/config.yaml']);
+  await host.sh('systemctl start etcd-warden');
+  expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/root`)).toBe('warden\n');
+});
+
+test.each(Object.entries(RELEASES))('the init of %s succeeds again, and says how to renew its drop-ins', async (version, commit) => {
+  const host = await addHost(`v${version.replaceAll('.', '')}`, '/srv/nas');
+  const built = await buildCommit(commit, temporaryDirectory('release'));
+  await site.network.copyIn(dirname(dirname(built)), `${SHARED}/${version}`);
+  const flags = ['--encrypt', '--to', DISK, '--to', '/srv/nas/etcd', '--to', '/root/backups'];
+  await init(host, flags, `${SHARED}/${version}/bin/etcd-warden`);
+  const readDropIns = 'cat /etc/systemd/system/etcd-warden*.d/init.conf';
+  const before = await host.sh(readDropIns);
+
+  const { warnings, files } = await init(host, flags);
+  expect(await host.sh(readDropIns)).toBe(before);
+  expect(files.filter(({ path, existed }) => !existed && /init\.conf|mounts/.test(path))).toEqual([]);
+  const advice = warnings.find((warning) => warning.includes('earlier release')) ?? '';
+  expect(advice).toMatch(/one store is away.*\/root on systemd 257/);
+
+  const [moveAside, apply] = Array.from(advice.matchAll(/`([^`]+)`/g), ([, line]) => line!);
+  await host.sh(moveAside!);
+  expect((await init(host, flags)).warnings.join()).not.toMatch(/earlier release|inside etcd-warden/);
+  await host.sh(`${apply}; systemctl stop /srv/nas; echo down >/var/server`);
+  expect(await listStoresServed(host)).toEqual([DISK]);
+
+  await host.sh('echo up >/var/server; systemctl start /srv/nas; echo Nice=1 >>/etc/systemd/system/etcd-warden.service.d/init.conf');
+  expect(await host.attempt(['etcd-warden', 'init', '--yes', ...flags])).toMatchObject({ code: 14 });
+});
