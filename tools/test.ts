@@ -108,7 +108,7 @@ async function runOnce(check: Check, name: string, extraArgs: string[] = []): Pr
   // Vitest rejects an option that is given twice.
   const workers = check.workers === undefined ? [] : [`--maxWorkers=${check.workers}`];
   const node = check.node === undefined ? process.execPath : nodeBinary(check.node);
-  const env = { ETCD_WARDEN_REPORT: reportOf(name), ETCD_WARDEN_SUITE: suite };
+  const env = { ...check.env, ETCD_WARDEN_REPORT: reportOf(name), ETCD_WARDEN_SUITE: suite };
   const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...extraArgs], { node, env });
   const report = check.vitest === true ? readReport(name) : undefined;
   const passed = report?.numPassedTests ?? (code === 0 ? 1 : 0);

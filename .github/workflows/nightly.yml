@@ -28,6 +28,7 @@ jobs:
           - nodes --shard=2/4
           - nodes --shard=3/4
           - nodes --shard=4/4
+          - nodes-debian-13
           - unit-node-oldest core-node-oldest readme-node-oldest
           - unit-node-newest core-node-newest readme-node-newest
     runs-on: ubuntu-24.04

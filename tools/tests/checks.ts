@@ -11,6 +11,8 @@ export interface Check {
   /** The Node that runs the script, and the processes that it starts. The default is the Node of the runner. */
   node?: NodeRelease;
   args: string[];
+  /** Additional environment variables. */
+  env?: Record<string, string>;
   vitest?: boolean;
   /** Selects test files. The default is all. */
   files?: string[];
@@ -103,6 +105,11 @@ export const SHORT_NODES_FILES = [
   'restore-journeys',
 ].map((name) => `test/nodes/${name}.test.ts`);
 
+/** `npm run test:all` repeats these on Debian 13, which has systemd 257. */
+const DEBIAN_13_FILES = ['readme', 'systemd-init', 'systemd-mounts', 'systemd-probe', 'systemd-sandbox'].map(
+  (name) => `test/nodes/${name}.test.ts`,
+);
+
 /** The summary of a suite names what it has left out. */
 export const LEFT_OUT: Record<Suite, string[]> = {
   quick: [
@@ -133,6 +140,16 @@ const QUICK_CHECKS: Check[] = [
 
 const UNIT_LONG: Check = { name: 'unit-long', ...vitest('unit-long') };
 
+/** It does not need the mode `nodes`, which would build Kubernetes. Each file sets up the binaries that it declares. */
+const NODES_DEBIAN_13: Check = {
+  name: 'nodes-debian-13',
+  ...vitest('nodes'),
+  files: DEBIAN_13_FILES,
+  env: { ETCD_WARDEN_TEST_DEBIAN: '13' },
+  retry: true,
+  retrySetup: true,
+};
+
 export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChanged: boolean }): Check[] {
   switch (suite) {
     case 'quick':
@@ -150,6 +167,7 @@ export function checksOf(suite: Suite, { hasSupportChanged }: { hasSupportChange
         integrationWithout(CORE_FILES),
         { name: 'stores', ...vitest('stores'), needs: 'stores' },
         nodes(),
+        NODES_DEBIAN_13,
         ...NODE_RELEASES.flatMap(checksOn),
       ];
   }
