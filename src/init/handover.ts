@@ -10,6 +10,7 @@ import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { makeDirectory } from '../store/local/atomic-write.ts';
 import { localError } from '../store/local/errors.ts';
 import { ignoreErrno } from '../util/errno.ts';
+import { refuseUntrustedLinks, UntrustedLinkError } from '../util/links.ts';
 import { copyOwner } from '../util/owner.ts';
 import { isDenied } from '../util/permission.ts';
 import { command } from '../util/quote.ts';
@@ -42,6 +43,7 @@ export async function giveToService(paths: readonly string[], cluster: string, s
 
 /** @returns whether root can write there for the service */
 async function handOver(path: string, cluster: string, user: Owner): Promise<boolean> {
+  await refuseLinkOf(user, path);
   // The service tries first: with root_squash, a directory that root creates would stay closed to it.
   if (!(await succeeds(asServiceUser(user, () => makeDirectory(path, 0o700))))) await makeDirectory(path, 0o700);
   const isOwned = await succeeds(takeOver(path, user));
@@ -51,6 +53,13 @@ async function handOver(path: string, cluster: string, user: Owner): Promise<boo
   if (!isVisible && isOwned) return true;
   await asServiceUser(user, () => testDirectories(path, cluster));
   return canRootWriteFor(user, path);
+}
+
+/** The default store is in the state directory, where the service can replace it with a link to a directory of root. */
+async function refuseLinkOf({ uid }: Owner, path: string): Promise<void> {
+  await refuseUntrustedLinks(path).catch((error: unknown) => {
+    if (error instanceof UntrustedLinkError && error.uid === uid) throw error;
+  });
 }
 
 async function takeOver(path: string, user: Owner): Promise<void> {
