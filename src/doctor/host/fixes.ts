@@ -89,7 +89,7 @@ function movedSteps({ others, lostUrl }: Pick<Peers, 'others' | 'lostUrl'>): Ste
   const notes = [
     'first correct the URLs in the settings of every host. With TLS, the certificates must name the new addresses',
     'on each other host, run `etcd-warden recover --join` with the new address of this host. It stops etcd, prints a --survivor value, and waits',
-    `add those values here, so that the newest data is used, and --lost ${absent.map(({ name }) => name).join(',')} for the old addresses`,
+    `add those values here, so that the newest data is used, and ${command('--lost', absent.map(({ name }) => name).join(','))} for the old addresses`,
     'if `recover` finds newer data on another host, run it there, and join that host from all others',
   ];
   return [moveBack, { ...recoverStep('otherwise: recover the cluster at the new addresses'), notes, decision: true }];

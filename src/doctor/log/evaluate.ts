@@ -1,4 +1,5 @@
 /** Turns the events in a log into findings, with the commands that fix the cause. */
+import { nameText } from '../../util/names.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command, quote } from '../../util/quote.ts';
@@ -341,5 +342,5 @@ export function diskClaim(members: readonly LogHistory[]): string | undefined {
 }
 
 export function labelOf({ name, id }: Pick<LogHistory, 'name' | 'id'>, names: Names): string {
-  return names.nameOf(id) || name || id || 'an unnamed member';
+  return nameText(names.nameOf(id) || name || id || 'an unnamed member');
 }

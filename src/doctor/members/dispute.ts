@@ -1,4 +1,5 @@
 /** Reports a cluster that may be the real one, although the endpoints have selected another. Pure. */
+import { nameText } from '../../util/names.ts';
 import type { Dispute, Party } from '../../backup/succession/types.ts';
 import type { Finding } from '../types.ts';
 
@@ -13,7 +14,7 @@ export function disputeFinding(dispute: Dispute): Finding {
 }
 
 export function namesOf({ members }: Pick<Party, 'members'>): string {
-  return members.map(({ name }) => name).join(', ');
+  return members.map(({ name }) => nameText(name)).join(', ');
 }
 
 function partyText(party: Party): string {

@@ -33,7 +33,8 @@ export function subjectOf({ name, view: { members }, record, peerUrls }: Known):
     const fresh = members.find((member) => member.id !== record.oldId && member.name === record.name) ?? unstarted;
     return { old, fresh, peerUrls: addresses, clientUrls: record.clientUrls, learner: record.learner };
   }
-  const listed = members.find((member) => member.name === name || hex(member.id) === name.toLowerCase());
+  // A member could name itself after the ID of another.
+  const listed = members.find(({ id }) => hex(id) === name.toLowerCase()) ?? members.find((member) => member.name === name);
   // --peer-urls is given when the old member has already been removed, so the member that now has these addresses is the new member.
   const fresh = unstarted ?? (peerUrls !== undefined && listed !== undefined && overlaps(listed.peerUrls, peerUrls) ? listed : undefined);
   if (fresh !== undefined)
