@@ -31,7 +31,8 @@ export async function holdDirectory(directory: string): Promise<HeldDirectory> {
   const handle = await open(resolved.path, OPEN_DIRECTORY);
   const path = await findDescriptorPath(handle);
   const opened = path === undefined ? undefined : await readlink(path).catch(() => undefined);
-  if (path !== undefined && opened === resolved.path)
+  // A file system that ignores case may report another spelling.
+  if (path !== undefined && opened?.toLowerCase() === resolved.path.toLowerCase())
     return { path, explain: (error) => renameIn(error, path, directory), close: () => handle.close() };
   await handle.close();
   if (path === undefined) return byName;

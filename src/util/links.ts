@@ -6,7 +6,7 @@
 import type { Stats } from 'node:fs';
 import { constants, lstat, readlink, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
-import { refused, WardenError } from '../errors.ts';
+import { WardenError } from '../errors.ts';
 import { command } from './quote.ts';
 import { succeeds } from './waiting.ts';
 
@@ -24,6 +24,19 @@ export interface ResolvedPath {
   readonly isThroughProc: boolean;
 }
 
+export class UntrustedLinkError extends WardenError {
+  /** The owner of the link. */
+  readonly uid: number;
+
+  constructor(link: string, uid: number, target: ResolvedPath) {
+    const problem = target.isThroughProc ? 'and leads through /proc' : `but its target ${target.path} belongs to UID ${target.stats.uid}`;
+    super('refused', `root does not follow the link ${link}: it belongs to UID ${uid}, ${problem}`, {
+      hint: `if the link is intended, run \`${command('chown', '-h', 'root', link)}\`. Otherwise remove it`,
+    });
+    this.uid = uid;
+  }
+}
+
 export function isRoot(): boolean {
   return process.geteuid?.() === 0;
 }
@@ -36,7 +49,7 @@ export async function refuseUntrustedLinks(...paths: readonly string[]): Promise
   if (!isRoot()) return;
   for (const path of paths)
     await resolveTrusted(path).catch((error: unknown) => {
-      if (error instanceof WardenError) throw error;
+      if (error instanceof UntrustedLinkError) throw error;
     });
 }
 
@@ -72,10 +85,7 @@ async function resolveEntry(directory: string, name: string, budget: { linksLeft
   const target = await resolveFrom(directory, await readlink(path), budget);
   if (stats.uid === 0) return target;
   if (stats.uid === target.stats.uid && !target.isThroughProc) return { ...target, isChangeable: true };
-  throw refused(
-    `root does not follow the link ${path}: it belongs to UID ${stats.uid}, but its target ${target.path} belongs to UID ${target.stats.uid}`,
-    `if the link is intended, run \`${command('chown', '-h', 'root', path)}\`. Otherwise remove it`,
-  );
+  throw new UntrustedLinkError(path, stats.uid, target);
 }
 
 /** In a sticky directory, such as /tmp, only the owner of an entry can replace it. */

@@ -44,7 +44,12 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
       await (await import('./target.ts')).reportTarget(request, config.loaded, reporter, stop.signal);
     reporter.reportWaiting();
     await warnOfNewStores(config.loaded, reporter, stop.signal);
-    const result = await definition.run(invocationOf(request, config, reporter, stop.signal));
+    const { withLinkWarnings } = await import('../../util/link-warnings.ts');
+    const invocation = invocationOf(request, config, reporter, stop.signal);
+    const result = await withLinkWarnings(
+      (message) => reporter.warn(message),
+      () => definition.run(invocation),
+    );
     return reporter.reportResult(result);
   } catch (error) {
     return reporter.reportFailure(await withFileHint(causeOf(error, stop.signal), request));

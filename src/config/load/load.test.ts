@@ -820,3 +820,12 @@ describe('a store that is set to null', () => {
     ]);
   });
 });
+
+test('a user without a home directory in a container avoids a temporary state directory of another user', () => {
+  function stateDirIfOwnedBy(owner: number): string {
+    const stat: FileAccess['stat'] = (path) => (path === '/tmp/etcd-warden' ? { kind: 'directory', mode: 0o777, uid: owner } : undefined);
+    return load({ uid: 1000, env: { HOME: '/', ETCD_WARDEN_IN_IMAGE: '1' }, files: { ...files({}), stat } }).config.stateDir;
+  }
+  expect([0, 1000].map(stateDirIfOwnedBy)).toEqual(['/tmp/etcd-warden', '/tmp/etcd-warden']);
+  expect(stateDirIfOwnedBy(1001)).toMatch(/^\/tmp\/etcd-warden-[0-9a-f]{12}$/);
+});

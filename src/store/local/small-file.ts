@@ -3,6 +3,7 @@ import { constants, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ignoreErrno } from '../../util/errno.ts';
 import { withHeldDirectory } from '../../util/held-directory.ts';
+import { warnOfRefusedLink } from '../../util/link-warnings.ts';
 import { isRoot, resolveTrusted } from '../../util/links.ts';
 import { copyOwner, makeOwnedDirectory } from '../../util/owner.ts';
 import { Semaphore } from '../semaphore.ts';
@@ -15,8 +16,13 @@ const IO_TIMEOUT_MS = 20_000;
 const semaphore = new Semaphore(2);
 
 /** Runs one call to the disk of a file outside the stores. */
-export function withIoSlot<T>(path: string, call: () => Promise<T>): Promise<T> {
-  return semaphore.run(() => withDiskTimeout(path, call, { timeoutMs: IO_TIMEOUT_MS }));
+export async function withIoSlot<T>(path: string, call: () => Promise<T>): Promise<T> {
+  try {
+    return await semaphore.run(() => withDiskTimeout(path, call, { timeoutMs: IO_TIMEOUT_MS }));
+  } catch (error) {
+    warnOfRefusedLink(error);
+    throw error;
+  }
 }
 
 export function readSmallFile(path: string): Promise<string> {

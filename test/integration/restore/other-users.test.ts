@@ -93,6 +93,7 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
     }
     const result = await backup();
     expect(result.code, result.text).toBe(0);
+    expect(result.text.split(`chown -h root ${at('state/stores')}`)).toHaveLength(2);
     expect(await warden('restore', 'latest', ...from, '--data-dir', at('etcd/last'))).toMatchObject({ code: 0 });
     expect(readdirSync(target)).toEqual([]);
   });
