@@ -1,5 +1,6 @@
 /** Entry point of the command line. */
 import { extendConnectTimeout } from '../util/net/connect-timeout.ts';
+import { exitProcess } from '../util/runtime/exit.ts';
 import { enableSourceMaps } from '../util/runtime/source-maps.ts';
 import { exitQuietlyOnClosedPipe } from './output/terminal.ts';
 import { runCli } from './run.ts';
@@ -13,5 +14,5 @@ void runCli(process.argv.slice(2)).then((code) => {
   // Open connections of a client library must not keep the process alive. A pipe may still buffer output, so both
   // streams are flushed first. A failed write emits its error event, which sets a different exit code, only after this
   // callback.
-  process.stdout.write('', () => process.stderr.write('', () => setImmediate(() => process.exit(code))));
+  process.stdout.write('', () => process.stderr.write('', () => setImmediate(() => exitProcess(code))));
 });

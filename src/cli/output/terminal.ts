@@ -3,6 +3,7 @@ import { fstatSync, statSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { orUndefined } from '../../util/fallback.ts';
 import { type Paint, printable } from './text.ts';
+import { exitProcess } from '../../util/runtime/exit.ts';
 
 /** Tests substitute their own implementation. */
 export interface Output {
@@ -88,7 +89,7 @@ const SIGPIPE_EXIT = 141;
  * failures, such as a full disk behind a redirection, terminate the command with a message.
  */
 export function exitQuietlyOnClosedPipe(
-  exit: (code: number) => void = (code) => process.exit(code),
+  exit: (code: number) => void = exitProcess,
   { stdout, stderr }: { stdout: NodeJS.WritableStream; stderr: NodeJS.WritableStream } = process,
 ): void {
   stderr.on('error', () => undefined);

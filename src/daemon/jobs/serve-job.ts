@@ -6,6 +6,7 @@ import { WardenError, asError } from '../../errors.ts';
 import { markDisksHung, registerDisk } from '../../store/local/disk-timeout.ts';
 import { fieldsForLog, serializeError } from '../../telemetry/fields.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { exitProcess } from '../../util/runtime/exit.ts';
 import { BUILD_ID } from './build-id.ts';
 import { JOBS, type JobRequest } from './registry.ts';
 import type { ChildMessage, ParentMessage, StartMessage } from './ipc-messages.ts';
@@ -53,8 +54,8 @@ export function serveJob(runJob: RunJob): void {
   });
   process.on('disconnect', () => {
     abort('the parent process has died');
-    setTimeout(() => process.exit(130), ORPHAN_GRACE_MS).unref();
-    if (!own.hasStarted) process.exit(130);
+    setTimeout(() => exitProcess(130), ORPHAN_GRACE_MS).unref();
+    if (!own.hasStarted) exitProcess(130);
   });
   // Node prints its warnings where nothing reads them. This warning indicates a leak.
   process.on('warning', (warning) => {
@@ -144,7 +145,7 @@ async function sendAndExit(message: ChildMessage): Promise<void> {
     if (!process.connected || process.send === undefined) resolve();
     else process.send(message, undefined, undefined, () => resolve());
   });
-  process.exit(message.type === 'result' ? 0 : 1);
+  exitProcess(message.type === 'result' ? 0 : 1);
 }
 
 function send(message: ChildMessage): void {

@@ -3,6 +3,7 @@
  * Node's thread pool, but on a hung disk it would block the main thread. Concurrent calls would block the whole pool.
  */
 import { once } from 'node:events';
+import { trackWorkerCall } from '../../util/runtime/exit.ts';
 import { startWorker } from '../../util/runtime/worker.ts';
 
 export interface StatRequest {
@@ -33,7 +34,7 @@ export function createStatThread(): StatThread {
           worker ??= startWorker('stat-worker', import.meta.url).on('error', () => (hasFailed = true));
           worker.ref();
           worker.postMessage({ directory, names: names.join('/') } satisfies StatRequest);
-          const [json] = (await once(worker, 'message')) as [string];
+          const [json] = (await trackWorkerCall(once(worker, 'message'))) as [string];
           // A listing that its reader abandons must not keep the process alive.
           worker.unref();
           return JSON.parse(json) as StatResult[];
