@@ -3,9 +3,10 @@
  * backups end up there. They must not move with the old data, which the operator later deletes.
  */
 import { opendir, readdir, realpath } from 'node:fs/promises';
-import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import type { Config } from '../config/types.ts';
-import { isWithin } from '../util/mounts.ts';
+import { isWithin, type Mount, readMounts } from '../util/mounts.ts';
+import { tracePath } from '../util/path-trace.ts';
 import { isMovedAway } from './moved-away.ts';
 
 /** A path that must keep working after the old data has been moved aside. */
@@ -49,8 +50,10 @@ export async function findStayingNames(dataDir: string, needed: readonly NeededP
   if (directory === undefined) return [];
   const names = await readdir(directory).catch((): string[] => []);
   const staying = new Set<string>();
-  for (const { path } of needed)
-    for (const place of await findPlaces(path)) if (isWithin(place, directory)) staying.add(relative(directory, place).split(sep)[0]!);
+  for (const { path } of needed) {
+    const inside = (await findLocations(path, [directory])).filter((location) => isWithin(location, directory));
+    for (const location of inside) staying.add(relative(directory, location).split(sep)[0]!);
+  }
   // Keys and settings alone suggest the directory of another application, which the caller refuses.
   const pattern = names.some((name) => name === 'member' || isMovedAway(name)) ? VALUABLE : BACKUP;
   for (const name of names) {
@@ -65,25 +68,24 @@ export async function findStayingNames(dataDir: string, needed: readonly NeededP
  * @returns why they must not be moved, or undefined
  */
 export async function findTrappedPath(directories: readonly string[], needed: readonly NeededPath[]): Promise<string | undefined> {
-  const moving = await Promise.all(directories.map((directory) => realpath(directory).catch(() => undefined)));
+  const resolved = await Promise.all(directories.map((directory) => realpath(directory).catch(() => undefined)));
+  const moving = resolved.filter((directory) => directory !== undefined);
   for (const { path, what } of needed.filter(({ isSource }) => isSource !== true)) {
-    const places = await findPlaces(path);
-    const trap = moving.find((directory) => directory !== undefined && places.some((place) => isWithin(place, directory)));
+    const locations = await findLocations(path, moving);
+    const trap = moving.find((directory) => locations.some((location) => isWithin(location, directory)));
     if (trap !== undefined) return `${what} (${path}) is in ${trap}, and would be moved away with the old data`;
   }
   return undefined;
 }
 
-/** @returns every location that the path depends on: each of its components, both as a link and as the link's target */
-async function findPlaces(path: string): Promise<string[]> {
-  const parent = dirname(path);
-  if (parent === path) return [];
-  const [directory, target] = await Promise.all([parent, path].map((each) => realpath(each).catch(() => undefined)));
-  return [
-    ...(await findPlaces(parent)),
-    ...(directory === undefined ? [] : [join(directory, basename(path))]),
-    ...(target === undefined ? [] : [target]),
-  ];
+/**
+ * @param directories the shares that hold these are examined, and all others are judged by the mount table
+ * @returns every location that the path depends on
+ */
+async function findLocations(path: string, directories: readonly string[]): Promise<readonly string[]> {
+  const holdsDirectory = (share: Mount): boolean => directories.some((directory) => isWithin(directory, share.path));
+  const { visited } = await tracePath(path, await readMounts(), holdsDirectory);
+  return visited;
 }
 
 async function containsMatch(top: string, pattern: RegExp): Promise<boolean> {

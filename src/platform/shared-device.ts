@@ -3,7 +3,10 @@
  * etcd's WAL fsync, which has caused leader elections. ionice does not help, because it does not apply to fsync.
  */
 import { stat } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { dirname } from 'node:path';
+import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { deviceOf, mountOf, readMounts } from '../util/mounts.ts';
+import { isShare, tracePath } from '../util/path-trace.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { matchInstances, type WantedCluster } from './instances/match.ts';
 import { type DiskPaths, findDiskPaths, observeInstances } from './record/observe.ts';
@@ -33,7 +36,7 @@ export async function findDataDirOnSameDevice(
   wanted: WantedCluster,
   root?: string,
 ): Promise<string | undefined> {
-  const device = await readDevice(directory);
+  const device = await withDiskTimeout(directory, () => readDevice(directory)).catch(() => undefined);
   if (device === undefined) return undefined;
   const isShared = async ({ database }: DiskPaths): Promise<boolean> => database !== undefined && (await readDevice(database)) === device;
   if (configured !== undefined)
@@ -50,11 +53,18 @@ export async function findDataDirOnSameDevice(
   return undefined;
 }
 
-/** Uses the nearest existing ancestor, because the store directory may not have been created yet. */
-async function readDevice(path: string): Promise<number | undefined> {
-  for (let at = resolve(path); ; at = dirname(at)) {
+/**
+ * Uses the nearest existing ancestor, because the store directory may not have been created yet. A share may hang, so
+ * its device comes from the mount table.
+ */
+async function readDevice(path: string): Promise<string | undefined> {
+  const mounts = await readMounts();
+  const { resolved } = await tracePath(path, mounts);
+  const mount = mountOf(resolved, mounts);
+  if (isShare(mount)) return mount?.device;
+  for (let at = resolved; ; at = dirname(at)) {
     try {
-      return (await stat(at)).dev;
+      return deviceOf((await stat(at)).dev);
     } catch {
       if (at === dirname(at)) return undefined;
     }

@@ -1,7 +1,7 @@
 /** Says whether this process runs in our container image, and which of its files disappear with the container. */
-import { realpath } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { type Mount, mountOf, readMounts } from './mounts.ts';
+import { tracePath } from './path-trace.ts';
 
 export const COMPOSE_TUTORIAL = 'docs/tutorial-compose.md';
 
@@ -48,7 +48,7 @@ export async function isOnEmptyDir(directory: string, env = process.env, mounts?
 async function isOnMount(directory: string, matches: (mount: Mount | undefined) => boolean, mounts?: readonly Mount[]): Promise<boolean> {
   const table = mounts ?? (await readMounts());
   // A volume may be a hung network share, so it is not touched. Any other path may be a link to a volume.
-  return matches(mountOf(resolve(directory), table)) && matches(mountOf(await resolveExisting(directory), table));
+  return matches(mountOf(resolve(directory), table)) && matches(mountOf((await tracePath(directory, table)).resolved, table));
 }
 
 /** The kubelet binds a directory of its own. With `medium: Memory`, it mounts a tmpfs. */
@@ -62,9 +62,4 @@ function isEphemeral(mount: Mount | undefined, env: NodeJS.ProcessEnv): boolean 
   // In a pod, a tmpfs is a volume that outlasts the container.
   const isOwnTmpfs = mount?.type === 'tmpfs' && mount.source === '/' && isStandaloneContainer(env);
   return mount?.path === '/' || isOwnTmpfs;
-}
-
-/** Resolves the links of the nearest directory that exists. */
-function resolveExisting(path: string): Promise<string> {
-  return realpath(path).catch(() => (path === dirname(path) ? path : resolveExisting(dirname(path))));
 }

@@ -5,6 +5,7 @@ import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
 import { findDiskPath } from '../../data-dir/disk-path.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
+import { tracePath } from '../../util/path-trace.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { findDiskPaths, observeInstances } from '../record/observe.ts';
@@ -31,7 +32,7 @@ export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config:
   const [kubeletPath] = await filterByDevice(await listKubeletPaths(mounts), device);
   const etcd = directories.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) };
   if (kubeletPath === undefined) return { etcd };
-  const ownBytes = await readTotalSize(ownDirectoriesBeside(kubeletPath, config, mounts), mounts);
+  const ownBytes = await readTotalSize(await findOwnDirectoriesBeside(kubeletPath, config, mounts), mounts);
   return { etcd, kubelet: { freeWithoutUs: freeBytes + ownBytes, threshold: await findThreshold(device, mounts) } };
 }
 
@@ -66,11 +67,12 @@ async function listKubeletPaths(mounts: readonly Mount[]): Promise<string[]> {
 }
 
 /** Uses the mount table, because a store on another disk may hang. */
-function ownDirectoriesBeside(path: string, { stores, clusters, stateDir }: Config, mounts: readonly Mount[]): string[] {
+async function findOwnDirectoriesBeside(path: string, { stores, clusters, stateDir }: Config, mounts: readonly Mount[]): Promise<string[]> {
   const storePaths = Object.values(stores).flatMap((store) => (store.type === 'local' ? store.path : []));
   const changesPaths = Object.values(clusters).map((cluster) => changesRoot({ stateDir }, cluster));
   const device = mountOf(path, mounts)?.device;
-  const beside = [...new Set([stateDir, ...storePaths, ...changesPaths])].filter((own) => mountOf(own, mounts)?.device === device);
+  const traces = await Promise.all([stateDir, ...storePaths, ...changesPaths].map((own) => tracePath(own, mounts)));
+  const beside = [...new Set(traces.map(({ resolved }) => resolved))].filter((own) => mountOf(own, mounts)?.device === device);
   return beside.filter((own) => !beside.some((outer) => outer !== own && isWithin(own, outer)));
 }
 

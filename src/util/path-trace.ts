@@ -1,0 +1,81 @@
+/**
+ * Follows the symbolic links of a path without touching a network share. If the share hangs, each call to it blocks one
+ * of Node's four pool threads until the share is back.
+ */
+import { readlink } from 'node:fs/promises';
+import { isAbsolute, join, resolve, sep } from 'node:path';
+import { isErrno } from './errno.ts';
+import { type Mount, mountOf } from './mounts.ts';
+import { raceTimeout } from './timeouts.ts';
+
+/** These wait for a server or a daemon. A lookup below `autofs` waits for its mount. */
+const SHARE_TYPES = /^(?:nfs4?|cifs|smb3|ceph|9p|afs|lustre|gpfs|beegfs|pvfs2|virtiofs|autofs|fuse(?:blk)?(?:\..*)?)$/;
+/** The limit of Linux. */
+const MAX_LINKS = 40;
+/** A local disk can hang too. A sleeping one needs ten seconds to spin up. */
+const LOOKUP_TIMEOUT_MS = 15_000;
+
+/** The lookups that have not returned, by path. A second lookup would block a second thread. */
+const runningLookups = new Map<string, Promise<Lookup>>();
+
+type Lookup = { readonly kind: 'link'; readonly target: string } | { readonly kind: 'no-link' } | { readonly kind: 'unknown' };
+
+export interface PathTrace {
+  /** Every location that the path depends on: each of its components, and those of the links' targets. */
+  readonly visited: readonly string[];
+  /** From a share or a missing directory on, the names are taken as they are. */
+  readonly resolved: string;
+}
+
+/** Whether this is a network or FUSE mount. */
+export function isShare(mount: Mount | undefined): boolean {
+  return mount !== undefined && SHARE_TYPES.test(mount.type);
+}
+
+/**
+ * Never rejects.
+ * @param mayTouch selects shares that the caller depends on anyway. The root file system always counts as one
+ */
+export async function tracePath(
+  path: string,
+  mounts: readonly Mount[],
+  mayTouch: (share: Mount) => boolean = () => false,
+): Promise<PathTrace> {
+  const avoided = mounts.filter((mount) => isShare(mount) && mount.path !== sep && !mayTouch(mount));
+  const visited: string[] = [];
+  const names = resolve(path).split(sep);
+  let resolved: string = sep;
+  let linksLeft = MAX_LINKS;
+  let isFollowing = true;
+  for (let name = names.shift(); name !== undefined; name = names.shift()) {
+    if (name === '') continue;
+    const location = join(resolved, name);
+    visited.push(location);
+    const isAvoided = avoided.some((share) => share === mountOf(location, mounts));
+    if (isAvoided || linksLeft === 0) isFollowing = false;
+    const lookup: Lookup = isFollowing ? await lookUp(location) : { kind: 'unknown' };
+    if (lookup.kind === 'link') {
+      linksLeft -= 1;
+      names.unshift(...lookup.target.split(sep));
+      if (isAbsolute(lookup.target)) resolved = sep;
+    } else {
+      resolved = location;
+      isFollowing = lookup.kind === 'no-link';
+    }
+  }
+  return { visited, resolved };
+}
+
+async function lookUp(path: string): Promise<Lookup> {
+  const running = runningLookups.get(path) ?? readLink(path).finally(() => runningLookups.delete(path));
+  runningLookups.set(path, running);
+  return raceTimeout(LOOKUP_TIMEOUT_MS, undefined, () => running).catch((): Lookup => ({ kind: 'unknown' }));
+}
+
+async function readLink(path: string): Promise<Lookup> {
+  try {
+    return { kind: 'link', target: await readlink(path) };
+  } catch (error) {
+    return { kind: isErrno(error, 'EINVAL') ? 'no-link' : 'unknown' };
+  }
+}
