@@ -4,6 +4,7 @@
  */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
+import { withDiskTimeout } from '../store/local/disk-timeout.ts';
 import type { Store } from '../store/types.ts';
 import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age/age.ts';
 import { CHUNK_LENGTH, openChunk, payloadPlainLength, SEALED_LENGTH } from './age/age-payload.ts';
@@ -37,7 +38,7 @@ export interface OpenArchive extends RandomAccess {
  * memory.
  */
 export async function openFinishedSpool({ path, key, frames }: FinishedSpool): Promise<OpenArchive> {
-  const file = await openFile(path);
+  const file = await withDiskTimeout(path, () => openFile(path));
   const plain = frameAccess(key === undefined ? file : ageAccess(file, key), frames);
   return { ...plain, encrypted: key !== undefined, compressed: true, close: () => file.close() };
 }

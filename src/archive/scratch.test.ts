@@ -156,3 +156,9 @@ describe('scratch files', () => {
     });
   });
 });
+
+test('the temporary directory of a store is not created, because its disk may have been unmounted', async () => {
+  const scratch = createScratch(join(directory, 'store/.tmp'), { encrypted: false });
+  await expect(scratch.create()).rejects.toMatchObject({ code: 'disk-failed' });
+  expect(readdirSync(directory)).toEqual([]);
+});

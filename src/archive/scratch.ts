@@ -5,10 +5,11 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { inItsDirectory } from '../store/local/small-file.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
+import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { closeOnDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { type GrowthGuard, guardGrowth } from '../store/local/headroom.ts';
 import { release } from '../store/release-buffer.ts';
@@ -32,7 +33,7 @@ export interface ScratchOptions {
 }
 
 /**
- * @param directory created with mode 0700 when it does not exist
+ * @param directory created with mode 0700 when it does not exist, unless it is the temporary directory of a store
  * @returns files whose calls throw WardenError `disk-full` and `disk-failed`
  */
 export function createScratch(directory: string, { encrypted }: ScratchOptions): Scratch {
@@ -103,7 +104,8 @@ export class OpenScratch implements ScratchFile {
 async function openUnlinked(directory: string, path: string): Promise<FileHandle> {
   let handle: FileHandle | undefined;
   try {
-    await makeOwnedDirectory(directory);
+    // Only a store creates its temporary directory. If that is missing, the disk may have been unmounted.
+    if (basename(directory) !== TEMPORARY_DIRECTORY) await makeOwnedDirectory(directory);
     // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
     return await inItsDirectory(path, async (held) => {

@@ -9,7 +9,7 @@ import { crashPoint } from '../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
 import { copyOwner } from '../util/owner.ts';
 import { makePrivate } from '../store/local/network-share.ts';
-import { withDiskTimeout, SYNC_TIMEOUT_MS } from '../store/local/disk-timeout.ts';
+import { closeFile, closeOnDisk, syncTimeoutOf, withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { type GrowthGuard, guardGrowth } from '../store/local/headroom.ts';
 import type { GrowingFile } from '../store/types.ts';
 import { Checksums, type ChecksumResult } from './checksums.ts';
@@ -40,7 +40,7 @@ export async function createSpool(path: string, maxLength: number): Promise<Spoo
     return new Spool(await withDiskTimeout(path, create), path, maxLength);
   } catch (error) {
     if (handle !== undefined) {
-      await withDiskTimeout(path, async () => handle?.close()).catch(() => undefined);
+      await closeOnDisk(path, handle);
       await withDiskTimeout(path, () => unlink(path)).catch(() => undefined);
     }
     throw await diskError(error, 'create', path, maxLength);
@@ -135,20 +135,18 @@ export class Spool implements GrowingFile {
   /** Closes the file after pending syncs. Safe to call more than once. */
   close(): Promise<void> {
     this.#closing ??= this.#writeback
-      .then(() => withDiskTimeout(this.path, () => this.#handle.close()))
+      .then(() => closeFile(this.path, this.#handle))
       .catch(async (error: unknown) => {
         throw await diskError(error, 'close', this.path, 0); // network file systems may report a failed write only here
       });
     return this.#closing;
   }
 
+  /** Never rejects, because the backup may be complete in other stores. If the disk fails, a sweep removes the file later. */
   async remove(): Promise<void> {
     this.fail(new WardenError('interrupted', `the spool ${this.path} was removed`));
     await this.close().catch(() => undefined); // the file is removed anyway
-    await withDiskTimeout(this.path, () => unlink(this.path)).catch(async (error: NodeJS.ErrnoException) => {
-      // If the disk hangs, a sweep removes the file later. The backup may be complete in the other stores.
-      if (error.code !== 'ENOENT' && !(error instanceof WardenError)) throw await diskError(error, 'remove', this.path, 0);
-    });
+    await withDiskTimeout(this.path, () => unlink(this.path)).catch(() => undefined);
   }
 
   async #writeAll(buffers: readonly Buffer[]): Promise<void> {
@@ -170,7 +168,7 @@ export class Spool implements GrowingFile {
   async #datasync(): Promise<void> {
     if (this.failure !== undefined) return;
     try {
-      await withDiskTimeout(this.path, () => this.#handle.datasync(), { timeoutMs: SYNC_TIMEOUT_MS });
+      await withDiskTimeout(this.path, () => this.#handle.datasync(), { timeoutMs: syncTimeoutOf(this.available) });
     } catch (error) {
       this.fail(await diskError(error, 'sync', this.path, 0));
     }

@@ -10,6 +10,7 @@ import { sampleManifest } from '../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
 import { randomHistory, recordsOf, type Change } from '../../test/support/database/records.ts';
+import { Disk } from '../../tools/soak/disk.ts';
 import { createArchiveWriter } from '../archive/archive-writer.ts';
 import { openObject } from '../archive/open.ts';
 import { readCatalog } from '../catalog/read.ts';
@@ -21,6 +22,7 @@ import { encodeManifest } from '../format/manifest.ts';
 import type { Manifest } from '../format/types.ts';
 import { openKeyIndex } from '../inspect/index/open.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../inspect/types.ts';
+import { openLocalStore } from '../store/local/store.ts';
 import { copyIndex, indexNewest, indexPublished, repairIndex } from './key-index.ts';
 
 const IDENTITY = await generateIdentity();
@@ -109,6 +111,17 @@ function has(store: MemoryStore, { manifest }: TestBackup): boolean {
 }
 
 describe('the index of a published backup', () => {
+  test('leaves nothing on the mount point of a disk that has been unmounted, and reaches the other store', async () => {
+    const disk = new Disk(join(directory, 'disk'));
+    const store = openLocalStore({ type: 'local', name: 'disk', path: disk.path }, { stateDir: directory });
+    const { manifest, plain, stores } = await backup();
+    await store.put(manifestKey('prod', manifest.id, manifest.revision), encodeManifest(manifest), { signal });
+    disk.unmount();
+    const lines = await indexPublished(manifest, inMemory(plain), [store, stores[1]!], [], contextFor());
+    expect(lines).toMatchObject([{ store: 'disk', error: { code: 'store-missing' } }, { outcome: 'built' }]);
+    expect(disk.listHiddenFiles()).toEqual([]);
+  });
+
   test.each([false, true])('is on every store, without temporary files (encrypted: %s)', async (encrypted) => {
     const fixture = await backup({ encrypted });
     const context = contextFor();

@@ -158,7 +158,7 @@ export async function copyIndex(manifest: Manifest, from: Store, to: Store, cont
   if (source === undefined) return undefined;
   const line = { id: manifest.id, store: to.name, bytes: source.size };
   if ((await to.head(key, { signal })) !== undefined) return { ...line, outcome: 'present' };
-  const directory = await prepareSpoolDirectory([to], context.config.stateDir);
+  const directory = await prepareSpoolDirectory([to], context);
   const spool = await createSpool(join(directory, temporaryName()), source.size);
   try {
     for await (const block of from.stream(key, { signal })) await spool.append([block]);
@@ -282,7 +282,7 @@ async function withIndex<Result>(
     throw refused(message, 'set encryption.recipients: an unencrypted index would expose every key');
   }
   const writer = await createArchiveWriter({
-    spoolPath: join(await prepareSpoolDirectory(to.stores, context.config.stateDir), temporaryName()),
+    spoolPath: join(await prepareSpoolDirectory(to.stores, context), temporaryName()),
     // Each record is smaller in the index than in the database.
     maxPlainBytes: plain.bytes,
     recipients: encrypted ? to.recipients : [],

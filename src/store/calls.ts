@@ -1,4 +1,5 @@
 /** Calls an object store with a deadline for each attempt, and retries after transient failures. */
+import { awaitStore } from './awaited-stores.ts';
 import type { UnexpandedValue } from '../config/load/unexpanded.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -47,6 +48,8 @@ export class CallFault extends Error {
 }
 
 export interface Target {
+  /** The name of the store. */
+  readonly name?: string;
   readonly requestTimeoutMs: number;
   readonly retries: number;
   /** `s3://bucket/prefix` or `azure://container/prefix`. */
@@ -164,7 +167,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     ...target,
     reads: new ReadLimiter(readBudget().requests),
     quota,
-    call,
+    call: (what, attempt, settings) => awaitStore(target.name, call(what, attempt, settings)),
     backOff: pause,
     retryReason: () => retryReason,
     errorOf,

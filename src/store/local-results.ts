@@ -23,6 +23,7 @@ export function withLocalResults(store: RemoteStore, directory: string): RemoteS
     kind: store.kind,
     location: store.location,
     spoolDirectory: store.spoolDirectory,
+    prepareSpoolDirectory: store.prepareSpoolDirectory,
     check: store.check.bind(store),
     readSpace: store.readSpace?.bind(store),
     identifyDirectory: store.identifyDirectory,

@@ -1,9 +1,9 @@
 import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { WardenError } from '../errors.ts';
+import { asError, WardenError } from '../errors.ts';
 import type { GrowingFile, UploadOptions } from './types.ts';
-import { withDiskTimeout } from './local/disk-timeout.ts';
+import { closeOnDisk, withDiskTimeout } from './local/disk-timeout.ts';
 import { orAbort } from '../util/waiting.ts';
 
 /** Reads a spool file from the start while it is still growing. */
@@ -48,7 +48,7 @@ export class SpoolReader {
         if (source.available <= this.#length) break; // end of the file
       }
       const wanted = Math.min(buffer.length - filled, source.available - this.#length);
-      const { bytesRead } = await withDiskTimeout(source.path, () => this.handle.read(buffer, filled, wanted, this.#length));
+      const { bytesRead } = await accessSpool(source, () => this.handle.read(buffer, filled, wanted, this.#length));
       if (bytesRead === 0)
         throw new WardenError(
           'disk-failed',
@@ -85,11 +85,24 @@ export async function withSpool<T>(
   accepted?.catch(() => {});
   source.finished.catch(() => {});
   signal.throwIfAborted();
-  const handle = await withDiskTimeout(source.path, () => openSpool(source));
+  const handle = await accessSpool(source, () => openSpool(source));
   try {
     return await work(new SpoolReader(source, handle));
   } finally {
-    await handle.close();
+    await closeOnDisk(source.path, handle);
+  }
+}
+
+/** The spool may be in another store, so its errors must not look like those of the store that reads it. */
+async function accessSpool<T>({ path }: GrowingFile, call: () => Promise<T>): Promise<T> {
+  try {
+    return await withDiskTimeout(path, call);
+  } catch (error) {
+    if (error instanceof WardenError) throw error;
+    throw new WardenError('disk-failed', `cannot read the spool ${path}: ${asError(error).message}`, {
+      hint: 'check the disk or the file server of that directory',
+      cause: error,
+    });
   }
 }
 

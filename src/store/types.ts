@@ -152,6 +152,11 @@ export interface Store {
   /** The configuration forbids deletions. */
   readonly isAppendOnly?: boolean | undefined;
 
+  /**
+   * Creates `spoolDirectory`. Only the store may do that, because it knows whether its disk is mounted.
+   * @throws WardenError when the store cannot be written
+   */
+  prepareSpoolDirectory?: ((options: CallOptions) => Promise<void>) | undefined;
   /** Returns the earliest expiry of these objects. Only buckets show their rules to clients. */
   readExpiry?: ((samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry>) | undefined;
   /** @throws WardenError when the store cannot accept an object, for example because the disk is full */

@@ -66,11 +66,11 @@ export async function copySegments(request: SegmentCopyRequest, context: JobCont
 async function copySegment(fetched: SegmentWithCopies, request: SegmentCopyRequest, context: JobContext): Promise<void> {
   const { segment } = fetched;
   const { sources, to } = request;
-  const { signal, config } = context;
+  const { signal } = context;
   const from = await findIntactSource(fetched, sources, context);
   await to.requireModifiable?.(signal);
   await to.check(segment.bytes, { signal });
-  const directory = await prepareSpoolDirectory([to], config.stateDir);
+  const directory = await prepareSpoolDirectory([to], context);
   const spool = await createSpool(join(directory, temporaryName()), segment.bytes);
   try {
     for await (const block of from.stream(segment.key, { signal })) await spool.append([block]);

@@ -219,7 +219,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
     await discardDamaged(manifest, from, to, context);
   }
   await to.check(stored.bytes, { signal: context.signal });
-  const directory = await prepareSpoolDirectory([to], context.config.stateDir);
+  const directory = await prepareSpoolDirectory([to], context);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
   const spool = await createSpool(join(directory, temporaryName()), stored.bytes);

@@ -1,4 +1,8 @@
 import { WardenError } from '../../errors.ts';
+import { abandonBlockedStores } from '../../store/local/disk-timeout.ts';
+import { exitProcess } from '../../util/runtime/exit.ts';
+
+const BLOCKED_STORE_POLL_MS = 500;
 
 /**
  * The first SIGINT or SIGTERM starts a graceful shutdown. The second exits immediately.
@@ -6,9 +10,10 @@ import { WardenError } from '../../errors.ts';
  */
 export function stopOnSignals(
   announce: (name: string) => void,
-  exit: (code: number) => void = (code) => process.exit(code),
+  exit: (code: number) => void = exitProcess,
 ): { signal: AbortSignal; includeHangup: () => void; remove: () => void } {
   const controller = new AbortController();
+  let storePoll: NodeJS.Timeout | undefined;
   const stop = (name: NodeJS.Signals): void => {
     if (controller.signal.aborted) {
       // Both the shell and the kernel report a lost terminal.
@@ -16,6 +21,8 @@ export function stopOnSignals(
       return;
     }
     announce(name);
+    // Clean-up steps ignore the signal, and would wait minutes for a hung store.
+    storePoll = setInterval(abandonBlockedStores, BLOCKED_STORE_POLL_MS).unref();
     const hint = 'no incomplete backup is left behind; the next run removes temporary files';
     controller.abort(new WardenError('interrupted', `stopped by ${name}`, { hint }));
   };
@@ -24,6 +31,9 @@ export function stopOnSignals(
   return {
     signal: controller.signal,
     includeHangup: () => void process.on('SIGHUP', stop),
-    remove: () => void process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop),
+    remove() {
+      clearInterval(storePoll);
+      process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop);
+    },
   };
 }

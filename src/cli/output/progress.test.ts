@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
+import { awaitStore } from '../../store/awaited-stores.ts';
 import { describeProgress, progressLine } from './progress.ts';
 
 const MIB = 2 ** 20;
@@ -40,6 +41,23 @@ describe('progress', () => {
     progress.end();
     expect(output.drawn.at(-1)).toBe('');
     expect(output.errLines).toEqual([]);
+  });
+
+  test('the live line names a store for as long as the command waits for it', async () => {
+    const output = recordedOutput({ live: true });
+    const progress = progressLine(output, { quiet: false });
+    const listing = Promise.withResolvers<void>();
+    const awaited = awaitStore('slow-nas', listing.promise);
+    progress.update({ step: 'ask', message: 'querying the stores' });
+    vi.advanceTimersByTime(1000);
+    expect(output.drawn.at(-1)).toBe('querying the stores');
+    vi.advanceTimersByTime(2000);
+    expect(output.drawn.at(-1)).toBe('waiting for the store slow-nas; querying the stores (3.0s)');
+    listing.resolve();
+    await awaited;
+    vi.advanceTimersByTime(1000);
+    expect(output.drawn.at(-1)).toBe('querying the stores (4.0s)');
+    progress.end();
   });
 
   test('the live line is truncated to the terminal width', () => {

@@ -1,6 +1,8 @@
 /** Reports progress: on one live line in a terminal, and every ten seconds in a log file. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { ProgressEvent } from '../../context.ts';
+import { listAwaitedStores } from '../../store/awaited-stores.ts';
+import { storesText } from '../../util/names.ts';
 import type { Output } from './terminal.ts';
 import { truncateTo, printable } from './text.ts';
 
@@ -31,6 +33,7 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
   let latest: ProgressEvent | undefined;
   const startedAt = performance.now();
   let stepStart = 0;
+  let updatedAt = 0;
   let shownAt = performance.now();
   let drawn = false;
   /** Step results that are printed only if the command turns out to take long. */
@@ -42,7 +45,11 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
   function show(): void {
     if (latest === undefined) return;
     shownAt = performance.now();
-    const text = describeProgress(latest, shownAt - stepStart);
+    const isStalled = shownAt - updatedAt >= LONG_STEP_MS;
+    const awaited = isStalled ? listAwaitedStores(LONG_STEP_MS).map((name) => ({ name })) : [];
+    // The store comes first, because a narrow terminal truncates the line.
+    const cause = awaited.length === 0 ? '' : `waiting for ${storesText(awaited)}; `;
+    const text = cause + describeProgress(latest, shownAt - stepStart);
     if (!output.live) {
       for (const result of pendingResults.splice(0)) output.err(result);
       output.err(text);
@@ -76,6 +83,7 @@ export function progressLine(output: Output, options: { readonly quiet: boolean 
   return {
     update(event) {
       if (options.quiet) return;
+      updatedAt = performance.now();
       if (event.finished === true) {
         // In a log file, the final result of a short command is enough.
         pendingResults.push(printable(event.message ?? event.step));

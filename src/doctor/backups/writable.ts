@@ -1,6 +1,7 @@
 /** Writes a small object to each store and deletes it. Only a manual `doctor` run does this. */
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
+import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { findMixedOwners } from '../../store/local/owners.ts';
 import { STEPS, testStores } from '../../store/connection-test.ts';
 import type { Store } from '../../store/types.ts';
@@ -37,7 +38,8 @@ export async function testWrite(
     await store.check(nextBytes, { signal });
     const [tried] = await testStores([store], { signal, progress: context.progress }, STEPS);
     const { done = [], error } = tried ?? {};
-    const mixed = error === undefined && store.kind === 'local' ? await findMixedOwners(store.location) : undefined;
+    const findMixed = (): Promise<string | undefined> => withDiskTimeout(store.location, () => findMixedOwners(store.location), { signal });
+    const mixed = error === undefined && store.kind === 'local' ? await findMixed() : undefined;
     if (mixed !== undefined) return refused(mixed);
     const lost = store.remarks?.find(({ code }) => code === 'backups-lost');
     if (error === undefined) return lost === undefined ? {} : { finding: { code: 'backups-lost', subject: name, measured: lost.message } };

@@ -25,9 +25,9 @@ export function openContainer(config: AzureStoreConfig, tools: { readonly logger
   const normal = normalizePrefix(config.prefix);
   const prefix = normal === '' ? '' : `${normal}/`;
   const clients = createClients(config);
-  const { requestTimeoutMs, retries, unexpanded } = config;
+  const { name, requestTimeoutMs, retries, unexpanded } = config;
   const location = `azure://${config.container}/${normal}`.replace(/\/$/, '');
   const tuning = { ...AZURE_TUNING, ...tools.tuning };
-  const calls = createAzureCalls(clients, { requestTimeoutMs, retries, unexpanded, location, logger: tools.logger, tuning });
+  const calls = createAzureCalls(clients, { name, requestTimeoutMs, retries, unexpanded, location, logger: tools.logger, tuning });
   return { ...calls, prefix, accessTier: config.accessTier, nameOf: (key) => prefix + validKey(key), close: () => clients.close() };
 }

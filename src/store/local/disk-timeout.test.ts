@@ -1,5 +1,14 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { markDisksHung, withDiskTimeout, registerDisk, serializeDiskCalls } from './disk-timeout.ts';
+import { listAwaitedStores } from '../awaited-stores.ts';
+import {
+  closeOnDisk,
+  markDisksHung,
+  withDiskTimeout,
+  registerDisk,
+  registerResolvedPath,
+  serializeDiskCalls,
+  syncTimeoutOf,
+} from './disk-timeout.ts';
 
 const NEVER = (): Promise<never> => new Promise(() => {});
 
@@ -55,6 +64,62 @@ describe('a call to a disk', () => {
     await vi.advanceTimersByTimeAsync(2000);
     await expect(tidy).rejects.toThrow('tidied up');
     await expect(hung).rejects.toThrow('stop');
+  });
+
+  test('waits for an aborted call without taking a thread, and fails at the timeout of that call', async () => {
+    registerDisk('/aborted', 'nas');
+    const stop = new AbortController();
+    withDiskTimeout('/aborted', NEVER, { signal: stop.signal, queued: true }).catch(() => {});
+    await vi.advanceTimersByTimeAsync(15_000);
+    expect(listAwaitedStores(15_000)).toContain('nas');
+    stop.abort(new Error('too slow'));
+    const second = vi.fn<() => Promise<never>>(NEVER);
+    const outcome = Promise.allSettled([withDiskTimeout('/aborted', second, { queued: true })]);
+    await vi.advanceTimersByTimeAsync(105_000);
+    expect(await outcome).toMatchObject([{ reason: { code: 'disk-failed' } }]);
+    expect(second).not.toHaveBeenCalled();
+    expect(listAwaitedStores(0)).not.toContain('nas');
+  });
+
+  test('goes on once an aborted call has returned, as after a disk has spun up', async () => {
+    const stop = new AbortController();
+    const spinUp = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 10_000));
+    withDiskTimeout('/asleep/file', spinUp, { signal: stop.signal, queued: true }).catch(() => {});
+    stop.abort(new Error('too slow'));
+    const second = withDiskTimeout('/asleep/file', async () => 'awake', { queued: true });
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(await second).toBe('awake');
+  });
+
+  test('to a store leaves one of the four threads to other stores', async () => {
+    registerDisk('/limited', 'limited');
+    registerResolvedPath('/limited', '/mounted/limited');
+    const call = vi.fn<() => Promise<never>>(NEVER);
+    const outcomes = Promise.allSettled(
+      Array.from({ length: 8 }, () => withDiskTimeout('/limited', () => withDiskTimeout('/limited/nested', call))),
+    );
+    await vi.advanceTimersByTimeAsync(120_000);
+    expect((await outcomes).filter(({ status }) => status === 'rejected')).toHaveLength(8);
+    expect(call).toHaveBeenCalledTimes(3);
+    await expect(withDiskTimeout('/mounted/limited/file', call)).rejects.toThrow('the disk of /limited has not responded');
+    expect(await withDiskTimeout('/mounted/healthy', async () => 'fine')).toBe('fine');
+  });
+
+  test('that closes a file is made once the disk responds again', async () => {
+    registerDisk('/closing');
+    const hung = Promise.withResolvers<void>();
+    withDiskTimeout('/closing', () => hung.promise).catch(() => {});
+    await vi.advanceTimersByTimeAsync(120_000);
+    const file = { close: vi.fn<() => Promise<void>>(async () => Promise.resolve()) };
+    await closeOnDisk('/closing/file', file);
+    expect(file.close).not.toHaveBeenCalled();
+    hung.resolve();
+    await vi.advanceTimersByTimeAsync(0);
+    expect(file.close).toHaveBeenCalledOnce();
+  });
+
+  test('that syncs gets more time for more bytes, up to ten minutes', () => {
+    expect([0, 6_000_000, 2 ** 30].map(syncTimeoutOf)).toEqual([120_000, 180_000, 600_000]);
   });
 
   test('fails when the daemon has detected that the disk hangs, and the disk is retried a minute later', async () => {

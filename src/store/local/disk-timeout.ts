@@ -6,25 +6,53 @@
 import { dirname } from 'node:path';
 import { formatDurationShort } from '../../util/units.ts';
 import { WardenError } from '../../errors.ts';
+import { awaitStore } from '../awaited-stores.ts';
 import { Semaphore } from '../semaphore.ts';
+import { ThreadLimit } from './thread-limit.ts';
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
 const DISK_TIMEOUT_MS = 2 * 60_000;
-/** Allows for a sync of many megabytes, even on a network share that accepts only 100 kB/s. */
+/** In bytes per second. A network share that is slower counts as hung. */
+const MIN_SYNC_RATE = 100_000;
+/** Allows for a sync of many megabytes at that rate. */
 export const SYNC_TIMEOUT_MS = 10 * 60_000;
 /** After an abort, a call gets this long to clean up. */
 const ABORT_GRACE_MS = 2_000;
+/** Replaces the timeouts of a store after a signal. A slow disk still gets to remove its temporary files. */
+const SIGNAL_TIMEOUT_MS = 10_000;
 /** The delay after the daemon has reported the disk as hung. A job that runs for hours then retries the disk. */
 const HUNG_DISK_RETRY_MS = 60_000;
 
+interface Closable {
+  readonly close: () => Promise<void>;
+}
+
+interface RunningCall {
+  /** A time on the monotonic clock. */
+  readonly sinceMs: number;
+  /** Treats the call as timed out. */
+  readonly hang: () => void;
+  readonly signal: AbortSignal | undefined;
+  /** Resolves when the call has returned or timed out. */
+  readonly ended: Promise<void>;
+}
+
 interface Disk {
   readonly directory: string;
+  /** The name of the store in this directory. */
+  store?: string | undefined;
+  /** The calls with a timeout that have begun. */
+  readonly running: Set<RunningCall>;
+  /** The files that could not be closed while the disk hung. */
+  readonly unclosed: Closable[];
   /** Each function stops one caller from waiting. */
   readonly waits: Set<() => void>;
   /** The number of hung calls whose callers have stopped waiting. */
   hanging: number;
   /** A time on the monotonic clock. */
   notBeforeMs: number;
+  /** Only stores have it. */
+  threads?: ThreadLimit;
   /** Undefined if calls to this disk are not serialized. */
   readonly queue?: Semaphore;
 }
@@ -52,44 +80,72 @@ export function withDiskTimeout<T>(
   { timeoutMs = DISK_TIMEOUT_MS, signal, queued = false }: WaitOptions = {},
 ): Promise<T> {
   const disk = diskOf(path);
-  if (disk.hanging > 0 || performance.now() < disk.notBeforeMs) return Promise.reject(hungDiskError(disk.directory));
+  if (isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
+  const hasTimeout = timeoutMs !== Infinity;
   const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const end = Promise.withResolvers<void>();
+  let running: RunningCall | undefined;
   let isAbandoned = false;
   let isHanging = false;
   let graceTimer: NodeJS.Timeout | undefined;
-  const stopWaiting = (error: Error): void => {
-    isAbandoned = true;
-    stop();
-    reject(error);
-  };
-  const hang = (): void => {
+  let timeoutTimer: NodeJS.Timeout | undefined;
+
+  function begin(): Promise<T> {
+    if (isAbandoned || isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
+    if (hasTimeout) {
+      timeoutTimer = setTimeout(hang, timeoutMs);
+      running = { sinceMs: performance.now(), hang, signal, ended: end.promise };
+      disk.running.add(running);
+    }
+    return call();
+  }
+  function beginWithThread(): Promise<T> {
+    return hasTimeout && disk.threads !== undefined ? disk.threads.run(begin) : begin();
+  }
+  function beginInTurn(): Promise<T> {
+    return disk.queue === undefined ? beginWithThread() : disk.queue.run(beginWithThread);
+  }
+  function hang(): void {
+    if (isHanging) return;
     isHanging = true;
     disk.hanging += 1;
     stopWaiting(hungDiskError(disk.directory, timeoutMs));
+    stopTimeout();
     // Queued calls would otherwise wait for as long as the disk hangs.
-    if (disk.queue !== undefined) for (const other of disk.waits) other();
-  };
-  const onAbort = (): void => void (graceTimer = setTimeout(() => stopWaiting(signal?.reason as Error), ABORT_GRACE_MS));
-  let timeoutTimer: NodeJS.Timeout | undefined;
-  const begin = (): Promise<T> => {
-    if (isAbandoned) return Promise.reject(hungDiskError(disk.directory));
-    if (timeoutMs !== Infinity) timeoutTimer = setTimeout(hang, timeoutMs);
-    return call();
-  };
-  function stop(): void {
-    clearTimeout(timeoutTimer);
+    const hasQueue = disk.queue !== undefined || disk.threads !== undefined;
+    if (hasQueue) for (const other of disk.waits) other();
+  }
+  function onAbort(): void {
+    graceTimer = setTimeout(() => stopWaiting(signal?.reason as Error), ABORT_GRACE_MS);
+  }
+  /** The timeout keeps running, because the call may still turn out to hang. */
+  function stopWaiting(error: Error): void {
+    isAbandoned = true;
+    stopListening();
+    timeoutTimer?.unref();
+    reject(error);
+  }
+  function stopListening(): void {
     clearTimeout(graceTimer);
     signal?.removeEventListener('abort', onAbort);
     disk.waits.delete(hang);
   }
+  function stopTimeout(): void {
+    clearTimeout(timeoutTimer);
+    if (running !== undefined) disk.running.delete(running);
+    end.resolve();
+  }
+  function settled(): void {
+    if (isHanging) disk.hanging -= 1;
+    if (!isHung(disk)) disk.unclosed.splice(0).forEach(closeLate);
+    stopListening();
+    stopTimeout();
+  }
+
   disk.waits.add(hang);
   signal?.addEventListener('abort', onAbort, { once: true });
   if (signal?.aborted === true) onAbort();
-  const settled = (): void => {
-    if (isHanging) disk.hanging -= 1;
-    stop();
-  };
-  const result = queued && disk.queue !== undefined ? disk.queue.run(begin) : begin();
+  const result = queued ? afterAbortedCalls(disk, beginInTurn) : beginWithThread();
   result.then(
     (value) => {
       settled();
@@ -101,14 +157,49 @@ export function withDiskTimeout<T>(
       reject(error);
     },
   );
-  return promise;
+  return awaitStore(hasTimeout ? disk.store : undefined, promise);
 }
 
-/** Does not wait for a hung disk: earlier reads and writes remain valid. */
-export async function closeOnDisk(path: string, handle: { readonly close: () => Promise<void> }): Promise<void> {
-  await withDiskTimeout(path, () => handle.close()).catch((error: unknown) => {
-    if (!(error instanceof WardenError)) throw error;
-  });
+/**
+ * An aborted call that has not returned may be blocked. Waiting for it takes no further thread, and ends at its timeout.
+ * A command thus waits for a hung disk once, however many of its steps give up earlier.
+ */
+function afterAbortedCalls<T>(disk: Disk, begin: () => Promise<T>): Promise<T> {
+  const aborted = [...disk.running].filter(({ signal }) => signal?.aborted === true);
+  return aborted.length === 0 ? begin() : Promise.all(aborted.map(({ ended }) => ended)).then(begin);
+}
+
+function isHung({ hanging, notBeforeMs }: Disk): boolean {
+  return hanging > 0 || performance.now() < notBeforeMs;
+}
+
+/** Returns the timeout for a sync of this many bytes. */
+export function syncTimeoutOf(bytes: number): number {
+  return Math.min(SYNC_TIMEOUT_MS, DISK_TIMEOUT_MS + Math.floor(bytes / MIN_SYNC_RATE) * 1000);
+}
+
+/**
+ * A file on a hung disk is kept until the disk responds. The garbage collector would close it on the main thread.
+ * @throws WardenError `disk-failed`, or the error of a write that a network file system reports only now
+ */
+export function closeFile(path: string, handle: Closable): Promise<void> {
+  const disk = diskOf(path);
+  if (isHung(disk)) disk.unclosed.push(handle);
+  return withDiskTimeout(path, () => handle.close());
+}
+
+/** Like {@link closeFile}, but never rejects. Use it if a failure cannot invalidate earlier reads and writes. */
+export async function closeOnDisk(path: string, handle: Closable): Promise<void> {
+  await closeFile(path, handle).catch(() => undefined);
+}
+
+/** After a signal, this keeps a command from waiting for the timeout of a hung store. Call it repeatedly. */
+export function abandonBlockedStores(): void {
+  const nowMs = performance.now();
+  for (const disk of disks.values()) {
+    const blocked = [...disk.running].filter(({ sinceMs }) => nowMs - sinceMs >= SIGNAL_TIMEOUT_MS);
+    if (disk.store !== undefined) for (const { hang } of blocked) hang();
+  }
 }
 
 /** Fails all pending calls for these directories, after the daemon has detected that their disks hang. */
@@ -120,9 +211,18 @@ export function markDisksHung(directories: readonly string[]): void {
   }
 }
 
-/** Registers a store directory, so that all files below it count as one disk. */
-export function registerDisk(directory: string): void {
-  if (!disks.has(directory)) disks.set(directory, newDisk(directory));
+/** Registers a directory, so that all files below it count as one disk. */
+export function registerDisk(directory: string, store?: string): void {
+  const disk = disks.get(directory) ?? newDisk(directory);
+  disks.set(directory, disk);
+  if (store === undefined) return;
+  disk.store = store;
+  disk.threads ??= new ThreadLimit();
+}
+
+/** Makes the target of a store's symbolic links count as the store's disk. */
+export function registerResolvedPath(directory: string, resolved: string): void {
+  disks.set(resolved, diskOf(directory));
 }
 
 /**
@@ -136,7 +236,7 @@ export function serializeDiskCalls(directory: string, device: string): void {
 }
 
 function newDisk(directory: string): Disk {
-  return { directory, waits: new Set(), hanging: 0, notBeforeMs: -Infinity };
+  return { directory, running: new Set(), unclosed: [], waits: new Set(), hanging: 0, notBeforeMs: -Infinity };
 }
 
 function diskOf(path: string): Disk {

@@ -13,6 +13,8 @@ import { plural } from '../../util/plural.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { StoreNote } from '../types.ts';
+import { registerDisk, withDiskTimeout } from './disk-timeout.ts';
+import { waitForShare } from './first-contact.ts';
 import { createIdentityReader, type IdentityReader, isSameDisk } from './identity.ts';
 import { walk } from './list.ts';
 import {
@@ -209,9 +211,16 @@ export function startPresence(path: string, stateFile: StoreStateFile, readers: 
  * Allows a missing store to start empty. For a store that is present, discards the record of backups that a mount point
  * hides.
  * @returns the previous state, or undefined if there was none
+ * @throws WardenError `disk-failed` if the disk hangs
  */
-export async function acceptStore(path: string, stateFile: StoreStateFile): Promise<StoreState | undefined> {
-  const isPresent = await succeeds(startPresence(path, stateFile).confirm(await resolveRoot(path).catch(() => undefined)));
+export async function acceptStore(path: string, stateFile: StoreStateFile, signal?: AbortSignal): Promise<StoreState | undefined> {
+  async function probe(): Promise<boolean> {
+    await waitForShare(path);
+    const root = await resolveRoot(path).catch(() => undefined);
+    return succeeds(startPresence(path, stateFile).confirm(root));
+  }
+  registerDisk(path);
+  const isPresent = await withDiskTimeout(path, probe, { signal });
   const before = await stateFile.read();
   if (isPresent || before === undefined || before.covered.length === 0) await stateFile.forget();
   else await stateFile.write({ ...before, manifests: [] });

@@ -1,11 +1,13 @@
 /** Resolves, validates and creates the root directory of a local store. */
-import { lstat, mkdir, realpath, stat } from 'node:fs/promises';
+import { lstat, mkdir, realpath, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { refused, WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from '../../util/errno.ts';
 import { refuseLink, syncDirectory } from './directories.ts';
+import { registerResolvedPath } from './disk-timeout.ts';
+import { waitForShare } from './first-contact.ts';
 
 /** A store must not be inside any of these directories, except in /dev/shm. */
 const SYSTEM_DIRECTORIES = ['/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/proc', '/sbin', '/sys', '/usr'];
@@ -28,8 +30,34 @@ export interface Root {
 export function startRoot(path: string, confirm: (root: string | undefined) => Promise<void>, onCreated: () => void): Root {
   let seen = false;
   let durable = false;
-  const resolveNow = singleFlight(() => resolveRoot(path));
+  let registered: string | undefined;
+  const resolveNow = singleFlight(resolveAndRegister);
   const forListing = singleFlight(findAndConfirm);
+
+  async function resolveAndRegister(): Promise<string | undefined> {
+    if (registered === undefined) await waitForShare(path);
+    const resolved = await resolveRoot(path);
+    if (resolved === undefined || resolved === registered) return resolved;
+    registerResolvedPath(path, resolved);
+    registered = resolved;
+    return resolved;
+  }
+
+  /** The disk may have been unmounted since its check. The new directory would then be on the mount point. */
+  async function makeTemporaryDirectory(root: string): Promise<void> {
+    const directory = join(root, TEMPORARY_DIRECTORY);
+    const isNew = await makeDirectoryWithParentOwner(directory).catch((error: unknown) => {
+      // The root has disappeared. A new one would take the place of its disk.
+      throw isErrno(error, 'ENOENT') ? removedError(path) : error;
+    });
+    if (!isNew) return;
+    try {
+      await confirm(root);
+    } catch (error) {
+      await rmdir(directory).catch(() => undefined);
+      throw error;
+    }
+  }
 
   async function findAndConfirm(): Promise<string | undefined> {
     const resolved = await resolveNow();
@@ -45,10 +73,10 @@ export function startRoot(path: string, confirm: (root: string | undefined) => P
     forWriting: singleFlight(async () => {
       const resolved = await forListing();
       if (resolved === undefined) await makeDirectoryAndAncestors(join(path, TEMPORARY_DIRECTORY));
-      else await makeTemporaryDirectory(resolved, path);
+      else await makeTemporaryDirectory(resolved);
       seen = true;
       if (resolved === undefined) onCreated();
-      const root = resolved ?? (await resolveRoot(path)) ?? path;
+      const root = resolved ?? (await resolveNow()) ?? path;
       if (!durable) await syncAncestors(root);
       durable = true;
       return root;
@@ -102,15 +130,6 @@ function refuseSystem(path: string, resolved: string): void {
   throw refused(`${path}${resolvesTo} is a system directory`, 'choose another directory, for example /var/backups/etcd');
 }
 
-/** The root may have disappeared since its check. A new one would take the place of its disk. */
-async function makeTemporaryDirectory(root: string, path: string): Promise<void> {
-  try {
-    await makeDirectoryWithParentOwner(join(root, TEMPORARY_DIRECTORY));
-  } catch (error) {
-    throw isErrno(error, 'ENOENT') ? removedError(path) : error;
-  }
-}
-
 async function makeDirectoryAndAncestors(directory: string): Promise<void> {
   try {
     await makeDirectoryWithParentOwner(directory);
@@ -121,14 +140,19 @@ async function makeDirectoryAndAncestors(directory: string): Promise<void> {
   }
 }
 
-/** New directories belong to the owner of their parent, even when root manually takes the first backup for a service. */
-async function makeDirectoryWithParentOwner(directory: string): Promise<void> {
+/**
+ * New directories belong to the owner of their parent, even when root manually takes the first backup for a service.
+ * @returns false if the directory existed
+ */
+async function makeDirectoryWithParentOwner(directory: string): Promise<boolean> {
   try {
     await mkdir(directory, { mode: 0o700 });
     await copyOwner(dirname(directory), directory);
+    return true;
   } catch (error) {
-    if (isErrno(error, 'EEXIST')) return refuseLink(directory);
-    throw error;
+    if (!isErrno(error, 'EEXIST')) throw error;
+    await refuseLink(directory);
+    return false;
   }
 }
 

@@ -20,6 +20,7 @@ import {
 import { mkdir, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, onTestFinished, beforeEach, describe, expect, test, vi } from 'vitest';
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import { type ErrnoName, systemError } from '../../../test/support/system-error.ts';
@@ -52,7 +53,10 @@ const at = (root: string): Store => openLocalStore({ type: 'local', name: 'local
 const put = (key = 'a/b'): Promise<unknown> => store.put(key, Buffer.from('content'), { signal });
 
 /** Makes a method of all open files fail, like a broken disk. */
-async function failing(method: 'sync' | 'writeFile' | 'write' | 'read' | 'chmod', code: ErrnoName): Promise<ReturnType<typeof vi.spyOn>> {
+async function failing(
+  method: 'sync' | 'writeFile' | 'write' | 'read' | 'chmod' | 'stat',
+  code: ErrnoName,
+): Promise<ReturnType<typeof vi.spyOn>> {
   const handle = await open(directory);
   await handle.close();
   const prototype = Object.getPrototypeOf(handle) as Record<typeof method, () => Promise<never>>;
@@ -616,6 +620,41 @@ describe('writing to a broken disk', () => {
     vi.restoreAllMocks();
     await second.upload('data', spool, { signal });
     expect(String(await second.get('data', { signal }))).toBe('snapshot');
+  });
+
+  test.each(['chmod', 'stat', 'write', 'sync'] as const)('an upload fails after the disk timeout if %s hangs', async (method) => {
+    await put();
+    const spool = completeSpool(join(directory, 'spool'), Buffer.from('snapshot'));
+    const hung = Promise.withResolvers<never>();
+    const spy = (await failing(method, 'EIO')).mockReturnValue(hung.promise);
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const outcome = Promise.allSettled([store.upload('data', spool, { signal })]);
+    while (spy.mock.calls.length === 0) await setImmediate();
+    await vi.advanceTimersByTimeAsync(120_000);
+    expect(await outcome).toMatchObject([{ reason: { code: 'disk-failed', message: expect.stringContaining('has not responded') } }]);
+  });
+
+  test('an upload that waits for its spool has no timeout', async () => {
+    await put();
+    const spool = await createSpool(join(directory, 'spool'), 10);
+    const onProgress = vi.fn<() => void>();
+    await spool.append([Buffer.from('slow')]);
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const uploading = store.upload('data', spool, { signal, onProgress });
+    while (onProgress.mock.calls.length === 0) await setImmediate();
+    await vi.advanceTimersByTimeAsync(3_600_000);
+    spool.end();
+    expect(await uploading).toMatchObject({ size: 4 });
+    await spool.remove();
+  });
+
+  test('a spool that cannot be read is not blamed on the store that reads it', async () => {
+    const spool = completeSpool(join(directory, 'spool'), Buffer.from('snapshot'));
+    await failing('read', 'EACCES');
+    const message = expect.stringContaining(`cannot read the spool ${spool.path}: `);
+    await expect(store.upload('data', spool, { signal })).rejects.toMatchObject({ code: 'disk-failed', message });
   });
 
   test('EIO on fsync fails a write without a second fsync', async () => {

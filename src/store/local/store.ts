@@ -13,6 +13,7 @@ import { sweepTemporaryFiles } from '../temporary-files.ts';
 import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../types.ts';
 import { requireAccess } from '../../util/access.ts';
 import { isErrno } from '../../util/errno.ts';
+import { succeeds } from '../../util/waiting.ts';
 import { diskFull, readNearestFreeBytes, localError } from './errors.ts';
 import { resolveObjectPath, removeEmptyDirectories, syncDirectory } from './directories.ts';
 import { readDiskSpace } from './free-space.ts';
@@ -43,7 +44,9 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
   const logCreation = (): void => tools?.logger?.info({ createdStore: path }, 'created the directory of a new store');
   const root = startRoot(path, async (at) => presence?.confirm(at), logCreation);
   let notes: readonly StoreNote[] = [];
-  registerDisk(path);
+  // The state directory may be inside the store, and must not wait for the store's calls.
+  if (tools !== undefined) registerDisk(resolve(tools.stateDir));
+  registerDisk(path, config.name);
 
   async function guarded<T>(run: () => Promise<T>, signal: AbortSignal, needed?: number): Promise<T> {
     try {
@@ -69,12 +72,20 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       void blocks.return?.().catch(() => undefined);
       throw await localError(error, path);
     } finally {
-      if (!isOver) await blocks.return?.();
+      // This waits for a read ahead and closes the file, so it may hang too.
+      if (!isOver) await succeeds(withDiskTimeout(path, async () => blocks.return?.(), { signal }));
     }
   }
 
   async function requireModifiable(signal?: AbortSignal): Promise<void> {
     if (tools !== undefined) await requireNoStuckProcess(tools.stateDir, path, signal);
+  }
+
+  /** @returns the root directory */
+  async function prepareToWrite(key: string): Promise<string> {
+    const at = await root.forWriting();
+    await presence?.confirmDisk(at, key);
+    return at;
   }
 
   async function* read(key: string, range: Range | undefined, signal: AbortSignal, maxLength?: number): AsyncGenerator<Buffer> {
@@ -96,6 +107,8 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     get remarks() {
       return notes;
     },
+
+    prepareSpoolDirectory: ({ signal }) => guarded(async () => void (await root.forWriting()), signal),
 
     requireModifiable,
 
@@ -133,8 +146,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           signal.throwIfAborted();
           // A stuck process could delete the backup after the hold has succeeded.
           if (isHold(key)) await requireModifiable(signal);
-          const at = await root.forWriting();
-          await presence?.confirmDisk(at, key);
+          const at = await prepareToWrite(key);
           // Manifests, holds and results are tiny, and must be possible on a disk that is short of space.
           if (isInChangeLog(key)) await requireHeadroom(path, 'store', body.length);
           const stored = await withTemporaryDirectory(at, validKey(key), (directory) => writeSmall(at, directory, key, body, signal));
@@ -149,12 +161,11 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       const work = (): Promise<StoredObject> =>
         // The file may be removed as soon as another store has it.
         withSpool(source, options, async (spool) => {
-          const at = await root.forWriting();
-          await presence?.confirmDisk(at, key);
+          const at = await withDiskTimeout(path, () => prepareToWrite(key), { signal: options.signal, queued: true });
           const stored = await withTemporaryDirectory(at, validKey(key), (directory) =>
             writeSpool(at, directory, key, spool.fromStart(), options),
           );
-          await presence?.added(at, key);
+          await withDiskTimeout(path, async () => presence?.added(at, key));
           return stored;
         });
       try {

@@ -8,6 +8,7 @@ import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from '../../util/errno.ts';
+import { withDiskTimeout } from './disk-timeout.ts';
 
 /** The temporary directory inside a cluster directory. No object has this name. */
 export const CLUSTER_TEMPORARY_DIRECTORY = '.etcd-warden-tmp';
@@ -23,7 +24,7 @@ export async function withTemporaryDirectory<Result>(
   write: (directory: string) => Promise<Result>,
 ): Promise<Result> {
   const cluster = join(root, key.split('/')[0]!);
-  const [below, own] = await Promise.all([lstat(cluster).catch(() => undefined), lstat(root)]);
+  const [below, own] = await withDiskTimeout(root, async () => [await lstat(cluster).catch(() => undefined), await lstat(root)] as const);
   const isSeparateDisk = below?.isDirectory() === true && below.dev !== own.dev;
   try {
     return await write(isSeparateDisk ? await createTemporaryDirectory(cluster) : join(root, TEMPORARY_DIRECTORY));
@@ -56,8 +57,10 @@ function differentDiskError(cluster: string, key: string, cause: unknown): Warde
 async function createTemporaryDirectory(directory: string): Promise<string> {
   const temporary = join(directory, CLUSTER_TEMPORARY_DIRECTORY);
   try {
-    await mkdir(temporary, { mode: 0o700 });
-    await copyOwner(directory, temporary);
+    await withDiskTimeout(directory, async () => {
+      await mkdir(temporary, { mode: 0o700 });
+      await copyOwner(directory, temporary);
+    });
   } catch (error) {
     if (!isErrno(error, 'EEXIST')) throw error;
   }

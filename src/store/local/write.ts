@@ -15,7 +15,7 @@ import { resolveObjectPath } from './directories.ts';
 import { guardGrowth, requireHeadroom } from './headroom.ts';
 import { publish } from './publish.ts';
 import { makePrivate } from './network-share.ts';
-import { withDiskTimeout, SYNC_TIMEOUT_MS } from './disk-timeout.ts';
+import { closeFile, syncTimeoutOf, withDiskTimeout } from './disk-timeout.ts';
 
 const BLOCK = 1 << 20;
 /** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */
@@ -28,7 +28,7 @@ export async function writeSmall(root: string, directory: string, key: string, b
   await withTemporary(temporary, async (handle) => {
     await handle.writeFile(body);
     signal.throwIfAborted();
-    await sync(handle, directory);
+    await sync(handle, directory, body.length);
     await confirmLength(handle, key, body.length);
     await publish(root, temporary, key);
   });
@@ -46,7 +46,7 @@ export async function writeSpool(
   spool: SpoolReader,
   options: UploadOptions,
 ): Promise<StoredObject> {
-  await refuseExisting(root, key);
+  await withDiskTimeout(root, () => refuseExisting(root, key));
   if (await isIn(directory, spool)) {
     const stored = await followSpool(spool, directory, key, options);
     // The spool may be larger than estimated, and now it is going to stay.
@@ -65,8 +65,9 @@ export async function writeSpool(
 
 /** Also compares devices, because a directory between the two may be a mount point. */
 async function isIn(directory: string, { source, handle }: SpoolReader): Promise<boolean> {
-  if ((await realpath(dirname(source.path)).catch(() => undefined)) !== directory) return false;
-  const [own, opened] = await Promise.all([lstat(directory), handle.stat()]);
+  const spoolDirectory = await withDiskTimeout(source.path, () => realpath(dirname(source.path)).catch(() => undefined));
+  if (spoolDirectory !== directory) return false;
+  const [own, opened] = await withDiskTimeout(directory, async () => [await lstat(directory), await handle.stat()] as const);
   return own.dev === opened.dev && opened.isFile();
 }
 
@@ -98,14 +99,14 @@ async function followSpool(
     crashPoint(isFirst ? 'first-byte' : 'mid');
     options.onProgress?.(spool.length);
     if (spool.length - synced >= SYNC_STEP) {
-      await withDiskTimeout(directory, () => target.datasync(), { timeoutMs: SYNC_TIMEOUT_MS });
+      await withDiskTimeout(directory, () => target.datasync(), { timeoutMs: syncTimeoutOf(SYNC_STEP) });
       synced = spool.length;
     }
     await throttle(bytes, signal);
   }
   await spool.confirm(signal);
-  await sync(target, directory);
-  await confirmLength(target, key, spool.length);
+  await sync(target, directory, spool.length - synced);
+  await withDiskTimeout(directory, () => confirmLength(target, key, spool.length));
   await orAbort(options.accepted, signal);
   return { key, size: spool.length, crc32: spool.crc32, confirmed: 'checksum' };
 }
@@ -115,9 +116,9 @@ async function writeAll(handle: FileHandle, directory: string, bytes: Buffer): P
 }
 
 /** Never retry a failed sync: the kernel discards the pages that it could not write, so the second sync succeeds (fsyncgate). */
-async function sync(handle: FileHandle, directory: string): Promise<void> {
+async function sync(handle: FileHandle, directory: string, unsyncedBytes: number): Promise<void> {
   crashPoint('before-fsync');
-  await withDiskTimeout(directory, () => handle.sync(), { timeoutMs: SYNC_TIMEOUT_MS });
+  await withDiskTimeout(directory, () => handle.sync(), { timeoutMs: syncTimeoutOf(unsyncedBytes) });
   crashPoint('after-fsync');
 }
 
@@ -137,13 +138,15 @@ async function withTemporary<T>(path: string, write: (handle: FileHandle) => Pro
   const handle = await withDiskTimeout(path, () => open(path, flags, 0o600));
   try {
     crashPoint('open-tmp');
-    await makePrivate(handle);
-    await copyOwner(dirname(path), path);
+    await withDiskTimeout(path, async () => {
+      await makePrivate(handle);
+      await copyOwner(dirname(path), path);
+    });
     return await write(handle);
   } catch (error) {
     await withDiskTimeout(path, () => unlink(path)).catch(() => {}); // the sweep removes the file later
     throw error;
   } finally {
-    await withDiskTimeout(path, () => handle.close());
+    await closeFile(path, handle);
   }
 }

@@ -59,9 +59,9 @@ export function openBucket(config: BucketConfig, tools: { readonly logger: Logge
   const prefix = normal === '' ? '' : `${normal}/`;
   const clients = config.type === 'gs' ? createGoogleClients(config) : createClients(config);
   const listOne: Attempt<unknown> = (send) => send(new ListObjectsV2Command({ Bucket, Prefix: prefix, MaxKeys: 1 }));
-  const { requestTimeoutMs, retries, unexpanded } = config;
+  const { name, requestTimeoutMs, retries, unexpanded } = config;
   const location = `${config.type}://${Bucket}/${normal}`.replace(/\/$/, '');
-  const target = { requestTimeoutMs, retries, unexpanded, location, logger: tools.logger, tuning: { ...TUNING, ...tools.tuning } };
+  const target = { name, requestTimeoutMs, retries, unexpanded, location, logger: tools.logger, tuning: { ...TUNING, ...tools.tuning } };
   const calls = createS3Calls(config, clients, target, listOne);
   const object = (key: string): ObjectName => ({ Bucket, Key: prefix + validKey(key) });
   return {

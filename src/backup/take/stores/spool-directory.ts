@@ -1,27 +1,42 @@
 /** Chooses the spool directory for a running backup, and checks that its disk has enough free space. */
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { JobContext } from '../../../context.ts';
 import { asError, WardenError } from '../../../errors.ts';
 import { makeOwnedDirectory } from '../../../util/owner.ts';
 import { readFreeBytes } from '../../../store/local/free-space.ts';
 import { withDiskTimeout } from '../../../store/local/disk-timeout.ts';
 import { requireHeadroom } from '../../../store/local/headroom.ts';
 import type { Store } from '../../../store/types.ts';
-import { ignoreErrno } from '../../../util/errno.ts';
 
 /**
- * Prefers the temporary directory of a local store, which then publishes the spool by a hard link
+ * Prefers the temporary directory of the first local store that works, which then publishes the spool by a hard link
  * instead of a copy.
- * @throws WardenError `refused` when the directory cannot be created
+ * @throws WardenError `refused` when the directory cannot be created, or the first store's error if every store has failed
  */
-export async function prepareSpoolDirectory(stores: readonly Store[], stateDir: string): Promise<string> {
-  const local = stores.find((store) => store.spoolDirectory !== undefined)?.spoolDirectory;
-  const directory = local ?? join(stateDir, 'spool');
+export async function prepareSpoolDirectory(
+  stores: readonly Store[],
+  { config, signal }: Pick<JobContext, 'config' | 'signal'>,
+): Promise<string> {
+  const failures: Error[] = [];
+  for (const store of stores) {
+    if (store.spoolDirectory === undefined) continue;
+    try {
+      await store.prepareSpoolDirectory?.({ signal });
+      return store.spoolDirectory;
+    } catch (error) {
+      signal.throwIfAborted();
+      failures.push(asError(error));
+    }
+  }
+  const [firstFailure] = failures;
+  if (firstFailure !== undefined && failures.length === stores.length) throw firstFailure;
+  return prepareInStateDirectory(config.stateDir);
+}
+
+async function prepareInStateDirectory(stateDir: string): Promise<string> {
+  const directory = join(stateDir, 'spool');
   try {
-    // Only the store may create its root directory, because a missing root can mean that its disk is not mounted.
-    await withDiskTimeout(directory, () =>
-      local === undefined ? makeOwnedDirectory(directory) : mkdir(directory, { mode: 0o700 }).catch(ignoreErrno('EEXIST')),
-    );
+    await withDiskTimeout(directory, () => makeOwnedDirectory(directory));
   } catch (error) {
     if (error instanceof WardenError) throw error;
     throw new WardenError('refused', `cannot create the spool directory ${directory}: ${asError(error).message}`, {

@@ -12,7 +12,7 @@ export const definition = defineCommand({
   ],
   shows: ['state-dir'],
   hasSideEffects: true,
-  async run({ arguments: [name = ''], loaded: { config } }) {
+  async run({ arguments: [name = ''], loaded: { config }, context }) {
     const store = config.stores[name];
     if (store !== undefined && store.type !== 'local')
       throw usageError(`${name} is an object store`, 'only local stores need this command');
@@ -21,7 +21,7 @@ export const definition = defineCommand({
       import('../../../store/local/store-state.ts'),
       import('../../../store/local/presence.ts'),
     ]);
-    const before = await acceptStore(path, openStoreState(config.stateDir, path));
+    const before = await acceptStore(path, openStoreState(config.stateDir, path), context.signal);
     if (before === undefined)
       throw new WardenError('nothing-found', `the state directory ${config.stateDir} has no record of ${path}`, {
         hint: 'backups to this store already work for this user; if another user takes them, add its --state-dir',
