@@ -2,6 +2,7 @@
 import { formatDurationShort } from '../util/units.ts';
 import { WardenError } from '../errors.ts';
 import { queryStores } from '../store/grace-period.ts';
+import { withRecovery } from '../store/recovery.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
 import { announcementsIn } from './generations/announcements.ts';
@@ -20,6 +21,8 @@ export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
    * reported in `unreachable` with the code `store-slow`. The default is to wait for every store.
    */
   readonly timeoutMs?: number | ((soFar: Catalog) => number) | undefined;
+  /** Retries a store that has failed, for as long as no store has responded and another is still being read. */
+  readonly awaitsRecovery?: boolean | undefined;
   /** The objects of the cluster, for stores that were just listed. */
   readonly listed?: ReadonlyMap<Store, readonly ObjectInfo[]> | undefined;
 }
@@ -31,7 +34,7 @@ export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
 export async function readCatalog(
   stores: readonly Store[],
   cluster: string,
-  { signal, cache, reread, trust, timeoutMs = Infinity, listed }: ReadOptions,
+  { signal, cache, reread, trust, timeoutMs = Infinity, awaitsRecovery = false, listed }: ReadOptions,
 ): Promise<Catalog> {
   const startedMs = performance.now();
   let lastResponseMs = startedMs;
@@ -58,12 +61,10 @@ export async function readCatalog(
 
   const shared = stores.length > 1 ? new Map<string, object>() : undefined;
   const scanning = { cache, reread, onResponse, shared, signatures: trust !== undefined };
-  const results = await queryStores<StoreScan>(
-    stores,
-    signal,
-    (store, reading) => scanStore(store, cluster, { ...scanning, signal: reading, listed: listed?.get(store) }),
-    (sinceMs, soFar) =>
-      typeof timeoutMs === 'number' ? Math.max(sinceMs, lastResponseMs) + timeoutMs : sinceMs + timeoutMs(assemble(soFar)),
+  const scan = (store: Store, reading: AbortSignal): Promise<StoreScan> =>
+    scanStore(store, cluster, { ...scanning, signal: reading, listed: listed?.get(store) });
+  const results = await queryStores<StoreScan>(stores, signal, awaitsRecovery ? withRecovery(scan) : scan, (sinceMs, soFar) =>
+    typeof timeoutMs === 'number' ? Math.max(sinceMs, lastResponseMs) + timeoutMs : sinceMs + timeoutMs(assemble(soFar)),
   );
   const tookMs = performance.now() - startedMs;
   return assemble(new Map(stores.map((store) => [store, results.get(store) ?? slowStoreError(store, tookMs)])));

@@ -82,7 +82,7 @@ export interface BackupRun {
   readonly deadlineMs: number | undefined;
   /** The manifest and the result share this list, so the result also gets warnings that come after publishing. */
   readonly warnings: BackupResult['warnings'][number][];
-  /** Logs a warning, and adds it to the list. */
+  /** Logs a warning, and adds it to the list. A second attempt does not repeat a warning. */
   readonly warn: (code: string, message: string) => void;
 }
 
@@ -122,6 +122,7 @@ export function openRun(request: BackupRequest, stores: readonly Store[], contex
     deadlineMs: request.deadline === undefined ? undefined : Date.parse(request.deadline),
     warnings,
     warn(code, message) {
+      if (warnings.some((known) => known.code === code && known.message === message)) return;
       warnings.push({ code, message });
       logger.warn({ code }, message);
     },

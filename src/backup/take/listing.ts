@@ -24,6 +24,7 @@ export async function listStores(run: BackupRun, view: ClusterView): Promise<Cat
   context.progress({ step: 'choose', message: `listing ${storesText(stores)}` });
   const listed = await readTrustedCatalog(stores, cluster.name, context, {
     cache: catalogCache(context.config),
+    awaitsRecovery: true,
     timeoutMs(soFar) {
       // If the fast stores know this history, the slow ones add nothing.
       const isHistoryKnown = detectGeneration(soFar, observedClusterOf(view)).kind === 'same';

@@ -114,9 +114,9 @@ async function publishOnStores(
   const { uploads, uploadTo, encoded } = backup.snapshot.streamed.attempt;
   progress({ step: 'publish', message: 'waiting for the stores' });
 
-  // Poll the stores that were unavailable, until one store has the backup or all uploads have ended.
+  // Poll the stores that were unavailable, until one store has the backup or all others have failed.
   const stopPolling = new AbortController();
-  void Promise.all(uploads).then(() => stopPolling.abort());
+  const working = new Set(destinations.ready.map(({ name }) => name));
   const lateUploads = uploadToRecovered(destinations.unavailable, uploadTo, {
     neededBytes: encoded.storedBytes,
     stopSignal: AbortSignal.any([stopPolling.signal, signal]),
@@ -144,6 +144,10 @@ async function publishOnStores(
       await recordSlot(run, manifest.id);
       // From here on only the stores are busy, so other jobs may use the members.
       await run.lock.release();
+    },
+    onFailed(store) {
+      working.delete(store);
+      if (working.size === 0) stopPolling.abort();
     },
     deadlineMs: run.deadlineMs,
     yieldSignal,

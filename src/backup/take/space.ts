@@ -60,6 +60,8 @@ export class StoreSpace {
     // The estimate for a first backup assumes no compression. If no other store depends on the spool, the real size decides.
     const isWorthTrying = assignment.parent === undefined && destinations.ready.length === 1;
     await (isWorthTrying ? withoutHeadroom(() => check(bytes)) : check(bytes));
+    // A store of an earlier attempt may have been dropped.
+    this.#disks.clear();
     for (const store of destinations.responsive.filter(({ kind }) => kind === 'local')) {
       if (this.canFreeUp) await this.#restoreReserve(store, bytes);
       const disk = await measureDisk(store.location);
@@ -106,13 +108,13 @@ export class StoreSpace {
     if (!hasFreed) await this.#freeUp(store, new StoreFull(message, undefined), undefined, signal);
   }
 
-  /** Retries once after freeing up space. The spool is in the first local store, so a quota there fails the stream itself. */
+  /** Retries once after freeing up space. A quota in the store that holds the spool fails the stream itself. */
   async #retryIfSpoolIsFull<T>(attempt: () => Promise<T>): Promise<T> {
     const { destinations, context } = this.#run;
     try {
       return await attempt();
     } catch (error) {
-      const store = destinations.responsive.find(({ spoolDirectory }) => spoolDirectory !== undefined);
+      const store = destinations.spoolStore;
       if (!isDiskFull(error) || store === undefined || !this.canFreeUp) throw error;
       const hasFreed = await succeeds(this.freeUpAfterFailedWrite(store, error.message, context.signal));
       if (!hasFreed) throw error;

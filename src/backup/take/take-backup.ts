@@ -33,6 +33,7 @@ import { prepareTarget } from './target.ts';
 import { clusterText } from '../../util/names.ts';
 import { advise } from './advise.ts';
 import { discardUploads } from './stores/discard.ts';
+import { retryWithoutSpoolStore } from './stores/spool-retry.ts';
 
 /** @throws WardenError when no store has the backup */
 export async function takeBackup(
@@ -90,7 +91,8 @@ async function backUpIfNeeded(
   const signal = AbortSignal.any([context.signal, lock.signal]);
   const snapshotRun = { ...run, request, view, catalog, assignment, context: { ...context, signal } };
   const space = new StoreSpace(snapshotRun);
-  return space.guard(() => snapshotAndPublish(snapshotRun, space));
+  const attempt = (): Promise<TakenBackup> => space.guard(() => snapshotAndPublish(snapshotRun, space));
+  return retryWithoutSpoolStore(run.destinations, signal, attempt);
 }
 
 async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<TakenBackup> {

@@ -5,7 +5,7 @@ import { dataKey } from '../../format/object-keys.ts';
 import { storesText } from '../../util/names.ts';
 import { notesFor } from '../readable-warning.ts';
 import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
-import { checkSpool, neededBytes, prepareSpoolDirectory } from './stores/spool-directory.ts';
+import { checkSpool, neededBytes } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { wantsKeyIndex } from './build-index.ts';
 import type { StoreSpace } from './space.ts';
@@ -38,7 +38,7 @@ export async function prepareTarget(
   const notes = stores.flatMap(({ remarks }) => remarks ?? []);
   for (const { code, message } of notesFor(notes, [cluster])) run.warn(code, message);
 
-  const spoolDirectory = await prepareSpoolDirectory(destinations.responsive, config.stateDir);
+  const spoolDirectory = await destinations.prepareSpool(run.context);
   const spareBytes = await space.checkSpool(spoolDirectory, expectedBytes);
   return {
     access: run.access,

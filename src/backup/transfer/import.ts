@@ -31,11 +31,12 @@ import type { IntegrityScan, IntegrityScanResult } from '../../mvcc/integrity-sc
 import { readHead, releaseOf } from '../../mvcc/head.ts';
 import { readStoredMembers } from '../../mvcc/members.ts';
 import { requireKnownSchema } from '../../mvcc/schema.ts';
+import type { Scratch } from '../../mvcc/scratch.ts';
 import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
 import { withoutHeadroom } from '../../store/local/headroom.ts';
 import { temporaryName } from '../../store/temporary-files.ts';
 import type { GrowingFile, Store } from '../../store/types.ts';
-import { readSnapshot } from '../../verify/read-snapshot.ts';
+import { type PlainFile, readSnapshot } from '../../verify/read-snapshot.ts';
 import { toolName } from '../../version.ts';
 import type { EncodedSnapshot } from '../take/snapshot/attempt.ts';
 import { Destinations } from '../take/stores/destinations.ts';
@@ -43,7 +44,8 @@ import { findRecipientsOfFile } from './import-recipients.ts';
 import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
 import { publishEach } from '../take/stores/publish.ts';
-import { checkSpool, neededBytes, prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
+import { checkSpool, neededBytes } from '../take/stores/spool-directory.ts';
+import { retryWithoutSpoolStore } from '../take/stores/spool-retry.ts';
 import { upload, type StoreResult } from '../take/stores/uploads.ts';
 
 export interface ImportRequest {
@@ -84,6 +86,30 @@ export function importSnapshot(path: string, stores: readonly Store[], request: 
   return withNextBackupHeadroom(context.config, request.cluster, { expectedBytes: 0 }, () => checkAndStore(path, stores, request, context));
 }
 
+interface OpenedSnapshot {
+  readonly path: string;
+  readonly file: PlainFile;
+  /** The size on disk, which differs for a compressed or encrypted file. */
+  readonly size: number;
+  readonly mtime: Date;
+  readonly dated: { readonly time: Date; readonly undated: boolean };
+  readonly hasGivenTime: boolean;
+}
+
+interface ImportJob {
+  readonly request: ImportRequest;
+  readonly stores: readonly Store[];
+  readonly destinations: Destinations;
+  readonly catalog: Catalog;
+  readonly signer: Signer | undefined;
+  readonly recipients: readonly string[];
+  /** Those of the recipients that were derived from the file. */
+  readonly inherited: readonly string[];
+  readonly scratch: Scratch;
+  /** As `performance.now()`. */
+  readonly started: number;
+}
+
 async function checkAndStore(path: string, stores: readonly Store[], request: ImportRequest, context: JobContext): Promise<ImportLine> {
   const { signal, logger, config, progress } = context;
   const { identities } = request;
@@ -101,77 +127,86 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
   const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config), scratch });
   try {
     requireKnownSchema(await readHead(await openBolt(file, signal), signal), `importing ${path}`);
-    const requiredBytes = neededBytes(file.size, undefined);
-    // The estimate assumes no compression, so the real size decides whether the headroom stays free.
-    await withoutHeadroom(() => destinations.check(requiredBytes, signal));
-    const directory = await prepareSpoolDirectory(destinations.ready, config.stateDir);
-    const spareBytes = await checkSpool(directory, requiredBytes);
-    const { createIntegrityScan } = await import('../../mvcc/integrity-scan/integrity-scan.ts');
-    const collector = config.clusters[request.cluster]?.index.enabled === true ? new RecordCollector(scratch, spareBytes) : undefined;
-    let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32), onLeaf: collector?.addLeaf });
-    const writer = await createArchiveWriter({
-      spoolPath: join(directory, temporaryName()),
-      maxPlainBytes: file.size,
-      recipients,
-      signal,
-      onPlain: (block) => scan?.write(block),
-    });
-    let opened: OpenArchive | undefined;
-    try {
-      const plain = await readSnapshot(file, path, (block) => writer.write(block), context);
-      // The backup always gets a trailer, as etcdctl writes it.
-      await writer.write(plain.databaseSha256);
-      const encoded = await writer.finish();
-      progress({ step: 'check', message: `checking ${path}` });
-      // A local store renames the spool, so it must stay open for the key index.
-      opened = await openFinishedSpool(writer.finishedSpool());
-      let scanResult: IntegrityScanResult | undefined = await scan.finish(opened, signal);
-      const { keyCount } = scanResult;
-      const databaseSha256 = plain.databaseSha256.toString('hex');
-      const earlier = importedBefore(catalog, databaseSha256, destinations.ready, given !== undefined);
-      if (earlier !== undefined) {
-        const isExposed = recipients.length > 0 && earlier.stored.encryption === 'none';
-        return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [], ...(isExposed && { warning: STORED_IN_PLAIN_TEXT }) };
-      }
-      const { members } = await readStoredMembers(await openBolt(opened, signal), signal);
-      // An unwrapped file with a trailer has the same bytes as the backup.
-      const sha256 = plain.trailer && file.size === size ? encoded.plainSha256 : await hashFile(path, signal);
-      const origin = { name: sanitizeText(basename(path)), sha256, modified: mtime.toISOString(), members: members.length };
-      const imported = dated.undated ? { ...origin, undated: true as const } : origin;
-      const manifest = composeImportManifest(
-        request,
-        dated.time,
-        scanResult,
-        { ...encoded, databaseSha256 },
-        {
-          stores: stores.map(({ name }) => name),
-          imported,
-          totalMs: performance.now() - started,
-        },
-      );
-      const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
-      const records = await collector?.finish(scanResult);
-      // Sorting the key index needs this memory.
-      await scan.close();
-      scan = scanResult = undefined;
-      collectGarbage();
-      if (collector !== undefined) {
-        const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
-        const { indexPublished } = await import('../key-index.ts');
-        await indexPublished(manifest, opened, storesWithBackup, recipients, context, records);
-      }
-      const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
-      logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
-      const warning = encryptionWarningOf(catalog, request, inherited);
-      return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(warning !== undefined && { warning }) };
-    } finally {
-      await scan?.close();
-      await collector?.close();
-      await opened?.close();
-      await writer.abort();
-    }
+    const opened = { path, file, size, mtime, dated, hasGivenTime: given !== undefined };
+    const job = { request, stores, destinations, catalog, signer, recipients, inherited, scratch, started };
+    return await retryWithoutSpoolStore(destinations, signal, () => spoolAndPublish(opened, job, context));
   } finally {
     await file.close();
+  }
+}
+
+async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context: JobContext): Promise<ImportLine> {
+  const { path, file, size, mtime, dated, hasGivenTime } = snapshot;
+  const { request, stores, destinations, catalog, signer, recipients, inherited, scratch, started } = job;
+  const { signal, logger, config, progress } = context;
+  const requiredBytes = neededBytes(file.size, undefined);
+  // The estimate assumes no compression, so the real size decides whether the headroom stays free.
+  await withoutHeadroom(() => destinations.check(requiredBytes, signal));
+  const directory = await destinations.prepareSpool(context);
+  const spareBytes = await checkSpool(directory, requiredBytes);
+  const { createIntegrityScan } = await import('../../mvcc/integrity-scan/integrity-scan.ts');
+  const collector = config.clusters[request.cluster]?.index.enabled === true ? new RecordCollector(scratch, spareBytes) : undefined;
+  let scan: IntegrityScan | undefined = await createIntegrityScan({ scratch, seed: randomInt(2 ** 32), onLeaf: collector?.addLeaf });
+  const writer = await createArchiveWriter({
+    spoolPath: join(directory, temporaryName()),
+    maxPlainBytes: file.size,
+    recipients,
+    signal,
+    onPlain: (block) => scan?.write(block),
+  });
+  let opened: OpenArchive | undefined;
+  try {
+    const plain = await readSnapshot(file, path, (block) => writer.write(block), context);
+    // The backup always gets a trailer, as etcdctl writes it.
+    await writer.write(plain.databaseSha256);
+    const encoded = await writer.finish();
+    progress({ step: 'check', message: `checking ${path}` });
+    // A local store renames the spool, so it must stay open for the key index.
+    opened = await openFinishedSpool(writer.finishedSpool());
+    let scanResult: IntegrityScanResult | undefined = await scan.finish(opened, signal);
+    const { keyCount } = scanResult;
+    const databaseSha256 = plain.databaseSha256.toString('hex');
+    const earlier = importedBefore(catalog, databaseSha256, destinations.ready, hasGivenTime);
+    if (earlier !== undefined) {
+      const isExposed = recipients.length > 0 && earlier.stored.encryption === 'none';
+      return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [], ...(isExposed && { warning: STORED_IN_PLAIN_TEXT }) };
+    }
+    const { members } = await readStoredMembers(await openBolt(opened, signal), signal);
+    // An unwrapped file with a trailer has the same bytes as the backup.
+    const sha256 = plain.trailer && file.size === size ? encoded.plainSha256 : await hashFile(path, signal);
+    const origin = { name: sanitizeText(basename(path)), sha256, modified: mtime.toISOString(), members: members.length };
+    const imported = dated.undated ? { ...origin, undated: true as const } : origin;
+    const manifest = composeImportManifest(
+      request,
+      dated.time,
+      scanResult,
+      { ...encoded, databaseSha256 },
+      {
+        stores: stores.map(({ name }) => name),
+        imported,
+        totalMs: performance.now() - started,
+      },
+    );
+    const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
+    const records = await collector?.finish(scanResult);
+    // Sorting the key index needs this memory.
+    await scan.close();
+    scan = scanResult = undefined;
+    collectGarbage();
+    if (collector !== undefined) {
+      const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
+      const { indexPublished } = await import('../key-index.ts');
+      await indexPublished(manifest, opened, storesWithBackup, recipients, context, records);
+    }
+    const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
+    logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
+    const warning = encryptionWarningOf(catalog, request, inherited);
+    return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(warning !== undefined && { warning }) };
+  } finally {
+    await scan?.close();
+    await collector?.close();
+    await opened?.close();
+    await writer.abort();
   }
 }
 

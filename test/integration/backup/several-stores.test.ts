@@ -1,5 +1,5 @@
 // @programs etcd-3.6 versitygw
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand, PutObjectRetentionCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -104,6 +104,30 @@ const onDisk = (name = ''): string => join(directory, 'backups', 'main', name);
 const dataOf = (id: string): string => `${id}.db.zst`;
 const objects = (path: string): string[] =>
   existsSync(path) ? readdirSync(path).filter((name) => statSync(join(path, name), { throwIfNoEntry: false })?.isFile()) : [];
+
+describe('a backup that finds the disk missing while the bucket hangs', () => {
+  test.concurrent.for([
+    ['listing', { verb: 'List' }],
+    ['check', { verb: 'List', path: 'max-keys=1&' }],
+    ['manifest', { verb: 'PutObject', path: '.json' }],
+  ] as const)('goes to the disk once that is back, during the %s', async ([phase, rule], { expect }) => {
+    await using ownProxy = await startS3FaultProxy(gateway.endpoint);
+    const instance = subject({
+      directory: temporaryDirectory('returning'),
+      s3Options: { endpoint: ownProxy.url, prefix: phase, requestTimeout: '10m' },
+    });
+    await instance.backup();
+    renameSync(instance.disk, `${instance.disk}-away`);
+    const stall = ownProxy.fail({ ...rule, times: Infinity, action: 'stall' });
+    const backup = instance.backup({ deadline: new Date().toISOString() });
+    await until(() => stall.hits > 0, 'the bucket gets no request');
+    renameSync(`${instance.disk}-away`, instance.disk);
+    expect((await backup).stores).toMatchObject([
+      { store: 'disk', outcome: 'stored' },
+      { store: 's3', error: { code: 'store-slow' } },
+    ]);
+  });
+});
 
 describe('one of two stores is unavailable', () => {
   test('the backup is partial, exits with code 3, is listed and is readable; copy --missing completes it', async () => {

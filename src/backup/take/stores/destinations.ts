@@ -1,10 +1,14 @@
 /** Tracks the target stores of a backup and the outcome for each. If one store fails, the others continue. */
 import type { Catalog } from '../../../catalog/types.ts';
+import type { JobContext } from '../../../context.ts';
 import { asError, errorDetails, mayPass, WardenError } from '../../../errors.ts';
 import { StoreFull } from '../../../store/store-full.ts';
 import { waitForStores } from '../../../store/grace-period.ts';
+import { pollForRecovery, RECOVERY_POLL_MS } from '../../../store/recovery.ts';
 import type { Store } from '../../../store/types.ts';
 import type { Logger } from '../../../telemetry/logger.ts';
+import { abortAfter } from '../../../util/timeouts.ts';
+import { prepareSpoolDirectory } from './spool-directory.ts';
 import type { StoreResult } from './uploads.ts';
 
 /** How long to wait for the other stores once one has responded. A healthy store needs a tenth of this time. */
@@ -16,15 +20,44 @@ export interface UnavailableStore {
   readonly error: Error;
 }
 
+export interface RecoveryOptions {
+  readonly neededBytes: number;
+  readonly stopSignal: AbortSignal;
+  readonly pauseMs?: number;
+}
+
+/** Polls a store that has failed. @returns false if the signal aborts before the store can accept a backup */
+export async function waitUntilRecovered(store: Store, { neededBytes, stopSignal, pauseMs }: RecoveryOptions): Promise<boolean> {
+  const check = (): Promise<void> => store.check(neededBytes, { signal: abortAfter(SLOW_STORE_GRACE_MS, stopSignal) });
+  return (await pollForRecovery(check, stopSignal, pauseMs)) !== undefined;
+}
+
+/** Its code is that of the first store's error. */
+export class AllStoresFailed extends WardenError {
+  readonly results: readonly StoreResult[];
+
+  constructor(results: readonly StoreResult[]) {
+    const first = results.find((result) => result.error !== undefined)?.error;
+    const details = results.map((result) => `${result.store}: ${result.error?.message ?? 'failed'}`).join('; ');
+    super(first?.code ?? 'failed', `no store accepted the backup: ${details}`, {
+      hint: first?.hint ?? (mayPass(first) ? 'this run stored nothing; the next run will retry' : undefined),
+    });
+    this.results = results;
+  }
+}
+
 export class Destinations {
   readonly #failures = new Map<string, Error>();
   /** Stores that responded too slowly. They may still accept the backup. */
   readonly #late = new Map<string, Error>();
   readonly #all: readonly Store[];
   readonly #logger: Logger;
+  readonly #pollPauseMs: number;
   #ready: readonly Store[];
+  #spoolStore: Store | undefined;
 
-  constructor(stores: readonly Store[], logger: Logger) {
+  constructor(stores: readonly Store[], logger: Logger, pollPauseMs = RECOVERY_POLL_MS) {
+    this.#pollPauseMs = pollPauseMs;
     this.#all = stores;
     this.#ready = stores;
     this.#logger = logger;
@@ -55,14 +88,22 @@ export class Destinations {
   }
 
   /**
-   * Drops stores without enough free space. Does not wait for slow stores.
+   * Drops stores without enough free space. Does not wait for slow stores. While no store has responded, those that
+   * have failed are polled, and return if they recover.
    * @param freeUpSpace frees up space on a full store, or throws if that is not possible
    * @throws WardenError when no store is left
    */
   async check(neededBytes: number, signal: AbortSignal, freeUpSpace?: (store: Store, full: StoreFull) => Promise<void>): Promise<void> {
     const full = new Map<Store, StoreFull>();
     const waiting = new Set(this.#ready.filter(({ name }) => !this.#late.has(name)));
-    const checks = Array.from(waiting, async (store) => {
+    const stopPolling = new AbortController();
+    const stopSignal = AbortSignal.any([signal, stopPolling.signal]);
+    const poll = async (store: Store): Promise<boolean> => {
+      const hasRecovered = await waitUntilRecovered(store, { neededBytes, stopSignal, pauseMs: this.#pollPauseMs });
+      if (hasRecovered) this.#reinstate(store.name);
+      return hasRecovered;
+    };
+    const checkOne = async (store: Store): Promise<boolean> => {
       try {
         await store.check(neededBytes, { signal });
         return true;
@@ -77,9 +118,15 @@ export class Destinations {
         return false;
       } finally {
         waiting.delete(store);
+        if (waiting.size === 0) stopPolling.abort();
       }
-    });
-    await waitForStores(checks, { untilMs: (sinceMs) => sinceMs + SLOW_STORE_GRACE_MS });
+    };
+    if (waiting.size === 0) stopPolling.abort();
+    const checks = [
+      ...this.unavailable.map(({ store }) => poll(store)),
+      ...Array.from(waiting, async (store) => (await checkOne(store)) || poll(store)),
+    ];
+    await waitForStores(checks, { untilMs: (sinceMs) => sinceMs + SLOW_STORE_GRACE_MS }).finally(() => stopPolling.abort());
     for (const [store, error] of full) {
       try {
         await freeUpSpace?.(store, error);
@@ -107,6 +154,34 @@ export class Destinations {
       if (error !== undefined && !quick.includes(store)) this.#failures.set(store.name, error);
     }
     this.#ready = quick;
+  }
+
+  /** Chooses and creates the directory of the spool. */
+  async prepareSpool(context: Pick<JobContext, 'config' | 'signal'>): Promise<string> {
+    const directory = await prepareSpoolDirectory(this.responsive, context);
+    this.#spoolStore = this.#all.find(({ spoolDirectory }) => spoolDirectory === directory);
+    return directory;
+  }
+
+  /** The store in whose directory the spool lies. Undefined before {@link prepareSpool}, and for the state directory. */
+  get spoolStore(): Store | undefined {
+    return this.#spoolStore;
+  }
+
+  /**
+   * Drops the store that holds the spool, unless no other store could take the backup. Stores that were skipped only
+   * because they are slow return.
+   * @returns whether the store was dropped
+   */
+  dropSpoolStore(error: Error): boolean {
+    const failed = this.#spoolStore;
+    const isUsable = ({ name }: Store): boolean => !this.#failures.has(name) || this.#failures.get(name) === this.#late.get(name);
+    const others = this.#all.filter((store) => store !== failed && isUsable(store));
+    if (failed === undefined || others.length === 0) return false;
+    for (const { name } of others) this.#reinstate(name);
+    this.#drop(failed.name, error);
+    this.#spoolStore = undefined;
+    return true;
   }
 
   /** The stores that could not accept the backup, or were skipped because they are slow. */
@@ -145,6 +220,11 @@ export class Destinations {
     this.#logger.error({ store: name, err: error }, 'the store cannot accept a backup');
   }
 
+  #reinstate(name: string): void {
+    this.#failures.delete(name);
+    this.#ready = this.#all.filter((store) => !this.#failures.has(store.name));
+  }
+
   #requireOne(): void {
     if (this.#ready.length === 0) throw allStoresFailedError(this.#failed());
   }
@@ -163,9 +243,5 @@ function allStoresFailedError(results: readonly StoreResult[]): WardenError {
     return new WardenError('failed', 'no store accepted the backup, because none is configured', {
       hint: 'add a store to the configuration, or run the command with --to and a path such as /var/backups/etcd, s3://bucket/prefix, gs://bucket/prefix or azure://container/prefix',
     });
-  const first = results.find((result) => result.error !== undefined)?.error;
-  const details = results.map((result) => `${result.store}: ${result.error?.message ?? 'failed'}`).join('; ');
-  return new WardenError(first?.code ?? 'failed', `no store accepted the backup: ${details}`, {
-    hint: first?.hint ?? (mayPass(first) ? 'this run stored nothing; the next run will retry' : undefined),
-  });
+  return new AllStoresFailed(results);
 }

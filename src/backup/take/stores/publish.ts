@@ -35,6 +35,8 @@ export interface PublishOptions {
   readonly dropped?: readonly Store[];
   /** Called once, after the first store has the backup. */
   readonly onFirstPublished?: (() => Promise<void>) | undefined;
+  /** Called for each store that has finally failed. */
+  readonly onFailed?: ((store: string) => void) | undefined;
   /** The deadline for the other stores, in ms since the epoch. If the first store finishes after it, they still get a grace period. */
   readonly deadlineMs?: number | undefined;
   /** Aborted when other jobs are waiting. The other stores then get as much time as the first store took. */
@@ -61,6 +63,7 @@ export async function publishEach(uploads: readonly Promise<UploadResult>[], opt
     const result = await publishOrMakeRoom(await upload, body, { ...options, signal });
     if (!timedOut.signal.aborted) results.set(index, result);
     if (result.outcome === 'stored') firstDone ??= onFirstPublished?.();
+    else options.onFailed?.(result.store);
     return result.outcome === 'stored';
   });
   await waitForStores(published, { untilMs: createWaitLimit(options), changed: yieldSignal });
