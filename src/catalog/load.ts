@@ -112,6 +112,10 @@ export async function loadCatalog(
   return catalog;
 }
 
+export function unlistedText({ store, error }: Catalog['unreachable'][number]): string {
+  return `store ${store} could not be listed: ${error.message}`;
+}
+
 function requireReachableStore(stores: readonly Store[], { unreachable }: Pick<Catalog, 'unreachable'>): void {
   if (unreachable.length > 0 && unreachable.length === stores.length) throw unreachable[0]!.error;
 }

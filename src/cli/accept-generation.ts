@@ -1,4 +1,5 @@
 /** The part of `accept-cluster` for a cluster that another tool has restored or rebuilt. */
+import { unlistedText } from '../catalog/load.ts';
 import {
   type AcceptancePlan,
   areBackupsAccepted,
@@ -18,6 +19,7 @@ import { factResult } from './facts.ts';
 import type { PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';
 import { labelled, type Text } from './output/text.ts';
+import { printNote } from './output/terminal.ts';
 import { withCatalog } from './selection.ts';
 import { signedFactContext } from '../catalog/signing/settings.ts';
 
@@ -38,6 +40,9 @@ export function acceptGeneration(
     const plan = await planAcceptance({ stores, settings, catalog, hasNamedEndpoints, reason: options.reason }, context);
     const generation = newestGenerationOf(catalog);
     const json = { cluster, lineage: generation.id, clusterId: generation.clusterId, accepted: true };
+    // Nothing is written then, so the result would not name the store.
+    const writesNothing = plan.kind === 'nothing' || plan.kind === 'pending';
+    if (writesNothing) for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
     if (plan.kind === 'nothing') return { json: { ...json, stores: [] }, text: alreadyAcceptedText(generation, plan.probeFailure) };
     if (plan.kind === 'pending') {
       const text = `the running cluster ${plan.next.clusterId} is already accepted: ${FIRST_BACKUP}`;

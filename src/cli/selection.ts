@@ -11,6 +11,7 @@ import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_UNSIGNED, FROM_STORE } from './flags.ts';
+import { printNote } from './output/terminal.ts';
 
 /** Returns the cluster for a command that connects to etcd. */
 export function chosenCluster(loaded: LoadedConfig): string {
@@ -64,6 +65,8 @@ export interface CatalogOptions {
   readonly signed?: boolean;
   /** Warn about deleted backups that a store still keeps. Defaults to `signed`. */
   readonly hidden?: boolean;
+  /** Print a note for each store that cannot be listed. Not for commands whose result names those stores. */
+  readonly notesUnreachable?: boolean;
   /** See {@link withRecentListing} for the commands that may set this. */
   readonly reusesListing?: boolean;
 }
@@ -72,10 +75,10 @@ export interface CatalogOptions {
 export async function withCatalog(
   invocation: Invocation,
   work: (backupSource: BackupSource & { readonly catalog: Catalog }) => Promise<CommandResult>,
-  { quick = false, signed = false, hidden = signed, reusesListing = false }: CatalogOptions = {},
+  { quick = false, signed = false, hidden = signed, notesUnreachable = false, reusesListing = false }: CatalogOptions = {},
 ): Promise<CommandResult> {
   async function loadAndWork(backupSource: BackupSource): Promise<CommandResult> {
-    const { loadCatalog, SLOW_STORE_TIMEOUT_MS } = await import('../catalog/load.ts');
+    const { loadCatalog, SLOW_STORE_TIMEOUT_MS, unlistedText } = await import('../catalog/load.ts');
     // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exemptedBackup(invocation) : invocation.arguments;
     const { stores, cluster } = backupSource;
@@ -86,6 +89,7 @@ export async function withCatalog(
     const catalog = searchesHidden
       ? await (await import('./hidden-backups.ts')).withHiddenWarnings(invocation, backupSource, load)
       : await load();
+    if (notesUnreachable) for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
     if (catalog.backups.length === 0) await (await import('./foreign-snapshots.ts')).noteForeignSnapshots(invocation, stores);
     return work({ ...backupSource, catalog });
   }

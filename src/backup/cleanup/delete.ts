@@ -4,7 +4,7 @@ import { type Removal, removeBackup } from '../../catalog/removal/remove.ts';
 import { readClusterChanges } from '../../changes/cluster-changes.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { refused } from '../../errors.ts';
+import { asError, refused } from '../../errors.ts';
 import type { Store } from '../../store/types.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { forgetBackup } from '../inventory/last-listing.ts';
@@ -12,7 +12,8 @@ import { copyBackWarningsOf, type DeletionRequest, findTarget, planDeletion } fr
 
 interface StoreRemoval extends Pick<Removal, 'kept' | 'reason'> {
   readonly store: string;
-  readonly outcome: Removal['outcome'] | 'planned';
+  /** For `failed`, the reason is the store's error. */
+  readonly outcome: Removal['outcome'] | 'planned' | 'failed';
 }
 
 interface DeleteOptions extends DeletionRequest {
@@ -39,15 +40,25 @@ export async function deleteBackup(
   const clearance = clearanceByOperator(catalog, id);
 
   const removals: StoreRemoval[] = [];
+  const failures: Error[] = [];
   for (const { store, newer } of deletions) {
-    const removal = await removeBackup(store, { cluster: catalog.cluster, id, clearance, stores, newer, signal: context.signal });
+    const removal = await removeBackup(store, { cluster: catalog.cluster, id, clearance, stores, newer, signal: context.signal }).catch(
+      asError,
+    );
+    if (removal instanceof Error) {
+      context.signal.throwIfAborted();
+      failures.push(removal);
+      removals.push({ store: store.name, outcome: 'failed', kept: [], reason: removal.message });
+      continue;
+    }
     // Nothing has been deleted yet, so the whole command is refused.
-    if (removal.reason !== undefined && removals.length === 0)
+    if (removal.reason !== undefined && removals.length === failures.length)
       throw refused(`cannot delete ${id} from ${store.name}: ${removal.reason}`, '`etcd-warden list` shows the backups');
     removals.push({ store: store.name, ...removal });
   }
 
   const gone = new Set(removals.filter(({ outcome }) => outcome === 'removed').map(({ store }) => store));
+  if (failures[0] !== undefined && gone.size === 0) throw failures[0];
   if (settings !== undefined && gone.size > 0) await forgetBackup(id, settings, context);
   const isGoneEverywhere = backup.copies.every(({ store, manifest }) => manifest === 'missing' || gone.has(store));
   if (isGoneEverywhere) await pruneFilesOnlyStores(stores, clearance, new Set([id]), context);

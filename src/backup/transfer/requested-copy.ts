@@ -1,10 +1,11 @@
 /** Runs the copy that an operator has asked for: of one backup, or of all that the destinations lack. */
 import { findBackup } from '../../catalog/find.ts';
-import { loadCatalog } from '../../catalog/load.ts';
+import { loadCatalog, unlistedText } from '../../catalog/load.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
 import type { JobContext } from '../../context.ts';
+import { errorDetails } from '../../errors.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
 import { type CopyLine, tryCopy } from './copy.ts';
@@ -32,7 +33,7 @@ export interface CopyReport {
   readonly skipped: number;
 }
 
-/** @throws WardenError if a destination is unreachable, or no backup matches the ID */
+/** @throws WardenError if a destination is unreachable and the others need nothing, or no backup matches the ID */
 export async function copyAsRequested(request: CopyRequest, context: JobContext): Promise<CopyReport> {
   const { cluster, id, sources, destinations } = request;
   const wantsMissing = id === undefined;
@@ -41,14 +42,22 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
   const { catalog, changes } = await readChangesAndBases(stores, listed, context);
   const backups: CopyLine[] = [];
   const segments: SegmentCopyLine[] = [];
-  for (const to of destinations) {
-    const unreachable = catalog.unreachable.find(({ store }) => store === to.name);
-    if (unreachable !== undefined) throw unreachable.error;
+  const unreached: { readonly store: string; readonly error: Error }[] = [];
+  for (const unreachable of catalog.unreachable) {
+    const isDestination = destinations.some(({ name }) => name === unreachable.store);
+    if (isDestination) unreached.push(unreachable);
+    else request.onWarning(unlistedText(unreachable));
+  }
+  for (const to of destinations.filter(({ name }) => !unreached.some(({ store }) => store === name))) {
     backups.push(...(await copyBackupsTo(to, catalog, request, context)));
     if (!wantsMissing) continue;
     const line = await withHeadroom(context.config, cluster, () => copySegments({ catalog, changes, sources, to }, context));
     if (line !== undefined) segments.push(line);
   }
+  const hasCopied = segments.length > 0 || backups.some(({ outcome }) => outcome !== 'present');
+  if (unreached[0] !== undefined && !hasCopied) throw unreached[0].error;
+  for (const { store, error } of unreached)
+    backups.push({ id: id ?? '', from: '', to: store, outcome: 'failed', bytes: 0, error: errorDetails(error) });
   const destinationNames = destinations.map(({ name }) => name);
   const skipped = wantsMissing ? missingWithDoubtfulSource(catalog, destinationNames) : [];
   for (const backup of skipped) request.onWarning(doubtfulSourceWarning(backup, request.unnamedSources));

@@ -85,7 +85,7 @@ export async function withSources(
         work({ cluster, catalog, stores, changeStores, identities: await loadIdentities(settings) }),
       );
     },
-    { signed: isPut(invocation) },
+    { signed: isPut(invocation), notesUnreachable: true },
   );
 }
 

@@ -97,6 +97,6 @@ async function exportMemberData(invocation: RestoreInvocation, reference: string
   return withCatalog(
     invocation,
     async ({ stores, settings, catalog }) => saveAll({ stores, catalog, identities: await loadIdentities(settings) }),
-    { signed: true },
+    { signed: true, notesUnreachable: true },
   );
 }

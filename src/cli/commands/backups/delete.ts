@@ -4,7 +4,7 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description: 'Deletes one backup. Like `prune`, this command refuses to delete held backups and the last verified backup of a store.',
-  exitCodes: { 3: 'a store does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
+  exitCodes: { 3: 'a store has failed, or does not allow the deletion yet (Object Lock)', 14: 'refused: the backup is protected' },
   examples: [['etcd-warden delete 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
   options: [
     ['--store <name>', 'delete the backup only from this store'],
@@ -26,7 +26,7 @@ export const definition = defineCommand({
         return { store, outcome, kept: objects, ...(objection === undefined ? {} : { reason: objection }) };
       });
       return {
-        exitCode: results.some(({ outcome }) => outcome === 'kept' || outcome === 'spared') ? 3 : 0,
+        exitCode: results.some(({ outcome }) => outcome === 'kept' || outcome === 'spared' || outcome === 'failed') ? 3 : 0,
         json: { id, dryRun, results },
         text: results.map(({ store, outcome, reason, kept: [first] }) => {
           if (outcome === 'planned') return `${id} on ${store}: would be removed`;

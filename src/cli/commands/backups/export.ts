@@ -17,7 +17,7 @@ import { nullable } from '../../../util/values.ts';
 
 const STDOUT = '-';
 /** Other tools restore what this command exports, so the backup must have a trusted signature. */
-const SIGNED = { signed: true };
+const CATALOG_OPTIONS = { signed: true, notesUnreachable: true };
 
 const FLAGS = [
   ['--files <directory>', 'export the files that were stored with the backup to this directory'],
@@ -113,7 +113,7 @@ export const definition = defineCommand({
           exportBackup(backup, stores, sink, identities, context),
         );
       },
-      SIGNED,
+      CATALOG_OPTIONS,
     );
   },
 });
@@ -230,7 +230,7 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
         ],
       };
     },
-    SIGNED,
+    CATALOG_OPTIONS,
   );
 }
 

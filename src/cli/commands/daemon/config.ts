@@ -66,6 +66,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       return window === undefined ? [] : [{ cluster: cluster.name, kind, ...window }];
     }),
   );
+  const isNarrowed = loaded.selected.from.length > 0 && file !== undefined;
   let tried: readonly StoreTestResult[] | undefined;
   if (options.connect === true) {
     const [{ withStores }, { testStores }, { testStoresForBackups }] = await Promise.all([
@@ -73,13 +74,14 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       import('../../../store/connection-test.ts'),
       import('../../../backup/request-limit.ts'),
     ]);
-    tried = await withStores(loaded.config, stores, context.logger, (open) =>
+    tried = await withStores(loaded.config, isNarrowed ? loaded.selected.from : stores, context.logger, (open) =>
       // Watching backups needs only read access.
       clusters.length === 0 ? testStores(open, context, ['list']) : testStoresForBackups(open, context),
     );
   }
   let probes: readonly ServiceProbe[] = [];
-  if (tried?.every(({ done }) => done.includes('list')) === true) {
+  // The service opens every store.
+  if (!isNarrowed && tried?.every(({ done }) => done.includes('list')) === true) {
     const { probeServicesInUse } = await import('../../../installed/prove-service.ts');
     probes = await probeServicesInUse(file, context);
   }
