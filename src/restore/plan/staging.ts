@@ -9,7 +9,7 @@ import { sshTo } from './shell.ts';
  * is checked. `stat` does not follow a link, and the sticky bit of the parent keeps other users from renaming the directory.
  */
 function creationOf(directory: string): Command[] {
-  const refuse = group(['echo "$dir is not yours: run sudo rm -rf $dir" >&2', 'exit 1']);
+  const refuse = group(['echo "$dir is not yours. On $(uname -n), run: sudo rm -rf $dir" >&2', 'exit 1']);
   return [`umask 077; dir=${quote(directory)}`, 'mkdir -p $dir', or('[ "$(stat -c %u $dir)" = "$(id -u)" ]', refuse)];
 }
 

@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 /** Root works in directories that belong to the users of etcd and of the service. */
-import { chownSync, lchownSync, lstatSync, mkdirSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { chownSync, cpSync, lchownSync, lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
@@ -83,6 +83,22 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
     const drill = await warden('drill', 'latest', ...from, '--shared-disk', '--drill-etcd', program('etcd', '3.6'));
     expect(drill.code, drill.text).toBe(0);
     expect([drill.text.includes('/proc/'), readdirSync(at('state/drill'))]).toEqual([false, []]);
+  });
+
+  test("replays a raft log in the service's state directory, also onto a backup, but reads no database behind a refused link", async () => {
+    await cluster.etcdctl(['put', 'later', 'only in the log']);
+    cpSync(cluster.members[0]!.dataDir, at('copy'), { recursive: true });
+    const exportCopy = () => warden('export', at('copy'), at('copy.db'), '--force', '--etcd', program('etcd', '3.6'), ...from);
+    const database = at('copy/member/snap/db');
+    renameSync(database, at('closed.db'));
+    const reconstructed = await exportCopy();
+    expect(reconstructed.code, reconstructed.text).toBe(0);
+    expect(readFileSync(at('copy.db')).includes('only in the log')).toBe(true);
+
+    linkOf(ETCD, 'copy/member/snap/db', at('closed.db'));
+    expect(await exportCopy()).toMatchObject({ code: 14, text: expect.stringContaining(`chown -h root ${database}`) });
+    lchownSync(database, 0, 0);
+    expect(await exportCopy()).toMatchObject({ code: 0, text: expect.not.stringContaining('/proc/') });
   });
 
   test('backs up although the service has linked each directory of the state to one of root', async () => {
