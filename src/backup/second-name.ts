@@ -1,6 +1,6 @@
 /** Without `--cluster`, a backup is stored as `default`, where the configured host of the same etcd does not look. */
 import { listOtherNames } from '../catalog/other-names.ts';
-import { UNNAMED_CLUSTER } from '../config/load/load.ts';
+import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import type { JobContext } from '../context.ts';
 import type { Store } from '../store/types.ts';
 import { listText } from '../util/plural.ts';

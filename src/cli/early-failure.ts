@@ -1,6 +1,6 @@
 /** Writes the files that report on an unattended run, if it fails before its backup starts. Nobody reads its output. */
 import { parseArgs } from 'node:util';
-import { UNNAMED_CLUSTER } from '../config/load/load.ts';
+import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import { ConfigError } from '../config/load/problems.ts';
 import { asError } from '../errors.ts';
 import { NAME } from '../format/object-keys.ts';

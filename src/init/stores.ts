@@ -4,7 +4,7 @@ import { relatedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import { listClusters } from '../catalog/clusters.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
-import { UNNAMED_CLUSTER } from '../config/load/load.ts';
+import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import type { LocalStoreConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { isRoot } from '../util/links.ts';

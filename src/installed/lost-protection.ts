@@ -1,7 +1,8 @@
 /** Warns if flags put the default file aside, and with it the encryption or the signatures of this host's cluster. */
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { findHostCluster, loadDefaultFile } from '../config/load/host-config.ts';
-import { type LoadedConfig, type LoadInput, UNNAMED_CLUSTER } from '../config/load/load.ts';
+import type { LoadedConfig, LoadInput } from '../config/load/load.ts';
+import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import type { ClusterConfig } from '../config/types.ts';
 
 const IGNORED = `${DEFAULT_FILE} is ignored with --to, --from or --endpoints`;

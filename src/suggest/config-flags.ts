@@ -1,6 +1,5 @@
 /** Completes suggested commands from the configuration of a cluster. The daemon has no command line to repeat. */
-import { UNNAMED_CLUSTER } from '../config/load/load.ts';
-import { DEFAULT_KEY_PREFIX } from '../config/options/cluster.ts';
+import { DEFAULT_KEY_PREFIX, UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';

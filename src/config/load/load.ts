@@ -12,6 +12,7 @@ import { realFiles, type FileAccess } from './file-access.ts';
 import { fileDigestOf } from './file-digest.ts';
 import type { FormatContext } from '../formats/value-formats.ts';
 import { etcdctlForcesTls, etcdctlGiven, mergeGiven, type Environment, type Flags } from './given-values.ts';
+import { UNNAMED_CLUSTER } from '../options/cluster.ts';
 import { envNameOfFlag, type Option, type Origin, type Use } from '../options/option.ts';
 import { OPTIONS } from '../options/table.ts';
 import { belowPrefix, splitClusterName } from '../store-prefix.ts';
@@ -81,9 +82,6 @@ export interface LoadedConfig {
     readonly to: readonly string[];
   };
 }
-
-/** The name of the cluster without a file and without `--cluster`. */
-export const UNNAMED_CLUSTER = 'default';
 
 /** Flags that override the file in the maintenance commands: the right values for an emergency differ from those of the daemon. */
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');

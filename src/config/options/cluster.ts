@@ -6,6 +6,9 @@ import { MAINTENANCE_OPTIONS } from './maintenance.ts';
 import { RESTORE_OPTIONS } from './restore.ts';
 import { SIGNING_OPTIONS } from './signing.ts';
 
+/** The name of the cluster without a file and without `--cluster`. */
+export const UNNAMED_CLUSTER = 'default';
+
 export const DEFAULT_KEY_PREFIX = '/etcd-warden/';
 
 /** Node.js timers are limited to 2^31 - 1 ms, which is 24.8 days. */
