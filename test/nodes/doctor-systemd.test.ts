@@ -12,6 +12,7 @@ import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 import { HOME } from '../support/nodes/shell.ts';
+import { until } from '../support/processes.ts';
 
 const DATA = '/var/lib/etcd/default';
 const SETTINGS = '/etc/default/etcd';
@@ -300,6 +301,14 @@ test('with the endpoints of all members, the cause still comes first, and the ex
 const members = () => ({ hosts: [m1, m2, m3] as const, isHealthy, settleMs: 30_000 });
 
 const PEER_OFF: Fault = { name: 'has a peer whose host is off', make: () => m3.powerOff(), manual: [/power on m3/, () => m3.boot()] };
+/** For two election timeouts after it has lost its quorum, m2 still reports a leader. No operator is that quick. */
+const QUORUM_LOSS_SEEN: Fault = {
+  name: 'has a peer that has noticed the loss of the quorum',
+  async make() {
+    const hasNoLeader = async (): Promise<boolean> => (await victim.etcd.etcdctl(m2, 'endpoint', 'status')).includes('no leader');
+    await until(hasNoLeader, 'm2 still reports a leader');
+  },
+};
 const PAIRS = [
   ['has data that belongs to root', 'lacks its private key'],
   ['has an invalid value', 'is disabled'],
@@ -311,7 +320,7 @@ const PAIRS = [
 
 test.for(PAIRS)('two faults: a member that %s, and %s', (names) => {
   const pair = names.map((name) => [PEER_OFF, ...BREAKAGES].find((each) => each.name === name)!);
-  return breakTwiceAndFollow(pair, members());
+  return breakTwiceAndFollow(pair.includes(PEER_OFF) ? [...pair, QUORUM_LOSS_SEEN] : pair, members());
 });
 
 for (const breakage of BREAKAGES) test(`a member that ${breakage.name}`, () => breakAndFollow(breakage, members()));

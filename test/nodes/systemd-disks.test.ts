@@ -13,6 +13,8 @@ const FORGET = 'rm -f /etc/etcd-warden/local-etcd.json /etc/systemd/system/*.d/e
 const FRAGMENT = `
   for key in {kept,gone}{1..10}; do head -c 1000000 /dev/zero | etcdctl put $key; done
   etcdctl del --prefix gone; etcdctl compact --physical 22`;
+/** systemd allows five starts in ten seconds. In 257, unlike in 252, a reload does not reset that count. */
+const RESTART_ETCD = 'systemctl reset-failed etcd; systemctl restart etcd';
 const COPY_REFUSED = /has 7\.\d+ MiB free on its disk, and the copy of its database needs/;
 const WAL_REFUSED = 'the next two WAL files need';
 
@@ -22,7 +24,7 @@ afterAll(() => site.stop());
 
 const mount = (path: string): string => `mkdir -p ${path}; mount -t tmpfs -o size=300m,mode=700,uid=$(id -u etcd) disk ${path}`;
 const fill = (path: string): string => `fallocate -l $(( $(df -B1 --output=avail ${path} | tail -1) - 8000000 )) ${path}/other`;
-const setPrivately = (line: string): string => `echo ${line} >>/etc/default/etcd; chmod 600 /etc/default/etcd; systemctl restart etcd`;
+const setPrivately = (line: string): string => `echo ${line} >>/etc/default/etcd; chmod 600 /etc/default/etcd; ${RESTART_ETCD}`;
 
 async function startHost(name: string, layout = ':'): Promise<SystemdHost> {
   const host = await site.addHost(name);
@@ -85,7 +87,7 @@ test('a WAL disk that only a private file names is measured, and keeps its headr
 test('the retention of etcd is known wherever it is set, and a stale record is reported', async () => {
   const host = await startHost('retention');
   const dropIn = '/etc/systemd/system/etcd.service.d/private.conf';
-  const restart = 'systemctl daemon-reload; systemctl restart etcd';
+  const restart = `systemctl daemon-reload; ${RESTART_ETCD}`;
   const expectKept = async (days: number): Promise<void> =>
     expect(await runInUnit(host, 'maintain --dry-run')).toContain(`etcd is set to keep ${days}d`);
 
