@@ -10,7 +10,7 @@ function terminal(input: string, isTTY = true): { stdin: ReadStream; stderr: Wri
   return {
     stdin: Object.assign(stdin, { isTTY }) as unknown as ReadStream,
     stderr: Object.assign(stderr, { isTTY: true }) as unknown as WriteStream,
-    shown: () => String(stderr.read() ?? ''),
+    shown: () => String(stderr.read(stderr.readableLength) ?? ''),
   };
 }
 

@@ -8,7 +8,7 @@ function outputs(env: NodeJS.ProcessEnv, stdoutFacts: Facts, stderrFacts: Facts 
   const stdout = Object.assign(new PassThrough(), stdoutFacts);
   const stderr = Object.assign(new PassThrough(), stderrFacts);
   const output = terminalOutput(env, { stdout, stderr } as unknown as Parameters<typeof terminalOutput>[1]);
-  return { output, errors: (): string => String(stderr.read() ?? '') };
+  return { output, errors: (): string => String(stderr.read(stderr.readableLength) ?? '') };
 }
 
 const terminal = { isTTY: true, columns: 97 };
