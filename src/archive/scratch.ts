@@ -8,6 +8,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { inItsDirectory } from '../store/local/small-file.ts';
+import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { closeOnDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
@@ -33,12 +34,14 @@ export interface ScratchOptions {
 }
 
 /**
- * @param directory created with mode 0700 when it does not exist, unless it is the temporary directory of a store
+ * @param preferred a directory, created with mode 0700 when it does not exist, unless it is the temporary directory of a
+ *   store. Behind a refused link, the system's temporary directory replaces it
  * @returns files whose calls throw WardenError `disk-full` and `disk-failed`
  */
-export function createScratch(directory: string, { encrypted }: ScratchOptions): Scratch {
+export function createScratch(preferred: string, { encrypted }: ScratchOptions): Scratch {
   return {
     async create() {
+      const directory = isInStore(preferred) ? preferred : await withDiskTimeout(preferred, () => chooseTemporaryDirectory(preferred));
       const path = join(directory, temporaryName());
       return new OpenScratch(await withDiskTimeout(path, () => openUnlinked(directory, path)), path, encrypted);
     },
@@ -101,18 +104,24 @@ export class OpenScratch implements ScratchFile {
   }
 }
 
+/** The link rule does not cover stores. */
+function isInStore(directory: string): boolean {
+  return basename(directory) === TEMPORARY_DIRECTORY;
+}
+
 async function openUnlinked(directory: string, path: string): Promise<FileHandle> {
   let handle: FileHandle | undefined;
+  const create = async (file: string): Promise<FileHandle> => {
+    // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
+    handle = await open(file, constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW, 0o600);
+    await unlink(file);
+    return handle;
+  };
   try {
     // Only a store creates its temporary directory. If that is missing, the disk may have been unmounted.
-    if (basename(directory) !== TEMPORARY_DIRECTORY) await makeOwnedDirectory(directory);
-    // With O_EXCL and O_NOFOLLOW, other users of the directory cannot redirect us to another file.
-    const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-    return await inItsDirectory(path, async (held) => {
-      handle = await open(held, flags, 0o600);
-      await unlink(held);
-      return handle;
-    });
+    if (isInStore(directory)) return await create(path);
+    await makeOwnedDirectory(directory);
+    return await inItsDirectory(path, create);
   } catch (error) {
     await handle?.close();
     throw await diskError(error, 'create', path, 0);

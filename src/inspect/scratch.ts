@@ -3,7 +3,7 @@ import { createScratch } from '../archive/scratch.ts';
 import { WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
 
-/** Falls back to the system's temporary directory if the configured directory is not writable, or behind a refused link. */
+/** Falls back to the system's temporary directory if the configured directory is not writable. */
 export function inspectScratch(directory: string | undefined, options: { readonly encrypted: boolean }): Scratch {
   const fallback = createScratch(tmpdir(), options);
   if (directory === undefined) return fallback;
@@ -11,7 +11,7 @@ export function inspectScratch(directory: string | undefined, options: { readonl
   return {
     create: () =>
       preferred.create().catch((error: unknown) => {
-        if (error instanceof WardenError && (error.code === 'disk-failed' || error.code === 'refused')) return fallback.create();
+        if (error instanceof WardenError && error.code === 'disk-failed') return fallback.create();
         throw error;
       }),
   };

@@ -13,7 +13,7 @@ import { hostname, uptime } from 'node:os';
 import { join } from 'node:path';
 import { orUndefined } from '../util/fallback.ts';
 import { ignoreErrno } from '../util/errno.ts';
-import { mayFollow } from '../util/links.ts';
+import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
 import type { SweepOptions, SweepReport } from './types.ts';
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
@@ -55,10 +55,9 @@ export async function sweepTemporaryFiles(directory: string, { signal, now, olde
   return { removed };
 }
 
-/** Like {@link sweepTemporaryFiles}, for the spools in the state directory. */
+/** Like {@link sweepTemporaryFiles}, for the spools that are in no store. */
 export async function sweepSpools(stateDir: string, options: SweepOptions): Promise<SweepReport> {
-  const directory = join(stateDir, 'spool');
-  return (await mayFollow(directory)) ? sweepTemporaryFiles(directory, options) : { removed: [] };
+  return sweepTemporaryFiles(await chooseTemporaryDirectory(join(stateDir, 'spool')), options);
 }
 
 /**

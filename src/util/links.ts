@@ -31,7 +31,7 @@ export class UntrustedLinkError extends WardenError {
   constructor(link: string, uid: number, target: ResolvedPath) {
     const problem = target.isThroughProc ? 'and leads through /proc' : `but its target ${target.path} belongs to UID ${target.stats.uid}`;
     super('refused', `root does not follow the link ${link}: it belongs to UID ${uid}, ${problem}`, {
-      hint: `if the link is intended, run \`${command('chown', '-h', 'root', link)}\`. Otherwise remove it`,
+      hint: `if the link is intended, run \`${command('chown', '-h', 'root', link)}\` (for NFS: on the server), or specify its target instead. Otherwise remove it`,
     });
     this.uid = uid;
   }

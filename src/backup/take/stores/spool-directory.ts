@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import type { JobContext } from '../../../context.ts';
 import { asError, WardenError } from '../../../errors.ts';
+import { chooseTemporaryDirectory } from '../../../util/link-warnings.ts';
 import { makeOwnedDirectory } from '../../../util/owner.ts';
 import { readFreeBytes } from '../../../store/local/free-space.ts';
 import { withDiskTimeout } from '../../../store/local/disk-timeout.ts';
@@ -34,7 +35,8 @@ export async function prepareSpoolDirectory(
 }
 
 async function prepareInStateDirectory(stateDir: string): Promise<string> {
-  const directory = join(stateDir, 'spool');
+  const preferred = join(stateDir, 'spool');
+  const directory = await withDiskTimeout(preferred, () => chooseTemporaryDirectory(preferred));
   try {
     await withDiskTimeout(directory, () => makeOwnedDirectory(directory));
   } catch (error) {
