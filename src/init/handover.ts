@@ -30,6 +30,8 @@ export async function giveToService(paths: readonly string[], cluster: string, s
     const message = `cannot create the user ${USER}: ${asError(error).message.trim()}`;
     throw new WardenError('disk-failed', message, { hint: 'create it, then run init again', cause: error });
   });
+  // Check first: handing over one directory also gives root's links in it to the service.
+  for (const path of paths) await refuseLinkOfService(user, path);
   const closedToRoot: string[] = [];
   for (const path of paths) {
     try {
@@ -43,7 +45,6 @@ export async function giveToService(paths: readonly string[], cluster: string, s
 
 /** @returns whether root can write there for the service */
 async function handOver(path: string, cluster: string, user: Owner): Promise<boolean> {
-  await refuseLinkOf(user, path);
   // The service tries first: with root_squash, a directory that root creates would stay closed to it.
   if (!(await succeeds(asServiceUser(user, () => makeDirectory(path, 0o700))))) await makeDirectory(path, 0o700);
   const isOwned = await succeeds(takeOver(path, user));
@@ -55,8 +56,14 @@ async function handOver(path: string, cluster: string, user: Owner): Promise<boo
   return canRootWriteFor(user, path);
 }
 
-/** The default store is in the state directory, where the service can replace it with a link to a directory of root. */
-async function refuseLinkOf({ uid }: Owner, path: string): Promise<void> {
+/**
+ * A store may be inside another directory of the service, such as a custom `stateDir`. The service could replace it with
+ * a link, and would then be given the directory of root behind it.
+ * @throws WardenError `refused`, unless the directory already belongs to the service
+ */
+export async function refuseLinkOfService({ uid }: Owner, path: string): Promise<void> {
+  const found = await stat(path).catch(() => undefined);
+  if (found?.uid === uid) return;
   await refuseUntrustedLinks(path).catch((error: unknown) => {
     if (error instanceof UntrustedLinkError && error.uid === uid) throw error;
   });
