@@ -319,7 +319,7 @@ describe('copying the backup to the other hosts', () => {
     expect(memberOf(plan, 'm1').fetch).toEqual([]);
     expect(memberOf(plan, 'm2').fetch).toMatchInlineSnapshot(`
       [
-        "tar -C /var/backups/etcd -cf - main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; [ "$(stat -c %u $dir)" = "$(id -u)" ] || { echo "$dir is not yours. On $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; tar -C /var/tmp/etcd-warden-restore-0123456789ab -xf -'",
+        "tar -C /var/backups/etcd -cf - main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID" || { echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2; echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; tar -C /var/tmp/etcd-warden-restore-0123456789ab -xf -'",
       ]
     `);
     expect(memberOf(plan, 'm2').restore).toContain(
@@ -366,7 +366,7 @@ describe('a host without etcd-warden', () => {
     const { token } = planOf(plannedInput());
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
-        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; [ "$(stat -c %u $dir)" = "$(id -u)" ] || { echo "$dir is not yours. On $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; cat > /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db'",
+        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID" || { echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2; echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; cat > /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db'",
         "sh -ec 'data=/var/lib/etcd suffix=.before-restore-20261123T010000000Z; ! LC_ALL=C ls -d "$data/." 2>&1 | grep "Permission denied" || exit 1; [ ! -e "$data/member/snap/db" ] || flock -ns "$data/member/snap/db" true || [ $? != 1 ] || { echo "nothing changed: etcd is running"; exit 1; }; for dir in "$data"; do if [ -e "$dir" ] && [ ! -e "$dir$suffix" ]; then mv -T "$dir" "$dir$suffix"; else echo "nothing to move: $dir"; fi; done'",
         "etcdutl snapshot restore /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db --name=m2 --data-dir=/var/lib/etcd --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --initial-cluster-token=TOKEN --initial-advertise-peer-urls=https://10.0.0.2:2380",
         "[ ! -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R --reference=/var/lib/etcd.before-restore-20261123T010000000Z /var/lib/etcd",

@@ -27,14 +27,22 @@ test('ssh does not read a host as an option', () => {
 });
 
 describe.each(['JSON', 'the screen'])('a step from %s', (form) => {
-  function runStep(): { readonly status: number | null; readonly stderr: string } {
+  function runStep(env: NodeJS.ProcessEnv = {}): { readonly status: number | null; readonly stderr: string } {
     const step = inStagingDir(directory, `touch ${directory}/data`);
-    return spawnSync('sh', ['-c', form === 'JSON' ? lineOf(step) : screenLinesOf(step).join('\n')], { encoding: 'utf8' });
+    const script = form === 'JSON' ? lineOf(step) : screenLinesOf(step).join('\n');
+    return spawnSync('sh', ['-c', script], { encoding: 'utf8', env: { PATH: process.env['PATH'], ...env } });
   }
 
   test('creates a private directory, and can be repeated', () => {
     expect([runStep().status, runStep().status]).toEqual([0, 0]);
     expect([directory, join(directory, 'data')].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
+  });
+
+  test.runIf(process.geteuid?.() === 0)('works with sudo after a step without it', () => {
+    mkdirSync(directory, { mode: 0o700 });
+    chownSync(directory, OTHER_USER, OTHER_USER);
+    expect(runStep({ SUDO_UID: String(OTHER_USER + 1) }).status).toBe(1);
+    expect(runStep({ SUDO_UID: String(OTHER_USER) }).status).toBe(0);
   });
 
   test.runIf(process.geteuid?.() === 0).each(['directory', 'link'])('refuses a %s of another user, and names the remedy', (kind) => {

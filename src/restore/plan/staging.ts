@@ -7,10 +7,16 @@ import { sshTo } from './shell.ts';
 /**
  * A step can be repeated, so the directory may exist. Its name is no secret once a step has run on one host, so its owner
  * is checked. `stat` does not follow a link, and the sticky bit of the parent keeps other users from renaming the directory.
+ * An operator may run only some steps with sudo, and the directory may already hold the safety backup.
  */
 function creationOf(directory: string): Command[] {
-  const refuse = group(['echo "$dir is not yours. On $(uname -n), run: sudo rm -rf $dir" >&2', 'exit 1']);
-  return [`umask 077; dir=${quote(directory)}`, 'mkdir -p $dir', or('[ "$(stat -c %u $dir)" = "$(id -u)" ]', refuse)];
+  const isOwn = 'stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID"';
+  const refuse = group([
+    'echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2',
+    'echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2',
+    'exit 1',
+  ]);
+  return [`umask 077; dir=${quote(directory)}`, 'mkdir -p $dir', or(isOwn, refuse)];
 }
 
 /** Creates the directory, and then runs the command. Its own shell keeps the umask out of the operator's. */
