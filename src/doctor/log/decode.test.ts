@@ -23,6 +23,10 @@ describe('a log that is compressed with zstd', () => {
     expect(damage).toBeUndefined();
   });
 
+  test('is read if it starts with a skippable frame, as from pzstd', async () => {
+    expect(await read(SKIPPABLE_FRAME, compress('a line'))).toEqual({ text: 'a line', damage: undefined });
+  });
+
   test.each([
     { where: 'a block', missing: 1000 },
     { where: 'the checksum', missing: 2 },

@@ -4,6 +4,7 @@
  */
 import { Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
+import { skippableLength } from '../../archive/zstd/frame-header.ts';
 import { splitAtFrames } from '../../archive/zstd/split-stream.ts';
 import { usageError } from '../../errors.ts';
 import { formatOf } from './formats.ts';
@@ -64,6 +65,8 @@ type Compression = 'gzip' | 'zstd';
 
 function compressionOf(head: Buffer): Compression | undefined {
   if (head[0] === 0x1f && head[1] === 0x8b) return 'gzip';
+  // A file from pzstd starts with a skippable frame.
+  if (skippableLength(head) !== undefined) return 'zstd';
   return head.length >= 4 && head.readUInt32LE(0) === 0xfd2fb528 ? 'zstd' : undefined;
 }
 
