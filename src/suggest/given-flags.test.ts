@@ -35,3 +35,12 @@ test('a proxy is repeated only if it has no password', () => {
   expect(repeated('http://proxy:3128')).toEqual(['--s3-proxy', 'http://proxy:3128']);
   expect(repeated('http://user:secret@proxy:3128')).toEqual([]);
 });
+
+test.each([
+  ['key.pub', '/home/ops/key.pub'],
+  ['keys/old.pub,ssh-ed25519 AAAA/b', '/home/ops/keys/old.pub,ssh-ed25519 AAAA/b'],
+  ['credential:trusted', 'credential:trusted'],
+  ['', ''],
+])('only the files among the trusted keys "%s" become absolute', (typed, printed) => {
+  expect(givenFlags({ signingTrusted: [typed] }, 'cluster', undefined, context)).toEqual(['--signing-trusted', printed]);
+});

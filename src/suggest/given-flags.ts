@@ -1,5 +1,6 @@
 /** Converts parsed flags back to command-line arguments. */
 import { resolve } from 'node:path';
+import { isKeyText } from '../config/formats/signing-keys.ts';
 import { flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { Store } from '../store/types.ts';
 import { withQueryPlaceholders } from '../util/net/mask-query.ts';
@@ -20,7 +21,8 @@ export function givenFlags(
   const absolute = (flags: string, text: string): string => {
     const path = resolve(directory, text);
     if (flags.endsWith('<path>')) return path;
-    if (flags.endsWith('<paths>')) return absoluteItemsOf(text, directory);
+    if (flags.endsWith('<paths>')) return absoluteItemsOf(text, directory, isHostFilePath);
+    if (flags.startsWith('--signing-trusted ')) return absoluteItemsOf(text, directory, isKeyFilePath);
     // The name of a configured store takes precedence over a directory name.
     const isDirectory =
       !stores.some(({ name }) => name === text) && stores.some(({ kind, location }) => kind === 'local' && location === path);
@@ -36,10 +38,19 @@ export function givenFlags(
   return withQueryPlaceholders(args);
 }
 
-/** An item without a slash is a preset, such as `kubeadm`. */
-function absoluteItemsOf(list: string, directory: string): string {
+function absoluteItemsOf(list: string, directory: string, isPath: (item: string) => boolean): string {
   const items = list.split(',').map((item) => item.trim());
-  return items.map((item) => (item.includes('/') ? resolve(directory, item) : item)).join(',');
+  return items.map((item) => (isPath(item) ? resolve(directory, item) : item)).join(',');
+}
+
+/** An item without a slash is a preset, such as `kubeadm`. */
+function isHostFilePath(item: string): boolean {
+  return item.includes('/');
+}
+
+/** An empty item turns the check of signatures off. */
+function isKeyFilePath(item: string): boolean {
+  return item !== '' && !item.startsWith('credential:') && !isKeyText(item);
 }
 
 /** Such a proxy is never printed. The operator must provide it again, for example in HTTPS_PROXY. */

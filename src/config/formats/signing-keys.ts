@@ -15,6 +15,11 @@ const ENCRYPTED =
 const PKCS8_PREFIX = Buffer.from('302e020100300506032b657004220420', 'hex');
 const OPENSSH_MAGIC = Buffer.from('openssh-key-v1\0');
 
+/** Whether an item of `signing.trusted` is a key, and not the name of a file. */
+export function isKeyText(item: string): boolean {
+  return /^-----BEGIN|(?:^|\s)(?:sk-)?(?:ssh|ecdsa)-\S+\s/.test(item);
+}
+
 /** @throws UnusableKey */
 export function parsePrivateKey(text: string): KeyObject {
   const [, label, body = ''] = /-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----/s.exec(text) ?? [];

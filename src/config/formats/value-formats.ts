@@ -8,7 +8,7 @@ import { FILE_SETS } from './file-sets.ts';
 import type { FormatName, Option, Origin } from '../options/option.ts';
 import { parseRate, suggestRate } from './rate.ts';
 import { isRecipient } from './recipient.ts';
-import { parsePublicKeys, UnusableKey } from './signing-keys.ts';
+import { isKeyText, parsePublicKeys, UnusableKey } from './signing-keys.ts';
 import { fromNickname, suggestCron } from './suggest-cron.ts';
 import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
 import { suggestZone } from './time-zone.ts';
@@ -386,7 +386,7 @@ function checkRecipient(text: string): string {
 function checkPublicKey(text: string, context: FormatContext): string {
   const name = /^credential:([A-Za-z0-9._-]+)$/.exec(text)?.[1];
   if (name !== undefined && !/^\.+$/.test(name)) return context.credentialPath(name);
-  if (!/^-----BEGIN|(?:^|\s)(?:sk-)?(?:ssh|ecdsa)-\S+\s/.test(text)) {
+  if (!isKeyText(text)) {
     // A common mistake is to copy only the base64 part of the line.
     if (/^AAAA[A-Za-z0-9+/=]{40,}$/.test(text)) throw new BadValue(PUBLIC_KEYS, 'copy the whole line, which starts with ssh-ed25519');
     return checkPath(text, PUBLIC_KEYS, context);
