@@ -21,6 +21,11 @@ import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
 import { and, pipe } from '../../util/script.ts';
 import { narrow } from './plan-text.ts';
+import { protectionVariablesOf } from '../../config/protection.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+
+const PROTECTION_NOTE =
+  'if that host has no configuration file, the environment variables protect the backup in its plan. Copy the files that they name to that host, or change the paths';
 
 export interface ReportedSources extends RankedSources {
   /** The command that plans a restore of the newest backup. Set if newer data was chosen. */
@@ -82,18 +87,20 @@ export function candidatesText(
 
 /**
  * The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk.
- * @param isProtectedByFlags that plan has a backup step, which then needs the flags of this command
+ * @param settings protect the backup step of that plan. As flags, they would be refused on a host with a configuration file
  */
 export function planOnOtherHost(
   ranked: ReportedSources,
   source: DataSource,
   warden: (...args: readonly string[]) => string,
-  isProtectedByFlags: boolean,
+  settings: ClusterConfig | undefined,
 ): CommandResult {
   const { kind, name, place, host } = source;
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
   const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
-  const planArgs = ['restore', '--from-data-dir', dataDir, '--plan'];
+  const variables = settings === undefined ? [] : [...protectionVariablesOf(settings)];
+  // With `env`, the line works after `sudo`.
+  const environment = variables.length === 0 ? [] : ['env', ...variables.map(([variable, value]) => `${variable}=${value}`)];
   const stagingDir = newStagingDir();
   const copy = `${stagingDir}/copy`;
   const steps: Step[] = [
@@ -112,11 +119,11 @@ export function planOnOtherHost(
       title: 'print the plan on the host that has the newest data',
       why: 'only that host can read the disk',
       where: `${name} (${hostName})`,
-      commands: [isProtectedByFlags ? warden(...planArgs) : command('etcd-warden', ...planArgs)],
+      commands: [command(...environment, 'etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan')],
       answer: 'the remaining steps; it changes nothing',
       notes: [
         'change the data directory if etcd uses a different one on that host',
-        ...(isProtectedByFlags ? ['the flags have the paths of this host: change those that differ there'] : []),
+        ...(variables.length === 0 ? [] : [PROTECTION_NOTE]),
         noteWith(
           'if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:',
           pipe(

@@ -27,7 +27,7 @@ export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'option
 }
 
 /** Empty with a configuration file, which the commands read themselves. */
-export function protectionFlagsOf(loaded: RestoreInvocation['loaded'], name: CommandName): string[] {
+function protectionFlagsOf(loaded: RestoreInvocation['loaded'], name: CommandName): string[] {
   const settings = loaded.config.file === undefined ? settingsForFile(loaded) : undefined;
   return settings === undefined ? [] : protectionFlags(settings, name, { args: [], flags: new Set() });
 }

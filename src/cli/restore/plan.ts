@@ -24,7 +24,7 @@ import { commandBuilderFor, storeFlags } from './commands.ts';
 import { readPeerSource } from './for-peers.ts';
 import { localDataJson, remoteDataJson } from './member-data-json.ts';
 import { etcdFor, salvageOf, searchOptionsOf } from './options.ts';
-import { ownFlags, planFlagsOf, protectionFlagsOf } from './plan-input.ts';
+import { ownFlags, planFlagsOf } from './plan-input.ts';
 import { leftOutHeadline, planText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 import type { GivenStatefulSet } from './statefulset.ts';
@@ -120,10 +120,9 @@ function withUnfitDisks(error: WardenError, ranked: RankedSources | undefined): 
     : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
 }
 
-function planElsewhere({ invocation, inputs, pods }: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
+function planElsewhere({ invocation, settings, inputs, pods }: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
   const warden = commandBuilderFor(invocation, inputs);
-  const isProtectedByFlags = protectionFlagsOf(invocation.loaded, 'backup').length > 0;
-  if (pods === undefined) return planOnOtherHost(ranked, best, warden, isProtectedByFlags);
+  if (pods === undefined) return planOnOtherHost(ranked, best, warden, settings);
   const planner = warden('restore', '--latest', '--plan', '--manifest', '-', ...ownFlags(invocation.options));
   return planBackupFirst(
     ranked,

@@ -11,7 +11,8 @@ import { WATCHED } from '../options/watched.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
-import type { Config, StoreConfig } from '../types.ts';
+import { protectionVariablesOf } from '../protection.ts';
+import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import type { FileContent } from './yaml-file.ts';
 import { howToMakePrivate } from '../../util/permission.ts';
 
@@ -83,7 +84,14 @@ export function checkWithFile(
   }
   if (flags[INSECURE_TRANSPORT] !== undefined) refuse('insecure-transport', 'prefix the endpoints in the file with http:// or https://');
   ignored.push(...['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''));
-  for (const name of ignored) warnings.push(`${name} is ignored because there is a configuration file`);
+  const selected = Object.values(clusters).filter(({ name }) => cluster === undefined || name === cluster.name);
+  for (const name of ignored)
+    if (!repeatsFile(name, env, selected)) warnings.push(`${name} is ignored because there is a configuration file`);
+}
+
+/** A plan sets these environment variables for a host that may have no file. Nothing is lost if the file has the same value. */
+function repeatsFile(variable: string, env: Environment, clusters: readonly ClusterConfig[]): boolean {
+  return clusters.length > 0 && clusters.every((cluster) => protectionVariablesOf(cluster).get(variable) === env[variable]);
 }
 
 /** Reports object store flags that are given without such a store. */
