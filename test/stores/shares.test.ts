@@ -10,6 +10,7 @@ import { type FileServer, type Share, startFileServer } from '../support/stores/
 import { type Guest, startGuest } from '../support/stores/guest.ts';
 
 const PRIVATE_MODES = 'file_mode=0600,dir_mode=0700';
+const NEW_MEMBER = '--name default --initial-cluster default=http://127.0.0.1:3380';
 const READABLE_WARNING = 'other users on this host can read the backups';
 /** A backup has at least 700 KiB. */
 const TOO_LITTLE_KIB = 300;
@@ -91,7 +92,7 @@ describe.each([
     await succeed('prune');
     expect(await listIds()).toEqual([id]);
 
-    await succeed(`restore --latest --data-dir ${home}/restored --name default --initial-cluster default=http://127.0.0.1:3380 --yes`);
+    await succeed(`restore --latest --data-dir ${home}/restored ${NEW_MEMBER} --yes`);
     const served = await guest.sh(`${etcdScript(`${home}/restored`, 3379)}
       etcdctl --endpoints 127.0.0.1:3379 get /share --print-value-only
       kill -9 $!`);
@@ -153,5 +154,19 @@ describe('SMB with the default options, where chmod changes nothing', () => {
     const { succeed } = await wardenOn(await server.mount('SMB'), { recipients });
     expect(await succeed('backup --prune')).not.toContain(READABLE_WARNING);
     expect(await succeed('config check --connect')).not.toContain(READABLE_WARNING);
+  });
+});
+
+test('while an NFS server is away, list names the share and exits, and restore works from the other store', async () => {
+  // Without cached attributes, the first call blocks.
+  const share = await server.mount('NFS', 'hard,actimeo=0');
+  const { home, run, succeed, backUp } = await wardenOn(share, { stores: ['nas', 'disk'] });
+  const { id } = await backUp();
+  await server.withoutNfs(async () => {
+    const { stdout, stderr } = await run('list');
+    expect(stdout).toContain(id);
+    expect(stdout + stderr).toContain('store nas could not be listed');
+    await succeed(`restore --latest --from disk --data-dir ${home}/restored ${NEW_MEMBER} --yes`);
+    await guest.sh(`test -s ${home}/restored/member/snap/db`);
   });
 });

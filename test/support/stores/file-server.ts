@@ -17,6 +17,8 @@ export interface Share {
 export interface FileServer {
   /** Creates and mounts an empty share, whose files belong to a user of its own. */
   mount(protocol: Protocol, options?: string): Promise<Share>;
+  /** Stops the NFS server while `work` runs. Calls to its hard mounts block meanwhile. */
+  withoutNfs(work: () => Promise<void>): Promise<void>;
 }
 
 const DISK = '/srv/disk';
@@ -33,7 +35,11 @@ map to guest = bad user
 load printers = no
 `;
 
-/** The NFS server's grace period would block the first writes. */
+/** The server's grace period would block the first writes. */
+const START_NFS = `
+rpc.nfsd -N 3 -G 10 -L 10 4
+echo Y >/proc/fs/nfsd/v4_end_grace || true`;
+
 const START = `
 mkdir -p ${DISK} ${NFS_ROOT} /var/lib/nfs/v4recovery /var/lib/samba/private /var/log/samba /run/samba /etc/samba
 mkfs.ext4 -q -m 0 -O quota ${GUEST_DISK}
@@ -42,8 +48,7 @@ touch /var/lib/nfs/{etab,rmtab}
 mount -t nfsd nfsd /proc/fs/nfsd
 exportfs -i -o ro,fsid=0,no_subtree_check,insecure 127.0.0.1:${NFS_ROOT}
 rpc.mountd -N 2 -N 3
-rpc.nfsd -N 3 -G 10 -L 10 4
-echo Y >/proc/fs/nfsd/v4_end_grace || true
+${START_NFS}
 echo '${SMB_CONF}' >/etc/samba/smb.conf
 smbd --daemon
 until ss -Hltn 'sport = 445' | grep -q .; do sleep 0.5; done`;
@@ -52,6 +57,14 @@ export async function startFileServer(guest: Guest): Promise<FileServer> {
   await guest.sh(START);
   let shares = 0;
   return {
+    async withoutNfs(work) {
+      await guest.sh('rpc.nfsd 0');
+      try {
+        await work();
+      } finally {
+        await guest.sh(START_NFS);
+      }
+    },
     async mount(protocol, options = 'defaults') {
       const uid = FIRST_UID + shares++;
       const name = `share${uid}`;
