@@ -7,6 +7,7 @@ import { untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Bucket, type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const IDENTITY = '/etc/credstore/etcd-warden.age-identity';
+const FORGET_SETUP = 'rm -rf /etc/etcd-warden /etc/credstore /etc/systemd/system/*/init.conf';
 
 let site: Site;
 let bucket: Bucket;
@@ -20,8 +21,7 @@ afterAll(() => site.stop());
 
 /** Confirms only after each host has made its plan, for which it has found the store empty. */
 async function initAtOnce(flags: string): Promise<{ code: number; stdout: string }[]> {
-  for (const host of hosts)
-    await host.sh('rm -rf /run/dialog /run/go /run/done /etc/etcd-warden /etc/credstore /etc/systemd/system/*/init.conf');
+  for (const host of hosts) await host.sh(`${FORGET_SETUP} /run/dialog /run/go /run/done`);
   const script = `
     await() { until [ -e "$1" ]; do sleep 0.1; done; }
     { await /run/go; echo y; await /run/done; } | script --quiet --flush --return --command 'etcd-warden init ${flags}; code=$?; touch /run/done; exit $code' /run/dialog`;
@@ -59,4 +59,13 @@ test('hosts with keys of their own each take a backup that they can read, and th
     const readable = await Promise.all(backups.map(({ id }) => host.succeeds(`etcd-warden export ${id} /var/${id}.db`)));
     expect(readable.filter(Boolean)).toHaveLength(1);
   }
+});
+
+test('without a quorum, init still keeps its key, and takes a backup that this key reads', async () => {
+  const [survivor, ...others] = hosts as [SystemdHost, ...SystemdHost[]];
+  await Promise.all(others.map((host) => host.sh('systemctl stop etcd')));
+  await survivor.sh(FORGET_SETUP);
+  const { backup } = JSON.parse(await survivor.sh(`etcd-warden init --yes --json --encrypt --to ${bucket.address}/alone`, bucket));
+  expect(backup.warnings).toContainEqual(expect.objectContaining({ code: 'no-lock' }));
+  await survivor.sh(`etcd-warden export ${backup.id} /var/alone.db`);
 });
