@@ -60,8 +60,14 @@ test.each<[string, Situation]>([
 });
 
 test('without a configuration file, the name of a store does not show that a backup was meant for it', async () => {
-  const { facts, nowMs } = await factsOf({ onNas: [false, false], failed: 1 });
+  const { facts, nowMs } = await factsOf({ onNas: [false, false] });
+  expect(evaluateDueCopies(facts, nowMs)).toHaveLength(1);
   expect(evaluateDueCopies({ ...facts, areNamesConfigured: false }, nowMs)).toEqual([]);
+});
+
+test('without a configuration file, a copy that has failed on this host is still reported', async () => {
+  const { facts, nowMs } = await factsOf({ onNas: [false, false], failed: 1 });
+  expect(evaluateDueCopies({ ...facts, areNamesConfigured: false }, nowMs)).toMatchObject([{ code: 'copies-missing', subject: 'nas' }]);
 });
 
 test('a store that is far behind has one finding, with the cause and its remedy', () => {

@@ -26,7 +26,7 @@ export interface DueCopyFacts extends Pick<BackupFacts, 'cluster' | 'newest' | '
 export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[] {
   const { catalog, inventory, policy } = facts;
   const newest = catalog.backups.find(({ id }) => id === facts.newest?.id);
-  if (newest === undefined || inventory === undefined || !facts.areNamesConfigured) return [];
+  if (newest === undefined || inventory === undefined) return [];
   const failures = failuresOf(newest, facts);
   const previous = catalog.backups.find(({ id }) => id === newest.manifest.parent);
   const listed = inventory.stores.filter(({ error }) => error === undefined);
@@ -37,6 +37,8 @@ export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[]
     const failure = failures.find((each) => each.store === store);
     if (failure !== undefined) return findingOf(store, `${newest.id}: ${failure.message}`, facts);
 
+    // The remaining rules have no evidence but the name in the manifest.
+    if (!facts.areNamesConfigured) return [];
     // Each host may have its own directory under this name, and fills it with its next run.
     const mayBeOtherDirectory = inventory.directories?.includes(store) === true && newest.manifest.host !== facts.host;
     if (mayBeOtherDirectory) return [];
