@@ -27,6 +27,14 @@ export function variants<const T>(usual: readonly T[], others: readonly T[]): re
   return isEveryVariantTested() ? [...usual, ...others] : usual;
 }
 
+/** These are names in the setup table. */
+export type PrometheusRelease = 'prometheus' | 'prometheus-3';
+
+/** Returns the releases on which the alerts are tested: that of Debian, and with `npm run test:all` a current one too. */
+export function prometheusReleasesUnderTest(): readonly PrometheusRelease[] {
+  return variants<PrometheusRelease>(['prometheus'], ['prometheus-3']);
+}
+
 export type EtcdCommand = 'etcd' | 'etcdctl' | 'etcdutl';
 export type OtherCommand =
   | 'versitygw'
@@ -119,8 +127,16 @@ export type NodeRelease = (typeof NODE_RELEASES)[number];
 
 /** Returns the path of `node`. */
 export function nodeBinary(release: NodeRelease): string {
+  return commandOfRelease('node', release);
+}
+
+export function prometheusProgram(command: 'prometheus' | 'promtool', release: PrometheusRelease): string {
+  return commandOfRelease(command, release);
+}
+
+function commandOfRelease(command: string, release: string): string {
   assertDeclared(release);
-  const path = readManifest()[release]?.paths['node'];
+  const path = readManifest()[release]?.paths[command];
   if (path === undefined) throw new Error(`${release} is not set up; run: node tools/setup.cjs ${release}`);
   return path;
 }
@@ -168,14 +184,18 @@ export function undeclaredMessage(name: string, declared: readonly string[]): st
 
 /**
  * Returns the binaries that an integration test file declares in its first line, as in `// @programs etcd-3.6
- * versitygw`. The names come from tools/setup/table.cjs, and `etcd` stands for `minorsUnderTest()`.
+ * versitygw`. The names come from tools/setup/table.cjs, `etcd` stands for `minorsUnderTest()`, and `prometheus` for
+ * `prometheusReleasesUnderTest()`.
  */
 export function declaredPrograms(text: string): readonly string[] {
   return /^\/\/ @programs (.+)\n/.exec(text)?.[1]?.trim().split(/\s+/) ?? [];
 }
 
 export function expandPrograms(names: readonly string[]): readonly string[] {
-  return names.flatMap((name) => (name === 'etcd' ? minorsUnderTest().map((minor) => `etcd-${minor}`) : selectedVariantOf(name)));
+  return names.flatMap((name): string | readonly string[] => {
+    if (name === 'etcd') return minorsUnderTest().map((minor) => `etcd-${minor}`);
+    return name === 'prometheus' ? prometheusReleasesUnderTest() : selectedVariantOf(name);
+  });
 }
 
 /** Returns an etcd for demos: its version, the server and etcdctl. Without `minor`, it returns any that is set up and can be defragmented. */

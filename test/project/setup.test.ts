@@ -222,6 +222,7 @@ describe('pinned versions', () => {
       'bbolt',
       ...ETCD_MINORS.slice(1).map((minor) => `etcd-${minor}`),
       'kubernetes',
+      'prometheus-3',
       'seaweedfs',
       'versitygw',
     ]);

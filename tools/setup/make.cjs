@@ -25,14 +25,16 @@ async function prepareGo(name) {
 
 async function buildWithGo(name, directory) {
   const go = await prepareGo(name);
-  const { go: commands, versionVariable, unoptimized, unusedPackages = [] } = PROGRAMS[name];
+  const { go: commands, versionVariable, releaseOf, tags = [], unoptimized, unusedPackages = [] } = PROGRAMS[name];
+  const version = releaseOf ? releaseOf(pinnedVersion(name)) : pinnedVersion(name);
   const flags = [
+    ...(tags.length === 0 ? [] : [`-tags=${tags.join(',')}`]),
     // The linker strips debug information, so the compiler need not generate it. If inlining is also disabled,
     // compiling takes a third less time.
     `-gcflags=all=-dwarf=false${unoptimized ? ' -l' : ''}`,
     // The last flag that matches a package replaces the earlier ones.
     ...unusedPackages.map((pattern) => `-gcflags=${pattern}=-dwarf=false -N -l`),
-    `-ldflags=-s -w${versionVariable ? ` -X ${versionVariable}=v${pinnedVersion(name)}` : ''}`,
+    `-ldflags=-s -w${versionVariable ? ` -X ${versionVariable}=v${version}` : ''}`,
   ];
   for (const [command, source] of Object.entries(commands))
     await go(['build', '-trimpath', ...flags, '-o', path.join(directory, command), source]);

@@ -183,6 +183,19 @@ const PROGRAMS = {
     install: 'the package systemd',
   },
   prometheus: { commands: ['prometheus', 'promtool'], debian: ['prometheus'], install: 'the package prometheus' },
+  // Neither Debian 12 nor conda-forge has this major version. Only `npm run test:all` builds it.
+  'prometheus-3': {
+    commands: ['prometheus', 'promtool'],
+    oldest: '3.0',
+    go: { prometheus: 'github.com/prometheus/prometheus/cmd/prometheus', promtool: 'github.com/prometheus/prometheus/cmd/promtool' },
+    versionVariable: 'github.com/prometheus/common/version.Version',
+    // Release 3.16.0 is version 0.316.0 of the Go module.
+    releaseOf: (pinned) => pinned.replace(/^0\.30?/, '3.'),
+    tags: ['remove_all_sd'],
+    unusedPackages: ['k8s.io/...', 'github.com/aws/...', 'github.com/Azure/...', 'github.com/AzureAD/...', 'google.golang.org/...'],
+    unoptimized: true,
+    install: `${GO} Prometheus 3`,
+  },
   strace: {
     commands: ['strace'],
     debian: ['strace'],
