@@ -286,10 +286,30 @@ describe('the daemon', () => {
     expect(notices).toContain('RELOADING=1');
     expect(campaigns).toEqual(['+goes', '+stays', '-goes', '+comes']);
     expect(running.signal.aborted).toBe(false);
+    expect(await (await fetch(`${url}/metrics`)).text()).not.toContain('cluster="goes"');
     running.resolve(backupResult());
     await clock.advance(15 * MINUTE);
     expect(await (await fetch(`${url}/readyz`)).json()).toMatchObject({ clusters: { stays: {}, comes: {} } });
     expect(await (await fetch(`${url}/metrics`)).text()).not.toContain('cluster="goes"');
+  });
+
+  test('exports nothing about a store that a reload has renamed', async () => {
+    const failed = { atMs: START - MINUTE, id: 'x', outcome: 'failed' } as const;
+    const drills = [{ store: 'local', firstMs: 1, last: failed, sound: undefined, failed }];
+    // The second listing stands for one that started before the reload.
+    const { clock, reload, url } = await start({
+      answer: ({ kind }) => (kind === 'survey' ? inventoryResult(START, { drills }) : undefined),
+    });
+    const scrape = async (): Promise<string> => (await fetch(`${url}/metrics`)).text();
+    await clock.advance(1_000);
+    expect(await scrape()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 1');
+    const stores = { disk: { type: 'local', name: 'disk', path: join(directory, 'new') } } as const;
+    await reload(() => daemonConfig(directory, [clusterConfig({ backup: { stores: ['disk'] } })], { stores }));
+    await clock.advance(1_000);
+    expect(await scrape()).not.toContain('store="local"');
+    await reload(() => daemonConfig(directory));
+    await clock.advance(1_000);
+    expect(await scrape()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 1');
   });
 
   test('takes a backup immediately if a reload moves the store to an empty location', async () => {

@@ -5,6 +5,7 @@ import { storeIdsOf, storeLocationsOf } from '../config/store-locations.ts';
 import type { Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
+import { type ClusterMetrics, createClusterMetrics } from './cluster/cluster-metrics.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
 import { configurationFor } from './jobs/environment.ts';
 import { initCounters } from './cluster/job-metrics.ts';
@@ -26,6 +27,7 @@ const PAGE_VIEW_INTERVAL_MS = 10_000;
 export class Scheduler {
   readonly #ports: Omit<ControllerPorts, 'wake'>;
   readonly #controllers = new Map<string, ClusterController>();
+  readonly #clusterMetrics = new Map<string, ClusterMetrics>();
   /** Per cluster: the locations of its stores. */
   readonly #storeLocations = new Map<string, string>();
   readonly #storeIds = new Map<string, readonly string[]>();
@@ -59,11 +61,14 @@ export class Scheduler {
       initCounters(metrics, cluster);
       const existing = this.#controllers.get(name);
       if (existing !== undefined) {
+        this.#clusterMetrics.get(name)?.configure(cluster);
         await existing.configure(cluster, { storesChanged, settingsChanged });
         existing.onConfigLoaded(config.file, fileDigest);
         continue;
       }
-      const ports = { ...this.#ports, logger: logger.child({ cluster: name }), wake: () => this.wake() };
+      const clusterMetrics = createClusterMetrics(metrics, cluster);
+      this.#clusterMetrics.set(name, clusterMetrics);
+      const ports = { ...this.#ports, metrics: clusterMetrics, logger: logger.child({ cluster: name }), wake: () => this.wake() };
       const controller = new ClusterController(cluster, stateDir, ports, () => this.#storeIds.get(name) ?? []);
       controller.onConfigLoaded(config.file, fileDigest);
       await controller.open();
@@ -153,11 +158,10 @@ export class Scheduler {
   async #remove(name: string, controller: ClusterController): Promise<void> {
     this.#controllers.delete(name);
     this.#settings.delete(name);
+    this.#clusterMetrics.get(name)?.close();
+    this.#clusterMetrics.delete(name);
     await controller.resign();
-    // A job that is still running may set metrics when it finishes.
-    void controller.close().then(() => {
-      if (!this.#controllers.has(name)) this.#ports.metrics.forgetCluster(name);
-    });
+    void controller.close();
   }
 }
 

@@ -16,6 +16,8 @@ export interface Metrics {
   remove<N extends MetricName>(name: N, labels: Labels<N>): void;
   /** Removes the series of a cluster that a reload dropped: all of them, or those of the matching metrics. */
   forgetCluster(cluster: string, names?: RegExp): void;
+  /** Removes the series of a store that the cluster no longer has. */
+  forgetStore(cluster: string, store: string): void;
   /** Renders the metrics in the Prometheus text format. */
   text(): Promise<string>;
   readonly contentType: string;
@@ -68,6 +70,10 @@ export function createMetrics(): Metrics {
         if (names?.test(name) === false) continue;
         for (const labels of known.values()) if (labels['cluster'] === cluster) drop(name, labels);
       }
+    },
+    forgetStore(cluster, store) {
+      for (const [name, known] of series)
+        for (const labels of known.values()) if (labels['cluster'] === cluster && labels['store'] === store) drop(name, labels);
     },
     async text() {
       measureProcess();

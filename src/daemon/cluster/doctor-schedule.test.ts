@@ -137,12 +137,13 @@ describe('scheduled doctor runs', () => {
     expect(await metrics.text()).toContain('etcd_warden_certificate_expires_timestamp_seconds{');
   });
 
-  test('can be disabled', async () => {
-    const { it, jobs } = doctorSchedule();
+  test('can be disabled, and leave no expiry time that a renewal would not update', async () => {
+    const { it, jobs, metrics } = doctorSchedule();
     it.tick(START, listed);
     jobs.started[0]!.resolve(doctorResult('certificate-expired'));
     await settle();
     it.configure(clusterConfig({ doctor: OFF }));
+    expect(await metrics.text()).not.toContain('etcd_warden_certificate_expires_timestamp_seconds{');
     expect(it.tick(START + 60 * MINUTE, listed)).toBe(Infinity);
     expect(it.last).toBeUndefined();
     expect(jobs.started).toHaveLength(1);

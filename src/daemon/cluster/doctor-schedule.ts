@@ -10,7 +10,7 @@ import { isWorseForm } from '../../telemetry/findings/worse-forms.ts';
 import { awaitsAcceptance, type StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
-import { recordDoctorRun } from './job-metrics.ts';
+import { CERTIFICATE_METRICS, recordDoctorRun } from './job-metrics.ts';
 import { ScheduledTask } from './scheduled-task.ts';
 import type { ClusterSignals } from './observer.ts';
 
@@ -50,8 +50,9 @@ export class DoctorSchedule {
     if (!this.#work.isScheduled) this.reset();
   }
 
-  /** Discards the findings, because they are about a different cluster. */
+  /** Discards the findings and the expiry times, because they are about a different cluster. */
   reset(): void {
+    this.#context.metrics.forgetCluster(this.#config.name, CERTIFICATE_METRICS);
     this.#epoch += 1;
     this.#last = undefined;
     this.#state = undefined;

@@ -257,6 +257,15 @@ describe('whether drills are overdue', () => {
   });
 });
 
+test('a failed drill leaves the metrics when its name means another store', async () => {
+  const { it, metrics } = await drills(config(['local']));
+  const failed = drilled(SLOT - DAY, { outcome: 'failed' });
+  it.tick(SLOT - HOUR, inventory([known('local', { address: '/old', last: failed, failed })]));
+  expect(await metrics.text()).toContain('etcd_warden_drill_failed{cluster="prod",store="local"} 1');
+  it.tick(SLOT - HOUR, inventory([known('local', { address: '/new' })]));
+  expect(await metrics.text()).not.toContain('etcd_warden_drill_failed{');
+});
+
 test('a failed drill counts until a later one succeeds', () => {
   const failed = drilled(2, { outcome: 'failed' });
   expect(failedDrill(known('local', { failed }))).toBe(failed);

@@ -161,7 +161,9 @@ export class DrillSchedule {
     for (const entry of stores) {
       const { store, last, sound } = entry;
       if (enabled) metrics.set('etcd_warden_drill_overdue', { cluster, store }, overdueMs(entry, maxAgeMs, nowMs) === undefined ? 0 : 1);
-      if (last !== undefined) metrics.set('etcd_warden_drill_failed', { cluster, store }, failedDrill(entry) === undefined ? 0 : 1);
+      // After a reload, the name may mean another store, which has had no drill.
+      if (last === undefined) metrics.remove('etcd_warden_drill_failed', { cluster, store });
+      else metrics.set('etcd_warden_drill_failed', { cluster, store }, failedDrill(entry) === undefined ? 0 : 1);
       if (sound === undefined) continue;
       const { level = 'offline', atMs, recoveryMs } = sound;
       metrics.set('etcd_warden_drill_last_success_timestamp_seconds', { cluster, store, level }, atMs / 1000);

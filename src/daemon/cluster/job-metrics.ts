@@ -16,6 +16,10 @@ export const BACKUP_METRICS = /^etcd_warden_(backup|proof|members_disagree|gener
 /** The gauges that describe the contents of the stores. They do not apply to other stores. */
 export const INVENTORY_METRICS =
   /^etcd_warden_(backup_last_|backup_copies_missing|verify_|changes_window_|store_reachable|store_oldest_|store_backups(_bytes|_waiting)?$)/;
+/** Only a doctor run updates these. */
+export const CERTIFICATE_METRICS = /^etcd_warden_certificate_/;
+/** Only a maintenance round updates these. */
+export const REFUSAL_METRICS = /^etcd_warden_maintenance_refused$/;
 const NEWEST_BACKUP_METRICS = /^etcd_warden_backup_(bytes|last_revision|suspect)$/;
 const WINDOW_METRICS = /^etcd_warden_changes_window_/;
 

@@ -447,6 +447,9 @@ describe('the results', () => {
     // `done` does not count as a refusal.
     await end(refused('cooldown', { refusals: [refusal('cooldown'), refusal('done')] }));
     expect(await metric('etcd_warden_maintenance_refused{')).toEqual(['etcd_warden_maintenance_refused{cluster="prod",rule="cooldown"} 1']);
+    it.configure(clusterConfig());
+    await tick();
+    expect(await metric('etcd_warden_maintenance_refused{')).toEqual([]);
   });
 
   test('include work that another process has done', async () => {

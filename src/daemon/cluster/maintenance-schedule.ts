@@ -11,7 +11,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type JobFailure } from './context.ts';
 import { isActive } from './leader-election.ts';
-import { recordRound, recordRoundError, summaryOf, type RoundSummary } from './job-metrics.ts';
+import { recordRound, recordRoundError, summaryOf, type RoundSummary, REFUSAL_METRICS } from './job-metrics.ts';
 import { NoticeLog } from './quota/notice-log.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
@@ -339,6 +339,7 @@ export class MaintenanceSchedule {
     const { name: cluster, maintenance } = this.#config;
     metrics.set('etcd_warden_maintenance_running', { cluster }, this.#run === undefined ? 0 : 1);
     metrics.set('etcd_warden_defrag_overdue', { cluster }, this.#progress()?.overdue === true ? 1 : 0);
+    if (!maintenance.enabled) metrics.forgetCluster(cluster, REFUSAL_METRICS);
     if (maintenance.enabled && Number.isFinite(this.#slotMs))
       metrics.set('etcd_warden_maintenance_next_timestamp_seconds', { cluster }, this.#slotMs / 1000);
   }
