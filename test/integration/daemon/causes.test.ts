@@ -6,12 +6,13 @@ import { afterAll, beforeAll, describe, type ExpectStatic, test } from 'vitest';
 import { stringify } from 'yaml';
 import type { ReadyReport } from '../../../src/http/types.ts';
 import { FINDINGS, type FindingCode } from '../../../src/telemetry/findings/findings.ts';
-import { program, variants } from '../../../tools/programs.ts';
+import { variants } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { type DeadHost, dropPackets } from '../../support/etcd/dead-host.ts';
 import { type TestCertificates, writeCertificates } from '../../support/network/certificates.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
-import { freePorts, run, until } from '../../support/processes.ts';
+import { freePorts, until } from '../../support/processes.ts';
+import { runPromtool } from '../../support/promtool.ts';
 import { LAST_RELEASE, readFromCommit } from '../../support/releases.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { type Daemon, runWarden, startDaemon } from '../../support/run-warden.ts';
@@ -301,7 +302,7 @@ async function expectAlerts(daemon: Daemon, names: readonly string[], site: stri
     const file = join(site, 'alerts.test.yaml');
     const tests = [{ interval: '5m', input_series: series, promql_expr_test: [query] }];
     writeFileSync(file, stringify({ rule_files: [rules], evaluation_interval: '5m', tests }));
-    expect(await run(program('promtool'), ['test', 'rules', file])).toContain('SUCCESS');
+    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   }
   const critical = 'ALERTS{alertstate="firing",severity="critical"}';
   const byName = names.map((name) => `{alertname="${name}"}`);

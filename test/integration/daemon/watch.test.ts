@@ -9,7 +9,8 @@ import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { backupIn, copyAs, type FoundBackup } from '../../support/backups/many-clusters.ts';
-import { run, until } from '../../support/processes.ts';
+import { until } from '../../support/processes.ts';
+import { runPromtool } from '../../support/promtool.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { startDaemon, type Daemon } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -122,7 +123,7 @@ describe('a daemon that only watches a bucket', () => {
       { interval: '1000s', input_series: samples, promql_expr_test: [{ expr: firing, eval_time: `${endS}s`, exp_samples: only }] },
     ];
     writeFileSync(file, stringify({ rule_files: [rules], evaluation_interval: '1000s', tests }));
-    expect(await run(program('promtool'), ['test', 'rules', file], { timeoutMs: 120_000 })).toContain('SUCCESS');
+    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   });
 
   test('stops watching a dismissed cluster, and resumes when that cluster writes again', async () => {

@@ -14,6 +14,7 @@ import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startApiserver, type Apiserver } from '../../support/kubernetes/kube-apiserver.ts';
 import { CHART, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kubernetes/kube-chart.ts';
 import { run } from '../../support/processes.ts';
+import { runPromtool } from '../../support/promtool.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { checkSecurityOfJobs } from '../restore/statefulset.ts';
 
@@ -461,7 +462,7 @@ test('as a sidecar, no probe, missing Secret or full volume of etcd-warden can m
 function testRules(testCase: object): Promise<string> {
   const file = join(directory, 'test.yaml');
   writeFileSync(file, JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: EVALUATION_INTERVAL, tests: [testCase] }));
-  return run(program('promtool'), ['test', 'rules', file]);
+  return runPromtool(['test', 'rules', file]);
 }
 
 test('the Job alerts fire when backups fail, do not start, are suspended or are deleted, also on OpenShift, and only warn about the other parts', async () => {

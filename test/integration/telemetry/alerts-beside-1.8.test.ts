@@ -2,7 +2,8 @@
 /** Operators copy the rules before or after they upgrade, so today's rules must work on the metrics of 1.8.0. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type PrometheusRelease, prometheusReleasesUnderTest } from '../../../tools/programs.ts';
 import { isTimestamp, metricOf, queryRules } from '../../../tools/soak/year/alerts.ts';
 import { samplesOf } from '../../../tools/soak/year/signals.ts';
 import type { Series } from '../../support/promtool.ts';
@@ -42,7 +43,7 @@ function recorded(name: string, cluster: string, { stops = false } = {}): Series
 }
 
 /** Returns each alert that fires at the end, after its cluster or instance. */
-function firing(rules: string, series: Series): string[] {
+function firing(rules: string, series: Series, release: PrometheusRelease): string[] {
   const used = Object.entries(series).filter(([each]) => rules.includes(metricOf(each)));
   const expr = 'group by (alertname, cluster, instance) (ALERTS{alertstate="firing"})';
   const replay = {
@@ -50,14 +51,14 @@ function firing(rules: string, series: Series): string[] {
     input_series: used.map(([each, values]) => ({ series: each, values })),
     promql_expr_test: [{ expr, eval_time: `${STEPS * STEP_SECONDS}s`, exp_samples: [] }],
   };
-  const alerts = queryRules(rules, replay, directory);
+  const alerts = queryRules(rules, replay, directory, release);
   return alerts.map(({ labels: { cluster, instance, alertname } }) => `${cluster ?? instance ?? 'all'}: ${alertname}`).toSorted();
 }
 
-function compareRules(...targets: readonly Series[]): Record<'kept' | 'lost' | 'added', string[]> {
+function compareRules(release: PrometheusRelease, ...targets: readonly Series[]): Record<'kept' | 'lost' | 'added', string[]> {
   const series: Series = Object.assign({}, ...targets);
-  const before = firing(oldRules, series);
-  const now = firing(readFileSync(join(ROOT, RULES), 'utf8'), series);
+  const before = firing(oldRules, series, release);
+  const now = firing(readFileSync(join(ROOT, RULES), 'utf8'), series, release);
   return {
     kept: before.filter((alert) => now.includes(alert)),
     lost: before.filter((alert) => !now.includes(alert)),
@@ -65,49 +66,51 @@ function compareRules(...targets: readonly Series[]): Record<'kept' | 'lost' | '
   };
 }
 
-test('healthy daemons and timers of 1.8.0 fire nothing, and their faults fire at least what they did', () => {
-  const pairs = ['healthy', 'store-fails', 'member-lost', 'no-space'].flatMap((state) => [
-    recorded(`active-${state}`, state),
-    recorded(`standby-${state}`, state),
-  ]);
-  const alone = ['active-etcd-down', 'active-emptied', 'timer-healthy', 'timer-store-fails', 'timer-backups-fail'];
-  expect(compareRules(...pairs, ...alone.map((name) => recorded(name, name)))).toEqual({
-    kept: [
-      'active-emptied: EtcdWardenGenerationUnaccepted',
-      'active-etcd-down: EtcdDoctorHistoryCut',
-      'active-etcd-down: EtcdWardenBackupsFail',
-      'active-etcd-down: EtcdWardenNoQuorum',
-      'member-lost: EtcdDoctorNoSpareMember',
-      'no-space: EtcdDoctorHistoryCut',
-      'no-space: EtcdLiveDataGrows',
-      'no-space: EtcdNoSpace',
-      'store-fails: EtcdWardenCopiesMissing',
-      'timer-backups-fail: EtcdWardenBackupsFail',
-    ],
-    lost: [],
-    added: ['active-emptied: EtcdDoctorWritesLeftBehind'],
+describe.for(prometheusReleasesUnderTest())('with %s', (release) => {
+  test('healthy daemons and timers of 1.8.0 fire nothing, and their faults fire at least what they did', () => {
+    const pairs = ['healthy', 'store-fails', 'member-lost', 'no-space'].flatMap((state) => [
+      recorded(`active-${state}`, state),
+      recorded(`standby-${state}`, state),
+    ]);
+    const alone = ['active-etcd-down', 'active-emptied', 'timer-healthy', 'timer-store-fails', 'timer-backups-fail'];
+    expect(compareRules(release, ...pairs, ...alone.map((name) => recorded(name, name)))).toEqual({
+      kept: [
+        'active-emptied: EtcdWardenGenerationUnaccepted',
+        'active-etcd-down: EtcdDoctorHistoryCut',
+        'active-etcd-down: EtcdWardenBackupsFail',
+        'active-etcd-down: EtcdWardenNoQuorum',
+        'member-lost: EtcdDoctorNoSpareMember',
+        'no-space: EtcdDoctorHistoryCut',
+        'no-space: EtcdLiveDataGrows',
+        'no-space: EtcdNoSpace',
+        'store-fails: EtcdWardenCopiesMissing',
+        'timer-backups-fail: EtcdWardenBackupsFail',
+      ],
+      lost: [],
+      added: ['active-emptied: EtcdDoctorWritesLeftBehind'],
+    });
   });
-});
 
-test('a stopped daemon of 1.8.0 still fires', () => {
-  expect(compareRules(recorded('active-healthy', 'prod', { stops: true }))).toEqual({
-    kept: ['all: EtcdWardenGone'],
-    lost: [],
-    added: ['prod/active-healthy: EtcdWardenTargetDown'],
+  test('a stopped daemon of 1.8.0 still fires', () => {
+    expect(compareRules(release, recorded('active-healthy', 'prod', { stops: true }))).toEqual({
+      kept: ['all: EtcdWardenGone'],
+      lost: [],
+      added: ['prod/active-healthy: EtcdWardenTargetDown'],
+    });
   });
-});
 
-test('each finding that had an alert in 1.8.0 still has it, except those that no daemon reports', () => {
-  const codes = new Set(Array.from(oldRules.matchAll(/code="([\w-]+)"/g), ([, code]) => code!));
-  const daemons = Array.from(codes, (code) => ({
-    [`etcd_warden_build_info{instance="${code}"}`]: `1x${STEPS}`,
-    [`etcd_warden_leader{instance="${code}",cluster="${code}"}`]: `1x${STEPS}`,
-    [`etcd_warden_finding{instance="${code}",cluster="${code}",code="${code}"}`]: `1x${STEPS}`,
-  }));
-  expect(compareRules(...daemons).lost).toEqual([
-    'leader-changed: EtcdDoctorLeaderChanged',
-    'old-versions-stay: EtcdDoctorOldVersionsStay',
-    'shared-device: EtcdDoctorSharedDevice',
-    'stopping: EtcdDoctorStopping',
-  ]);
+  test('each finding that had an alert in 1.8.0 still has it, except those that no daemon reports', () => {
+    const codes = new Set(Array.from(oldRules.matchAll(/code="([\w-]+)"/g), ([, code]) => code!));
+    const daemons = Array.from(codes, (code) => ({
+      [`etcd_warden_build_info{instance="${code}"}`]: `1x${STEPS}`,
+      [`etcd_warden_leader{instance="${code}",cluster="${code}"}`]: `1x${STEPS}`,
+      [`etcd_warden_finding{instance="${code}",cluster="${code}",code="${code}"}`]: `1x${STEPS}`,
+    }));
+    expect(compareRules(release, ...daemons).lost).toEqual([
+      'leader-changed: EtcdDoctorLeaderChanged',
+      'old-versions-stay: EtcdDoctorOldVersionsStay',
+      'shared-device: EtcdDoctorSharedDevice',
+      'stopping: EtcdDoctorStopping',
+    ]);
+  });
 });

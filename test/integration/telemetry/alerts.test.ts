@@ -9,9 +9,8 @@ import { DAEMON_FINDINGS } from '../../../src/telemetry/findings/daemon.ts';
 import { FINDINGS, type FindingCode } from '../../../src/telemetry/findings/findings.ts';
 import { createMetrics } from '../../../src/telemetry/metrics.ts';
 import { ALERT_GROUPS } from '../../../tools/monitoring/alerts.ts';
-import { program } from '../../../tools/programs.ts';
 import { ALERT_CASES, EVALUATION_INTERVAL, seriesOf } from '../../support/alert-cases.ts';
-import { run } from '../../support/processes.ts';
+import { runPromtool } from '../../support/promtool.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
@@ -41,7 +40,7 @@ async function exportFindings(codes: readonly FindingCode[]): Promise<{ series: 
 
 describe('the alerts, checked by promtool', () => {
   test('are valid Prometheus rules', async () => {
-    expect(await run(program('promtool'), ['check', 'rules', RULES])).toContain(`${NAMES.length} rules found`);
+    expect(await runPromtool(['check', 'rules', RULES])).toContain(`${NAMES.length} rules found`);
   });
 
   test('each fires where it should and stays quiet where it should not, with two daemons', async () => {
@@ -68,7 +67,7 @@ describe('the alerts, checked by promtool', () => {
       writeFileSync(file, stringify({ rule_files: [rule], evaluation_interval: EVALUATION_INTERVAL, tests }));
       return file;
     });
-    const output = await run(program('promtool'), ['test', 'rules', ...files], { timeoutMs: 240_000 });
+    const output = await runPromtool(['test', 'rules', ...files]);
     expect(output.match(/SUCCESS/g)).toHaveLength(NAMES.length);
   });
 
@@ -92,7 +91,7 @@ describe('the alerts, checked by promtool', () => {
     tests.push({ name: 'ready', interval: '1m', input_series: [...(await exportFindings([])), ...standby], promql_expr_test: [quiet] });
     const file = join(directory, 'unready.test.yaml');
     writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: EVALUATION_INTERVAL, tests }));
-    expect(await run(program('promtool'), ['test', 'rules', file], { timeoutMs: 120_000 })).toContain('SUCCESS');
+    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   });
 
   test('keep firing while another finding hides their problem, and then end', async () => {
@@ -119,7 +118,7 @@ describe('the alerts, checked by promtool', () => {
     });
     const file = join(directory, 'hidden.test.yaml');
     writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: '1m', tests }));
-    expect(await run(program('promtool'), ['test', 'rules', file])).toContain('SUCCESS');
+    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   });
 
   test('fire for failed removals, although the prune job has succeeded', async () => {
@@ -134,7 +133,7 @@ describe('the alerts, checked by promtool', () => {
     const tests = [await caseOf('retention-failed', [{ labels: '{}', value: 1 }]), await caseOf('lifecycle-conflict', [])];
     const file = join(directory, 'removals.test.yaml');
     writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: EVALUATION_INTERVAL, tests }));
-    expect(await run(program('promtool'), ['test', 'rules', file])).toContain('SUCCESS');
+    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   });
 
   test('treat a job without any target as a scraping fault only while every cluster freshly reports a quorum', async () => {
@@ -170,6 +169,6 @@ describe('the alerts, checked by promtool', () => {
     }));
     const file = join(directory, 'scraping.test.yaml');
     writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: EVALUATION_INTERVAL, tests }));
-    expect(await run(program('promtool'), ['test', 'rules', file])).toContain('SUCCESS');
+    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   });
 });

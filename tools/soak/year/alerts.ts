@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { program } from '../../programs.ts';
+import { prometheusProgram, type PrometheusRelease } from '../../programs.ts';
 import { MINUTE_MS } from './clock.ts';
 import type { Scrape, Signal } from './types.ts';
 
@@ -48,12 +48,17 @@ export function evaluateAlerts(rules: string, hours: readonly ScrapedHour[], dir
  * Returns the samples that the queries of a rule test yield. Each query must expect none, because promtool prints only
  * what it did not expect.
  */
-export function queryRules(rules: string, test: { readonly interval: string }, directory: string): AlertSample[] {
+export function queryRules(
+  rules: string,
+  test: { readonly interval: string },
+  directory: string,
+  release: PrometheusRelease = 'prometheus',
+): AlertSample[] {
   const testFile = join(directory, 'alerts.yaml');
   writeFileSync(join(directory, 'rules.yaml'), rules);
   writeFileSync(testFile, JSON.stringify({ rule_files: ['rules.yaml'], evaluation_interval: test.interval, tests: [test] }));
 
-  const { status, stdout, stderr } = spawnSync(program('promtool'), ['test', 'rules', testFile], {
+  const { status, stdout, stderr } = spawnSync(prometheusProgram('promtool', release), ['test', 'rules', testFile], {
     encoding: 'utf8',
     timeout: 10 * MINUTE_MS,
   });
