@@ -12,19 +12,44 @@ export interface Panel {
   readonly queries: Readonly<Record<string, string>>;
 }
 
+interface Tile {
+  readonly query: string;
+  /** Selects series that exist for each cluster to which the tile applies. */
+  readonly source: string;
+  readonly red?: number;
+}
+
 const CLUSTER = 'cluster=~"$cluster"';
 const JOB = 'job=~"$job"';
 
-const BACKUP_AGE = `time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{${CLUSTER},store=""})`;
-const MAX_AGE = `max by (cluster) (etcd_warden_backup_max_age_seconds{${CLUSTER}})`;
-const SERIOUS = maxOverActiveDaemons(`etcd_warden_finding{${CLUSTER},verdict="bad"}`, 'cluster, code');
+const LEADER = `etcd_warden_leader{${CLUSTER}}`;
+const MAX_AGES = `etcd_warden_backup_max_age_seconds{${CLUSTER}}`;
+const FAILURES = `etcd_warden_backup_consecutive_failures{${CLUSTER}}`;
+const MEMBERS = `etcd_warden_etcd_members{${CLUSTER}}`;
 
-function members(filter: string): string {
-  return `max by (cluster) (etcd_warden_etcd_members{${CLUSTER}${filter}})`;
+/** Takes the maximum over the daemons whose scheduler runs. The others still export their last values. */
+function current(series: string): string {
+  return `max by (cluster) (${series} unless on (instance) time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300)`;
 }
 
+const BACKUP_AGE = `time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{${CLUSTER},store=""})`;
+const MAX_AGE = `max by (cluster) (${MAX_AGES})`;
+const AGE_SHARE = `(${BACKUP_AGE}) / ${MAX_AGE}`;
+/** The file of a timer that has stopped says that nothing failed. Only the age of its backup shows that it is stale. */
+const OVERDUE = `${AGE_SHARE} > 1`;
+const FAILED_BACKUPS = `${current(FAILURES)} > 0 or ${current(FAILURES)} unless ${OVERDUE}`;
+const SERIOUS = maxOverActiveDaemons(`etcd_warden_finding{${CLUSTER},verdict="bad"}`, 'cluster, code');
+const SERIOUS_FINDINGS = `count by (cluster) (${SERIOUS}) or 0 * ${current(`${LEADER} == 1`)} unless ${OVERDUE}`;
+
+function inState(state: string): string {
+  return `etcd_warden_etcd_members{${CLUSTER},state="${state}"}`;
+}
+
+/** A daemon that reaches no member keeps the last share. */
+const QUOTA_USAGE = current(`etcd_warden_etcd_quota_share{${CLUSTER}} unless on (cluster, instance) ${inState('reachable')} == 0`);
+
 /** If no daemon reaches a member, the unknown ones count too. Up to 1.8.0, a daemon then counts none. */
-const UNREACHED_CLUSTER = `clamp_min(${members('')}, 1) and ${members(',state="reachable"')} == 0`;
+const UNREACHED_CLUSTER = `clamp_min(${current(MEMBERS)}, 1) and ${current(inState('reachable'))} == 0`;
 
 /** Widths are in 24ths of the page, and heights are in Grafana grid units. */
 const SIZES = { stat: { w: 4, h: 5 }, timeseries: { w: 12, h: 8 } };
@@ -32,8 +57,14 @@ const SIZES = { stat: { w: 4, h: 5 }, timeseries: { w: 12, h: 8 } };
 /** Grafana would show a missing value in the color of a good one. */
 const NO_DATA = { type: 'special', options: { match: 'null+nan', result: { text: 'No data', color: 'orange' } } };
 
-function stat(title: string, unit: string, red: number, query: string): Panel {
-  return { title, type: 'stat', unit, red, queries: { '{{cluster}}': query } };
+/**
+ * A cluster that had `source` in the time range, or whose daemon is gone, shows "No data" while the query has no value for it.
+ * Its tile would otherwise disappear beside those of healthy clusters.
+ */
+function stat(title: string, unit: string, { query, source, red }: Tile): Panel {
+  const expected = `last_over_time(${source}[$__range]) or ALERTS{${CLUSTER},alertname="EtcdWardenGone",cluster!=""}`;
+  const queries = { '{{cluster}}': `(${query}) or group by (cluster) (${expected}) * NaN` };
+  return { title, type: 'stat', unit, queries, ...(red === undefined ? {} : { red }) };
 }
 
 function graph(title: string, unit: string, queries: Panel['queries']): Panel {
@@ -46,12 +77,12 @@ function p99(histogram: string): string {
 
 export const PANELS: readonly Panel[] = [
   // The limit depends on the schedule, so only the share has a threshold.
-  { title: 'Age of the newest backup', type: 'stat', unit: 's', queries: { '{{cluster}}': BACKUP_AGE } },
-  stat('Age as a share of its limit', 'percentunit', 1, `(${BACKUP_AGE}) / ${MAX_AGE} or ${MAX_AGE} * Inf`),
-  stat('Failed backups since the last success', 'none', 1, `max by (cluster) (etcd_warden_backup_consecutive_failures{${CLUSTER}})`),
-  stat('Quota usage', 'percentunit', 0.8, `max by (cluster) (etcd_warden_etcd_quota_share{${CLUSTER}})`),
-  stat('Unreachable members', 'none', 1, `${UNREACHED_CLUSTER} or ${members(',state="unreachable"')}`),
-  stat('Serious findings', 'none', 1, `count by (cluster) (${SERIOUS}) or 0 * max by (cluster) (etcd_warden_leader{${CLUSTER}})`),
+  stat('Age of the newest backup', 's', { query: BACKUP_AGE, source: MAX_AGES }),
+  stat('Age as a share of its limit', 'percentunit', { query: `${AGE_SHARE} or ${MAX_AGE} * Inf`, source: MAX_AGES, red: 1 }),
+  stat('Failed backups since the last success', 'none', { query: FAILED_BACKUPS, source: FAILURES, red: 1 }),
+  stat('Quota usage', 'percentunit', { query: QUOTA_USAGE, source: MEMBERS, red: 0.8 }),
+  stat('Unreachable members', 'none', { query: `${UNREACHED_CLUSTER} or ${current(inState('unreachable'))}`, source: MEMBERS, red: 1 }),
+  stat('Serious findings', 'none', { query: SERIOUS_FINDINGS, source: LEADER, red: 1 }),
   graph('Backups per hour by outcome', 'none', {
     '{{cluster}} {{outcome}}': `sum by (cluster, outcome) (increase(etcd_warden_backups_total{${CLUSTER}}[1h]))`,
   }),
@@ -96,6 +127,8 @@ export function dashboardJson(): string {
         refId: String.fromCharCode(65 + query),
         expr,
         legendFormat,
+        // With a range, a tile would show the last value that it had.
+        ...(type === 'stat' ? { instant: true, range: false } : {}),
       })),
     };
   });
@@ -118,7 +151,8 @@ export function dashboardJson(): string {
     templating: {
       list: [
         { name: 'datasource', type: 'datasource', query: 'prometheus' },
-        variable('cluster', 'label_values(etcd_warden_leader, cluster)'),
+        // "All" includes a cluster that has been gone for the whole time range.
+        { ...variable('cluster', 'label_values(etcd_warden_leader, cluster)'), allValue: '.+' },
         variable('job', 'label_values(etcd_server_has_leader, job)'),
       ],
     },
