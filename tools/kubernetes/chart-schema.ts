@@ -19,6 +19,13 @@ export interface Value {
 /** Secrets must not be stored in a ConfigMap, or in Helm's record of the release. */
 const SECRET_REFERENCE: Schema = { type: 'string', pattern: '^(credential|env|file):.' };
 
+/** One invalid name would make Prometheus reject all rules. Helm turns a large number into text such as 1e+06, so values are strings. */
+const ALERT_LABELS: Schema = {
+  type: 'object',
+  propertyNames: { pattern: '^([a-zA-Z]|_[a-zA-Z0-9])[a-zA-Z0-9_]*$' },
+  additionalProperties: { type: ['string', 'null'] },
+};
+
 const DEFINITIONS: Readonly<Record<string, Schema>> = {
   secret: explained(SECRET_REFERENCE, 'a reference such as credential:KEY, for a key of existingSecret, and never the secret itself'),
   ...Object.fromEntries(
@@ -46,6 +53,7 @@ export function chartSchema(values: readonly Value[]): Schema {
   });
   const valueEntries = values.map((value): Entry => {
     if (value.path === 'config') return [value.path, config];
+    if (value.path === 'monitoring.prometheusRule.alertLabels') return [value.path, { description: value.doc, ...ALERT_LABELS }];
     if (value.path === 'clusterDefaults') return [value.path, clusterSchema()];
     return [value.path, { description: value.doc, ...typeOf(value) }];
   });

@@ -134,6 +134,8 @@ monitoring:
     enabled: false
     # Labels that your Prometheus uses to select this resource.
     labels: {}
+    # Labels for every alert, such as the `namespace` by which an AlertmanagerConfig routes. An alert keeps the labels that it has.
+    alertLabels: {}
     # Names of alerts to leave out, such as `EtcdSlowFsync`.
     disabledAlerts: []
     # Address of a copy of the `docs` directory, for the annotation `runbook_url`. A published chart defaults to the docs of its release.

@@ -5,18 +5,35 @@
 {{- end -}}
 {{- end -}}
 
+{{- /*
+Takes a rule and labels, and adds those to the rule. Each is a Prometheus template that prefers the label of the series:
+a constant could give two series the same labels, and the rule would fail.
+EtcdWardenGone reads its own alerts, and would take one with an added `job` for that of an installation.
+*/ -}}
+{{- define "etcd-warden.fillLabels" -}}
+{{- $rule := first . -}}
+{{- range $name, $value := last . -}}
+  {{- $isReadBack := and (eq $rule.alert "EtcdWardenGone") (eq $name "job") -}}
+  {{- if not (or (hasKey $rule.labels $name) $isReadBack (kindIs "invalid" $value)) -}}
+    {{- $_ := set $rule.labels $name (printf "{{ or $labels.%s %q }}" $name $value) -}}
+  {{- end -}}
+{{- end -}}
+{{- end -}}
+
 {{- /* Renders the spec of the PrometheusRule. A release has its address in Chart.yaml, where `--reuse-values` cannot hide it. */ -}}
 {{- define "etcd-warden.rules" -}}
 {{- $values := .Values.monitoring.prometheusRule -}}
 {{- $address := $values.runbookUrl | default (index (.Chart.Annotations | default dict) "etcd-warden/runbook-url") | default "" | trimSuffix "/" -}}
 {{- $disabled := $values.disabledAlerts | default list -}}
-{{- if or $address $disabled -}}
+{{- $labels := $values.alertLabels | default dict -}}
+{{- if or $address $disabled $labels -}}
   {{- $groups := list -}}
   {{- range $group := (include "etcd-warden.allRules" . | fromYaml).groups -}}
     {{- $rules := list -}}
     {{- range $rule := $group.rules -}}
       {{- $page := $rule.annotations.runbook | default "docs/kubernetes.md#jobs" | trimPrefix "docs/" -}}
       {{- if $address }}{{ $_ := set $rule.annotations "runbook_url" (print $address "/" $page) }}{{ end -}}
+      {{- include "etcd-warden.fillLabels" (list $rule $labels) -}}
       {{- if not (has $rule.alert $disabled) }}{{ $rules = append $rules $rule }}{{ end -}}
     {{- end -}}
     {{- if $rules }}{{ $groups = append $groups (set $group "rules" $rules) }}{{ end -}}
