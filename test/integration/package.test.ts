@@ -422,7 +422,7 @@ describe('the Dockerfile', () => {
 });
 
 function expectMonitoringFiles(directory: string): void {
-  for (const path of ['prometheus/etcd-warden.rules.yaml', 'grafana/etcd-warden.json'])
+  for (const path of ['prometheus/etcd-warden.rules.yaml', 'grafana/etcd-warden.json', 'alertmanager/alertmanager.example.yaml'])
     expect(readFileSync(join(directory, path), 'utf8'), path).toBe(readFileSync(join(ROOT, 'deploy', path), 'utf8'));
 }
 

@@ -33,6 +33,7 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
   copy(join(ROOT, 'config/etcd-warden.yaml'), 'share/etcd-warden/config.yaml');
   // These are not in share/doc, which minimal systems leave out.
   copy(join(ROOT, 'deploy/prometheus'), 'share/etcd-warden/prometheus');
+  copy(join(ROOT, 'deploy/alertmanager'), 'share/etcd-warden/alertmanager');
   copy(join(ROOT, 'deploy/grafana'), 'share/etcd-warden/grafana');
   copy(join(ROOT, 'docs'), 'share/doc/etcd-warden');
   // Here the changelog is among the pages, and not one directory above them.

@@ -1,15 +1,16 @@
-// @programs etcd-3.6 versitygw prometheus
+// @programs etcd-3.6 versitygw prometheus alertmanager
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, type TestContext } from 'vitest';
 import { variants } from '../../../tools/programs.ts';
-import type { Outcome } from '../../support/incidents/outcome.ts';
+import type { DrillResult, Outcome } from '../../support/incidents/outcome.ts';
+import { routeIncident } from '../../support/incidents/routing.ts';
 import type { ScenarioName } from '../../support/incidents/scenarios.ts';
 import { startProcess } from '../../support/processes.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 import { canMount } from '../store/run-child.ts';
 
-type Incident = readonly [name: ScenarioName, alerts: readonly string[], notifications: readonly string[]];
+type Incident = readonly [name: ScenarioName, alerts: readonly string[], notifications: readonly string[], pages?: 2];
 
 const DRILL = join(import.meta.dirname, '../../support/incidents/main.ts');
 /** Garbage collection would otherwise take a sixth of the time. */
@@ -17,12 +18,15 @@ const LARGE_HEAP = ['--min-semi-space-size=16', '--initial-old-space-size=256', 
 const OPTIONS = { timeout: 15 * 60_000 };
 const SILENCE: Outcome = { alerts: [], notifications: [], endedEarly: [], leftOpen: [], noise: [] };
 
+const NO_LEADER = ['EtcdInsufficientMembers', 'EtcdNoLeader'];
+
 const INCIDENTS = variants<Incident>(
   [
     ['the daemon is stopped', ['EtcdWardenGone'], []],
-    ['all members are down', ['EtcdWardenNoQuorum'], ['backup-failed', 'no-quorum']],
+    ['all members are down', [...NO_LEADER, 'EtcdWardenNoQuorum'], ['backup-failed', 'no-quorum'], 2],
   ],
   [
+    ['the quorum is lost', [...NO_LEADER, 'EtcdWardenNoQuorum'], ['no-quorum'], 2],
     ['a member is down', ['EtcdDoctorNoSpareMember'], ['no-spare-member']],
     ['the bucket is down', ['EtcdWardenBackupTooOld'], ['backup-failed', 'store-unreachable', 'too-old']],
     ['the key of the bucket is wrong', ['EtcdWardenBackupTooOld'], ['backup-failed', 'store-unreachable', 'too-old']],
@@ -37,8 +41,8 @@ const QUIET_CASES = variants<ScenarioName>(
   ['the members restart one by one', 'the daemon restarts', 'a standby takes over', 'the schedule is daily'],
 );
 
-/** @returns the outcome, and the log of the affected daemons */
-async function runScenario(name: ScenarioName, { skip }: TestContext): Promise<{ readonly outcome: unknown; readonly log: string }> {
+/** @returns the results, and the log of the affected daemons */
+async function runScenario(name: ScenarioName, { skip }: TestContext): Promise<{ readonly results: DrillResult[]; readonly log: string }> {
   const needsMount = name === 'the disk of the store is full';
   if (needsMount && !canMount) skip('this user may not mount file systems');
   const file = join(temporaryDirectory('outcome'), 'outcome.json');
@@ -47,19 +51,24 @@ async function runScenario(name: ScenarioName, { skip }: TestContext): Promise<{
   const { code } = await drill.exited;
   const log = drill.output();
   expect(code, log).toBe(0);
-  return { outcome: JSON.parse(readFileSync(file, 'utf8')), log };
+  return { results: JSON.parse(readFileSync(file, 'utf8')) as DrillResult[], log };
 }
 
 test.for(INCIDENTS)(
-  'if %s, the person on call hears of it until it is repaired',
+  'if %s, the person on call is paged once or twice, and hears of it until it is repaired',
   OPTIONS,
-  async ([name, alerts, notifications], context) => {
-    const { outcome, log } = await runScenario(name, context);
-    expect(outcome, log).toEqual({ ...SILENCE, alerts, notifications });
+  async ([name, alerts, notifications, pageCount = 1], context) => {
+    const { results, log } = await runScenario(name, context);
+    for (const { outcome, batches } of results) {
+      expect(outcome, log).toEqual({ ...SILENCE, alerts, notifications });
+      const { pages, mutedElsewhere } = await routeIncident(batches);
+      expect(pages).toHaveLength(pageCount);
+      expect(mutedElsewhere).toEqual([]);
+    }
   },
 );
 
 test.for(QUIET_CASES)('if %s, nothing is sent', OPTIONS, async (name, context) => {
-  const { outcome, log } = await runScenario(name, context);
-  expect(outcome, log).toEqual(SILENCE);
+  const { results, log } = await runScenario(name, context);
+  for (const { outcome } of results) expect(outcome, log).toEqual(SILENCE);
 });

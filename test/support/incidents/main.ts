@@ -1,12 +1,13 @@
 /**
  * `main.ts SCENARIO [FILE]` runs a scenario beside a healthy installation. It prints the log of the affected daemons, and
- * writes the `Outcome` as JSON. It replaces the clock of this process, so it needs a process of its own.
+ * writes each `DrillResult` as JSON. It replaces the clock of this process, so it needs a process of its own.
  */
 import { writeFileSync } from 'node:fs';
+import { prometheusReleasesUnderTest } from '../../../tools/programs.ts';
 import { installClock, jumpTo, MINUTE_MS, START_MS } from '../../../tools/soak/year/clock.ts';
 import { extendTimeouts } from '../../../tools/soak/year/timeouts.ts';
 import { createInstallation, type Installation, waitForRole } from './installation.ts';
-import { type Outcome, outcomeOf } from './outcome.ts';
+import { batchesOf, type DrillResult, outcomeOf } from './outcome.ts';
 import { Recorder } from './recorder.ts';
 import { replay } from './replay.ts';
 import { type Scenario, type ScenarioName, SCENARIOS } from './scenarios.ts';
@@ -16,7 +17,7 @@ const HEALTHY_MINUTES = 5;
 /** Longer than the longest delay of a notification, and than the time to the next hourly backup and doctor run. */
 const AFTERMATH_MINUTES = 80;
 
-async function runDrill({ layout, run }: Scenario): Promise<Outcome> {
+async function runDrill({ layout, run }: Scenario): Promise<DrillResult[]> {
   await using affected = await createInstallation('affected', layout);
   await using healthy = await createInstallation('healthy', {});
   installClock();
@@ -34,8 +35,11 @@ async function runDrill({ layout, run }: Scenario): Promise<Outcome> {
   await time.pass(AFTERMATH_MINUTES, 5);
 
   for (const line of affected.daemons.flatMap(({ log }) => log)) process.stdout.write(line);
-  const alerts = replay(time.scrapes);
-  return outcomeOf({ affected, healthy, alerts, incident: repair && { begin, repaired, endMinute: time.minute } });
+  const incident = repair && { begin, repaired, endMinute: time.minute };
+  return prometheusReleasesUnderTest().map((release) => {
+    const alerts = replay(time.scrapes, release);
+    return { outcome: outcomeOf({ affected, healthy, alerts, incident }), batches: batchesOf(alerts) };
+  });
 }
 
 async function startDaemons({ daemons }: Installation): Promise<void> {
@@ -46,7 +50,7 @@ async function startDaemons({ daemons }: Installation): Promise<void> {
 }
 
 const [name, file = process.stdout.fd] = process.argv.slice(2);
-const outcome = await runDrill(SCENARIOS[name as ScenarioName]);
-writeFileSync(file, `${JSON.stringify(outcome)}\n`);
+const results = await runDrill(SCENARIOS[name as ScenarioName]);
+writeFileSync(file, `${JSON.stringify(results)}\n`);
 // The extended timers of finished calls would keep the process alive.
 process.exit(0);

@@ -2,6 +2,7 @@
 import type { ReceivedRequest } from '../network/receiver.ts';
 import type { Installation } from './installation.ts';
 import type { FiringAlert } from './replay.ts';
+import type { Labels } from './routing.ts';
 
 export interface Outcome {
   /** The critical alerts that fired for the incident. */
@@ -14,6 +15,13 @@ export interface Outcome {
   readonly leftOpen: readonly string[];
   /** Alerts of any severity and notifications without an incident: before it, in a quiet case, or of the healthy installation. */
   readonly noise: readonly string[];
+}
+
+/** The drill has one for each release of Prometheus. */
+export interface DrillResult {
+  readonly outcome: Outcome;
+  /** The alerts that fired, grouped and ordered by the minute in which each began. */
+  readonly batches: readonly (readonly Labels[])[];
 }
 
 interface Moment {
@@ -60,6 +68,12 @@ export function outcomeOf({ affected, healthy, alerts, incident }: Recording): O
       ...noticesIn(healthy.webhookCalls).map(({ code }) => `${healthy.name}: ${code}`),
     ]),
   };
+}
+
+export function batchesOf(alerts: readonly FiringAlert[]): Labels[][] {
+  const byTime = alerts.toSorted((a, b) => a.minute - b.minute);
+  const starts = [...Map.groupBy(byTime, ({ labels }) => JSON.stringify(labels)).values()].map(([first]) => first!);
+  return [...Map.groupBy(starts, ({ minute }) => minute).values()].map((batch) => batch.map(({ labels }) => labels));
 }
 
 function noticesIn(calls: readonly ReceivedRequest[]): SentNotice[] {

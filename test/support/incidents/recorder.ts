@@ -1,4 +1,4 @@
-/** Advances the shifted clock, and scrapes all daemons after each step, as one Prometheus job would. */
+/** Advances the shifted clock, and scrapes all daemons and members after each step, as Prometheus would. */
 import { jumpTo, MINUTE_MS, redate, START_MS } from '../../../tools/soak/year/clock.ts';
 import { listFiles } from '../../../tools/soak/year/files.ts';
 import { waitUntilIdle } from '../../../tools/soak/year/in-process-daemon.ts';
@@ -11,6 +11,8 @@ export interface TimedScrape {
   readonly minute: number;
   readonly scrape: Scrape;
 }
+
+type Sample = [series: string, value: number];
 
 export class Recorder {
   readonly scrapes: TimedScrape[] = [];
@@ -45,13 +47,27 @@ export class Recorder {
   }
 
   async #scrape(): Promise<Scrape> {
-    const samples: [string, number][] = [];
-    for (const { name, daemons } of this.#installations) {
+    const samples: Sample[] = [];
+    for (const { name, daemons, cluster } of this.#installations) {
       for (const [index, daemon] of daemons.entries()) {
         const exposition = daemon.isRunning ? `${await daemon.scrape()}\nup 1` : 'up 0';
-        samples.push(...samplesOf(exposition, `${name}-${index}`));
+        samples.push(...samplesOfTarget(exposition, 'etcd-warden', `${name}-${index}`));
       }
+      for (const member of cluster.members)
+        samples.push(...samplesOfTarget(await scrapeMember(member.direct), `${name}-etcd`, `${name}-${member.name}`));
     }
-    return new Map(samples.map(([series, value]) => [series.replace('{', '{job="etcd-warden",'), value]));
+    return new Map(samples);
   }
+}
+
+function samplesOfTarget(exposition: string, job: string, instance: string): Sample[] {
+  return samplesOf(exposition, instance).map(([series, value]) => [series.replace('{', `{job="${job}",`), value]);
+}
+
+/** Leaves out the counters and histograms of etcd, because they follow the real clock. */
+async function scrapeMember(url: string): Promise<string> {
+  const response = await fetch(`${url}/metrics`).catch(() => undefined);
+  if (response === undefined) return 'up 0';
+  const [hasLeader] = /^etcd_server_has_leader \d$/m.exec(await response.text())!;
+  return `${hasLeader}\nup 1`;
 }

@@ -1,10 +1,12 @@
 /** Replays recorded scrapes through the shipped rules. Each scrape holds until the next one. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { PrometheusRelease } from '../../../tools/programs.ts';
 import { isTimestamp, LAST_TICK, metricOf, queryRules } from '../../../tools/soak/year/alerts.ts';
 import { START_MS } from '../../../tools/soak/year/clock.ts';
 import { removeDirectory, temporaryDirectory } from '../watchdog.ts';
 import type { TimedScrape } from './recorder.ts';
+import type { Labels } from './routing.ts';
 
 const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
 /** A longer recording, which no incident has, is evaluated less often than every minute. */
@@ -13,12 +15,13 @@ const MAX_EVALUATIONS = 400;
 export interface FiringAlert {
   readonly name: string;
   readonly severity: string;
-  /** The cluster, or else the instance. Empty if the alert has neither. */
+  /** The cluster, or else the instance or the job. Empty if the alert has none of them. */
   readonly subject: string;
   readonly minute: number;
+  readonly labels: Labels;
 }
 
-export function replay(scrapes: readonly TimedScrape[]): FiringAlert[] {
+export function replay(scrapes: readonly TimedScrape[], release: PrometheusRelease): FiringAlert[] {
   const rules = readFileSync(RULES, 'utf8');
   const first = scrapes[0]!.minute;
   const length = scrapes.at(-1)!.minute - first;
@@ -32,18 +35,19 @@ export function replay(scrapes: readonly TimedScrape[]): FiringAlert[] {
     input_series: used.map((series) => ({ series, values: valuesOf(series, minutes, scrapes) })),
     // The value of each sample is its minute.
     promql_expr_test: minutes.map((minute) => ({
-      expr: `${minute} * max by (alertname, severity, cluster, instance) (ALERTS{alertstate="firing"})`,
+      expr: `${minute} * max without (alertstate) (ALERTS{alertstate="firing"})`,
       eval_time: `${minute - first}m`,
       exp_samples: [],
     })),
   };
   const directory = temporaryDirectory('replay');
   try {
-    return queryRules(rules, test, directory).map(({ labels, value }) => ({
+    return queryRules(rules, test, directory, release).map(({ labels, value }) => ({
       name: labels['alertname']!,
       severity: labels['severity']!,
-      subject: labels['cluster'] ?? labels['instance'] ?? '',
+      subject: labels['cluster'] ?? labels['instance'] ?? labels['job'] ?? '',
       minute: value,
+      labels,
     }));
   } finally {
     removeDirectory(directory);

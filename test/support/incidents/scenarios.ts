@@ -2,6 +2,7 @@
 import { readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { listBackupIds } from '../../../tools/soak/year/files.ts';
+import { until } from '../processes.ts';
 import { runInProcess } from '../run-in-process.ts';
 import { type Installation, type Layout, waitForRole } from './installation.ts';
 import type { Recorder } from './recorder.ts';
@@ -26,6 +27,25 @@ export const SCENARIOS = {
       await member!.kill('SIGKILL');
       await time.pass(30);
       return () => member!.restart();
+    },
+  },
+  'the quorum is lost': {
+    layout: { members: 3 },
+    async run({ cluster, daemons }, time) {
+      const survivor = await cluster.leader();
+      const lost = await cluster.followers();
+      await Promise.all(lost.map((member) => member.kill('SIGKILL')));
+      await until(
+        async () => (await survivor.status()).leader === 0n,
+        () => 'the leader does not step down',
+      );
+      // Each probe waits for etcd's own timeouts, which pass in real time.
+      await time.pass(8);
+      await time.pass(7, 5);
+      return async () => {
+        await Promise.all(lost.map((member) => member.restart()));
+        await waitForRole(daemons[0]!, 'leader');
+      };
     },
   },
   'all members are down': {

@@ -11,11 +11,10 @@ interface Alert {
   readonly endsAt: string;
 }
 
-export async function startAlertmanager(directory: string) {
+export async function startAlertmanager(directory: string, configFile = writeEmptyConfig(directory)) {
   const [port] = await freePorts(1);
-  writeFileSync(join(directory, 'alertmanager.yml'), 'route: {receiver: none}\nreceivers: [{name: none}]\n');
   const server = startProcess(program('alertmanager'), [
-    `--config.file=${join(directory, 'alertmanager.yml')}`,
+    `--config.file=${configFile}`,
     `--storage.path=${join(directory, 'alertmanager')}`,
     `--web.listen-address=127.0.0.1:${port}`,
     '--cluster.listen-address=',
@@ -33,4 +32,10 @@ export async function startAlertmanager(directory: string) {
     alerts: async () => (await (await fetch(`${url}/api/v2/alerts`)).json()) as Alert[],
     stop: () => server.stop(),
   };
+}
+
+function writeEmptyConfig(directory: string): string {
+  const file = join(directory, 'alertmanager.yml');
+  writeFileSync(file, 'route: {receiver: none}\nreceivers: [{name: none}]\n');
+  return file;
 }
