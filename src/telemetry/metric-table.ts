@@ -242,7 +242,7 @@ export const METRICS = {
   etcd_warden_etcd_alarms: gauge('Number of active alarms.', ['cluster', 'alarm'], 'alarm: nospace, corrupt'),
 
   etcd_warden_etcd_leader_changes_total: counter(
-    'etcd leader changes, excluding those caused by maintenance. The daemon polls once a minute and counts at most one change per poll.',
+    "etcd leader changes, excluding the transfers of this daemon's own maintenance. A standby counts those too. The daemon polls once a minute; without the members' metrics, it counts at most one change per poll.",
     CLUSTER,
   ),
 

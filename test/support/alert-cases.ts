@@ -27,14 +27,23 @@ function gauge(name: string, labels: string, bad: number, good: number): AlertCa
 }
 
 /** A cluster whose first member has these percentages of its quota. */
-function databases(job: string, members: number, file: number, inUse: number): Series {
+function databases(job: string, size: number, file: number, inUse: number): Series {
   const labelsOf = (number: number): string => `{job="${job}",instance="m${number}:2381"}`;
   return {
-    ...Object.fromEntries(Array.from({ length: members }, (_, index) => [`up${labelsOf(index + 1)}`, `1${LONG}`])),
+    ...Object.fromEntries(Array.from({ length: size }, (_, index) => [`up${labelsOf(index + 1)}`, `1${LONG}`])),
     [`etcd_mvcc_db_total_size_in_bytes${labelsOf(1)}`]: `${file}${LONG}`,
     [`etcd_mvcc_db_total_size_in_use_in_bytes${labelsOf(1)}`]: `${inUse}${LONG}`,
     [`etcd_server_quota_backend_bytes${labelsOf(1)}`]: `100${LONG}`,
   };
+}
+
+/** A cluster whose members are up (1) or down (0). */
+function members(...states: readonly number[]): Series {
+  const series = states.flatMap((up, index) => {
+    const metrics = up === 1 ? ['up', 'etcd_server_has_leader'] : ['up'];
+    return metrics.map((metric) => [`${metric}{job="etcd",instance="m${index}"}`, `${up}${LONG}`]);
+  });
+  return Object.fromEntries(series);
 }
 
 /** A histogram with one call per second, each taking up to the bound. */
@@ -193,8 +202,8 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     quiet: { [`up{${E}}`]: `1${LONG}`, [`etcd_server_has_leader{${E}}`]: `1${LONG}`, 'up{job="etcd",instance="m2:2381"}': `0${LONG}` },
   },
   EtcdInsufficientMembers: {
-    fires: Object.fromEntries([1, 0, 0].map((up, index) => [`up{job="etcd",instance="m${index}"}`, `${up}${LONG}`])),
-    quiet: Object.fromEntries([1, 1, 0].map((up, index) => [`up{job="etcd",instance="m${index}"}`, `${up}${LONG}`])),
+    fires: members(1, 0, 0),
+    quiet: members(1, 1, 0),
   },
   EtcdMemberDown: gauge('up', E, 0, 1),
   EtcdNotScraped: {

@@ -1,5 +1,6 @@
 /** Defines the backup alerts. */
 import type { FindingCode } from '../../src/telemetry/findings/findings.ts';
+import { wasFiring } from './alert-state.ts';
 import { SCRAPING_ALERTS } from './alerts-scraping.ts';
 import type { AlertGroup } from './types.ts';
 
@@ -15,7 +16,7 @@ export function reported(code: FindingCode): string {
 
 /** Keeps an alert firing while the daemon reports a finding that hides its problem. */
 export function firingWhile(name: string, code: FindingCode): string {
-  return `(max by (cluster) (ALERTS{alertname="${name}",alertstate="firing"}) and on (cluster) ${reported(code)})`;
+  return `(max by (cluster) (${wasFiring(name)}) and on (cluster) ${reported(code)})`;
 }
 
 const FAILURES = 'etcd_warden_backup_consecutive_failures';
@@ -79,6 +80,7 @@ export const BACKUP_ALERTS: AlertGroup = {
         'The last {{ if gt $value 1.0 }}{{ $value }} attempts{{ else }}attempt{{ end }} to back up cluster {{ $labels.cluster }} failed',
       check:
         'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)). A daemon fires it after three attempts, and a timer after one run.',
+      ends: 'With the next successful backup. A timer with `--no-backups` keeps an earlier failure until you delete its metrics file.',
     },
     {
       name: 'EtcdWardenBackupUnproved',

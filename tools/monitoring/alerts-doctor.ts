@@ -52,7 +52,7 @@ const EXPLAINED_ALERTS: readonly Alert[] = [
   {
     name: 'EtcdWardenLeaderChanges',
     finding: 'leader-changes',
-    // Each daemon counts at most one change per minute, and excludes changes caused by its own maintenance.
+    // A daemon excludes the transfers of its own maintenance, but a standby counts them.
     expr: 'max by (cluster) (increase(etcd_warden_etcd_leader_changes_total[1h])) >= 4',
     after: '5m',
     severity: 'warning',

@@ -1,11 +1,13 @@
 /** Defines the alerts on etcd's own metrics. */
 import { MAX_KEPT_FILE_SHARE } from '../../src/maintenance/planner/free-pages.ts';
 import { HEALTH_THRESHOLDS } from '../../src/telemetry/thresholds.ts';
+import { JOB, MEMBERS_UP, NOT_SCRAPED } from './etcd-targets.ts';
 import type { AlertGroup } from './types.ts';
 
-const JOB = 'job=~".*etcd.*",job!~".*warden.*"';
 /** These gRPC codes indicate server failures rather than client errors. */
-const SERVER_ERROR_CODES = 'Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded';
+const SERVER_ERROR_CODES = 'Unknown|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded';
+/** These services wait for other clients by design, and report a client that gives up as a failure. */
+const WAITING_SERVICES = 'v3lockpb.Lock|v3electionpb.Election';
 
 /** These releases have bugs that cause data loss or inconsistency between members. */
 export const BAD_RELEASES = '3[.]4[.][0-3]|3[.]5[.][0-5]';
@@ -22,13 +24,15 @@ const FILE_SHARE = quotaShare('etcd_mvcc_db_total_size_in_bytes');
 /** With one or two voters, maintenance leaves the free pages of a file to new history. */
 const KEEPS_FREE_PAGES = `${quotaShare('etcd_mvcc_db_total_size_in_use_in_bytes')} <= 0.95 and ${FILE_SHARE} < ${MAX_KEPT_FILE_SHARE} and on (job) count by (job) (up{${JOB}}) <= 2`;
 
-const QUORUM = 'etcd_warden_etcd_quorum';
-/** A daemon probes its clusters every minute while its scheduler runs. A standby that is cut off does not count against a quorum. */
-const WITH_QUORUM = `(${QUORUM} == 1 unless on (instance) time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 180) unless on (cluster) (${QUORUM} == 0 unless on (cluster, instance) etcd_warden_leader == 0)`;
-/** A cluster whose daemons went down with it has no series, so it counts for another day. */
-const WITHOUT_QUORUM = `(${QUORUM} or last_over_time(etcd_warden_leader[1d]) or last_over_time(${QUORUM}[1d])) unless on (cluster) (${WITH_QUORUM})`;
-/** The jobs without any target that is up, while every cluster has a quorum. Nothing links a job to a cluster, hence every cluster. */
-const NOT_SCRAPED = `(max by (job) (up{${JOB}}) == 0 and on () ${QUORUM} unless on () (${WITHOUT_QUORUM}))`;
+/** Streams are left out, because etcd counts one that its client has closed as failed. */
+function requestRate(matchers: string): string {
+  return `rate(grpc_server_handled_total{${JOB},grpc_type!~".*_stream",${matchers}}[5m])`;
+}
+
+const METHOD = 'job, grpc_service, grpc_method';
+const SERVER_ERRORS = requestRate(`grpc_service!~"${WAITING_SERVICES}",grpc_code=~"${SERVER_ERROR_CODES}"`);
+/** In other services, this code is a regular response, such as "authentication is not enabled" or "user name already exists". */
+const REFUSED_KEY_REQUESTS = requestRate('grpc_service="etcdserverpb.KV",grpc_code="FailedPrecondition"');
 
 export const ETCD_ALERTS: AlertGroup = {
   name: 'etcd',
@@ -38,7 +42,7 @@ export const ETCD_ALERTS: AlertGroup = {
       name: 'EtcdNoLeader',
       finding: 'no-quorum',
       // A stopped member exports no series, so the expression also uses `up`.
-      expr: `max by (job) (etcd_server_has_leader{${JOB}}) == 0 or count by (job) (up{${JOB}} == 0) unless on (job) max by (job) (etcd_server_has_leader{${JOB}}) == 1 unless on (job) ${NOT_SCRAPED}`,
+      expr: `max by (job) (etcd_server_has_leader{${JOB}}) == 0 or count by (job) (${MEMBERS_UP} == 0) unless on (job) max by (job) (etcd_server_has_leader{${JOB}}) == 1 unless on (job) ${NOT_SCRAPED}`,
       after: '1m',
       severity: 'critical',
       summary: '{{ $labels.job }} has no leader and accepts no writes, or no member can be scraped',
@@ -47,7 +51,7 @@ export const ETCD_ALERTS: AlertGroup = {
     {
       name: 'EtcdInsufficientMembers',
       finding: 'no-quorum',
-      expr: `sum by (job) (up{${JOB}}) < (count by (job) (up{${JOB}}) + 1) / 2 unless on (job) ${NOT_SCRAPED}`,
+      expr: `sum by (job) ${MEMBERS_UP} < (count by (job) ${MEMBERS_UP} + 1) / 2 unless on (job) ${NOT_SCRAPED}`,
       after: '3m',
       severity: 'critical',
       summary: 'Only {{ $value }} members of {{ $labels.job }} can be scraped',
@@ -56,7 +60,7 @@ export const ETCD_ALERTS: AlertGroup = {
     {
       name: 'EtcdMemberDown',
       finding: 'member-down',
-      expr: `up{${JOB}} == 0 unless on (job) ${NOT_SCRAPED}`,
+      expr: `${MEMBERS_UP} == 0 unless on (job) ${NOT_SCRAPED}`,
       after: '10m',
       severity: 'warning',
       summary: '{{ $labels.instance }} of {{ $labels.job }} is down, or cannot be scraped',
@@ -68,11 +72,12 @@ export const ETCD_ALERTS: AlertGroup = {
       expr: NOT_SCRAPED,
       after: '10m',
       severity: 'warning',
-      summary: 'Prometheus cannot scrape any target of {{ $labels.job }}, but etcd has a quorum',
+      summary: 'Prometheus cannot scrape any member of {{ $labels.job }}: check the scraping, and whether etcd is running',
       means:
-        'etcd-warden reports a quorum for every cluster, so the fault is in the scraping. Until it is fixed, the alerts on etcd metrics cannot fire.',
-      check: "The error of the targets in Prometheus. kubeadm's etcd serves metrics on 127.0.0.1 only.",
-      act: "Add the node's address to `--listen-metrics-urls` of each member, one member at a time, or scrape through a proxy on the node. Do not restore anything.",
+        'No daemon reports a lost quorum, so the fault is probably in the scraping. But the job may belong to a cluster that no daemon reports, and that cluster may be down. Meanwhile, the alerts on etcd metrics cannot fire.',
+      check:
+        "`etcd-warden member list` for the cluster of this job, and the error of the targets in Prometheus. kubeadm's etcd serves metrics on 127.0.0.1 only.",
+      act: "If the members are started, do not restore anything. Add the node's address to `--listen-metrics-urls` of each member, one member at a time, or scrape through a proxy on the node. Otherwise, follow [no-quorum](findings.md#no-quorum).",
     },
     {
       name: 'EtcdLeaderChanges',
@@ -127,18 +132,19 @@ export const ETCD_ALERTS: AlertGroup = {
     },
     {
       name: 'EtcdRequestsFail',
-      expr: `sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB},grpc_code=~"${SERVER_ERROR_CODES}"}[5m])) / sum by (job, grpc_service, grpc_method) (rate(grpc_server_handled_total{${JOB}}[5m])) > 0.05`,
+      expr: `sum by (${METHOD}) (${SERVER_ERRORS} or ${REFUSED_KEY_REQUESTS}) / sum by (${METHOD}) (rate(grpc_server_handled_total{${JOB}}[5m])) > 0.05`,
       after: '5m',
       severity: 'critical',
       summary: '{{ $value | humanizePercentage }} of {{ $labels.grpc_method }} requests to {{ $labels.job }} fail',
-      means: 'etcd could not serve these requests.',
+      means:
+        'etcd could not serve these requests. Streams, locks and elections do not count, and neither does a login while authentication is off.',
       check: 'The other alerts, and the etcd log.',
       act: 'Fix the cause that they report.',
     },
     {
       name: 'EtcdSlowRequests',
       // Defragmentation and hashing are slow by design.
-      expr: `${p99('grpc_server_handling_seconds', `${JOB},grpc_type="unary",grpc_method!~"Defragment|HashKV|Hash"`, 'job, instance, grpc_method')} > 0.5`,
+      expr: `${p99('grpc_server_handling_seconds', `${JOB},grpc_type="unary",grpc_service!~"${WAITING_SERVICES}",grpc_method!~"Defragment|HashKV|Hash"`, 'job, instance, grpc_method')} > 0.5`,
       after: '10m',
       severity: 'warning',
       extensive: true,

@@ -2,6 +2,7 @@
 import { MAX_KEPT_FILE_SHARE } from '../../src/maintenance/planner/free-pages.ts';
 import { ALMOST_FULL } from '../../src/maintenance/planner/thresholds.ts';
 import { EXPECTED_REFUSALS } from '../../src/telemetry/thresholds.ts';
+import { wasFiring } from './alert-state.ts';
 import { firingWhile, maxOverActiveDaemons, reported } from './alerts-backups.ts';
 import type { AlertGroup } from './types.ts';
 
@@ -11,8 +12,7 @@ const QUOTA = 'etcd_warden_etcd_quota_bytes';
 /** With one or two members, maintenance leaves the free pages of a file to new history. */
 const KEEPS_FREE_PAGES = `${QUOTA_SHARE} < ${MAX_KEPT_FILE_SHARE} and ${DAEMON} etcd_warden_etcd_db_in_use_bytes <= ${DAEMON} group_left () ${ALMOST_FULL} * max by (cluster, instance) (${QUOTA}) and ${DAEMON} sum by (cluster, instance) (etcd_warden_etcd_members) <= 2`;
 /** NOSPACE has its own alert. If this one fires already, its end would announce an improvement. */
-const ONLY_NO_SPACE =
-  'etcd_warden_etcd_alarms{alarm="nospace"} > 0 unless on (cluster) ALERTS{alertname="EtcdWardenQuotaNear",alertstate="firing"}';
+const ONLY_NO_SPACE = `etcd_warden_etcd_alarms{alarm="nospace"} > 0 unless on (cluster) ${wasFiring('EtcdWardenQuotaNear')}`;
 /** An assumed quota may be larger in fact. A doctor run knows better than these guesses. */
 const NOT_NEAR_QUOTA = `(${KEEPS_FREE_PAGES} or ${QUOTA}{source="default"} or ${ONLY_NO_SPACE}) unless ${DAEMON} etcd_warden_finding{code="quota-near"} == 1`;
 

@@ -11,7 +11,7 @@ const check = 'The summary of the run: `journalctl -u etcd-warden-once`.';
 export const RUN_ALERTS: AlertGroup = {
   name: 'etcd-warden-runs',
   title: 'Timers and CronJobs',
-  introduction: `With a timer, give \`run --once\` or \`backup\` a [\`--metrics-file\`](messages.md#metrics-without-a-daemon). The file changes only with a run. To end an alert after a fix, start one: \`systemctl start etcd-warden-once\`. The chart's CronJob has [other alerts](kubernetes.md#jobs), on the metrics of kube-state-metrics.
+  introduction: `With a timer, give \`run --once\` or \`backup\` a [\`--metrics-file\`](messages.md#metrics-without-a-daemon). The file changes only with a run. To end an alert after a fix, start one: \`systemctl start etcd-warden-once\`. **A run with \`--no-backups\` keeps what the file says about backups,** including an old failure, until you delete the file. The chart's CronJob has [other alerts](kubernetes.md#jobs), on the metrics of kube-state-metrics.
 
 | problem | [exit code](once.md#exit-codes) | timer | CronJob of the chart |
 |---|---|---|---|

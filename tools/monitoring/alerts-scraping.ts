@@ -1,4 +1,5 @@
 /** Defines the alerts on daemons from which Prometheus receives no metrics. docs/decisions/alerts.md has the reasons. */
+import { firedLately } from './alert-state.ts';
 import type { Alert } from './types.ts';
 
 const BUILD = 'etcd_warden_build_info';
@@ -17,15 +18,10 @@ function seen(end: 'min' | 'max', metric: string, by: string): string {
   return `${end}_over_time((time() * group by (${by}) (${metric}))[27h:5m])`;
 }
 
-/** The series of an alert are the only memory that lasts longer than the range of a query. */
-function firedLately(name: string, by: string): string {
-  return `group by (${by}) (last_over_time(ALERTS{alertname="${name}",alertstate="firing",job!=""}[1h]))`;
-}
-
 const TARGET_LAST_SEEN = seen('max', BUILD, TARGET);
 const DOWN_TARGETS = `${TARGET_LAST_SEEN} and on (${TARGET}) up == 0`;
-/** A pod that gets a new cluster name is a new target too. */
-const NEWEST_NAME_SINCE = `max by (${JOB}) (${seen('min', LEADER, INSTALLATION)})`;
+/** A pod that gets a new cluster name is a new target too. `seen` lacks a name for its first minutes. */
+const NEWEST_NAME_SINCE = `max by (${JOB}) (${seen('min', LEADER, INSTALLATION)} or time() * group by (${INSTALLATION}) (${LEADER}))`;
 const RECENT_TARGETS = `${TARGET_LAST_SEEN} > time() - ${DAY_S} > on (${JOB}) group_left () (${NEWEST_NAME_SINCE} + ${RENAME_OVERLAP_S})`;
 
 const EXPORTERS = seen('max', LEADER, `cluster, ${TARGET}`);
@@ -36,7 +32,7 @@ const LAST_EXPORTER = `topk by (${INSTALLATION}) (1, ${EXPORTERS})`;
 /** If the last daemon of a cluster ran on without it, the cluster was renamed or removed. */
 const ENDED_WITH_DAEMON = `group by (${INSTALLATION}) (${LAST_EXPORTER} >= on (${TARGET}) group_left () (${DOWN_TARGETS} or ${ABANDONED_TARGETS}))`;
 
-const WAS_GONE = firedLately('EtcdWardenGone', INSTALLATION);
+const WAS_GONE = firedLately(['EtcdWardenGone'], INSTALLATION);
 /** This takes over shortly before the range of `seen` ends. By then, the alert on a target that has left is over. */
 const STILL_DOWN = `${WAS_GONE} and on (${JOB}) up == 0 unless on (${INSTALLATION}) last_over_time(${LEADER}[26h])`;
 /** For the only installation, `absent` fires already. */
@@ -45,7 +41,7 @@ const HAS_OTHERS = `${BUILD} or count(group by (${INSTALLATION}) (last_over_time
 /** The name does not match jobs such as `vaultwarden`. */
 const DOWN_BY_NAME = 'up{job=~"(.*[^a-z]|.*etcd)?warden.*"} == 0';
 /** A metrics file has no scheduler, and its target belongs to node_exporter. */
-const WAS_DAEMON = `last_over_time(etcd_warden_scheduler_last_tick_timestamp_seconds[1d]) or ${firedLately('EtcdWardenTargetDown', TARGET)}`;
+const WAS_DAEMON = `last_over_time(etcd_warden_scheduler_last_tick_timestamp_seconds[1d]) or ${firedLately(['EtcdWardenTargetDown'], TARGET)}`;
 
 export const SCRAPING_ALERTS: readonly Alert[] = [
   {

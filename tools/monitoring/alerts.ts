@@ -48,6 +48,13 @@ export function rulesYaml(): string {
   return `${RULES_HEADER}${stringify({ groups }, { lineWidth: 0, singleQuote: true })}`;
 }
 
+/** Restores our label `cluster` in a scrape job that has a target label of that name. */
+export const CLUSTER_RELABELING = `metric_relabel_configs:
+  - source_labels: [__name__, exported_cluster]
+    regex: etcd_warden_.+;(.+)
+    target_label: cluster
+`;
+
 const PAGE_HEADER = `# Alerts
 
 All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheus/etcd-warden.rules.yaml):
@@ -59,11 +66,11 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. They work with one daemon or several, and whether etcd is scraped or not. Nothing links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](decisions/alerts.md)).
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. The rules work with one daemon or several, and whether etcd is scraped or not. Nothing links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](decisions/alerts.md)).
 
 **Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](reconfigure.md#rename-a-cluster).
 
-There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). The Debian package installs both files under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
+There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). A tile shows "No data" for a cluster without a current value; the old name of a renamed cluster does so until it leaves the time range. The Debian package installs the rules, the dashboard and the [Alertmanager example](#routing) under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 
 Each alert names its entry in the annotation \`runbook\`. The rules of a published release also have \`runbook_url\`, which a pager can open. The chart takes another address in \`monitoring.prometheusRule.runbookUrl\`. In a checkout, add the annotation with the address of your copy of \`docs\`:
 
@@ -71,6 +78,26 @@ Each alert names its entry in the annotation \`runbook\`. The rules of a publish
     sed -i -E "s|^( +)runbook: docs/(.*)|&\\n\\1runbook_url: $DOCS/\\2|" deploy/prometheus/etcd-warden.rules.yaml
 
 Respond to a *critical* alert immediately, and to a *warning* on the same day. To read the daemon log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
+
+## Routing
+
+One incident can fire ten alerts. Merge [alertmanager.example.yaml](../deploy/alertmanager/alertmanager.example.yaml) into your Alertmanager configuration, and add your integrations to its two receivers. It groups the alerts by cluster, and mutes those that only follow from a lost quorum. An incident then pages once, or twice if etcd is scraped too. A later critical alert updates the page of its group.
+
+**If several Prometheus servers share an Alertmanager, give each its own value of the external label \`prometheus\`.** Otherwise a cluster \`main\` of one server mutes the \`main\` of another. The Prometheus Operator sets this label to the namespace and name of the server, which are often the same in each Kubernetes cluster. Override it in \`spec.externalLabels\`, or use another label in the example.
+
+An \`AlertmanagerConfig\` gets only alerts with its \`namespace\`, which the chart [can add](kubernetes.md#labels-on-alerts).
+
+## If you have a label \`cluster\`
+
+The rules need the label \`cluster\` of etcd-warden.
+
+| yours is | effect | what to set |
+|---|---|---|
+| a target label | Prometheus renames ours to \`exported_cluster\`. The rules then see one cluster, and a healthy daemon or timer hides a failing one | the relabeling below, in the job of the daemon, or of the node exporter that reads a timer's file |
+| an external label | an alert keeps ours, and gets yours only if it has none. Your routes on \`cluster\` miss most alerts, and the same name in two servers gives the same alert | a second external label, \`prometheus\`, and [route](#routing) by that |
+
+${CLUSTER_RELABELING.replaceAll(/^(?=.)/gm, '    ')}
+In the chart, that is \`monitoring.serviceMonitor.metricRelabelings\`, with \`sourceLabels\` and \`targetLabel\`. Your label no longer separates these series, so each cluster needs a name of its own.
 `;
 
 export function alertsMarkdown(): string {

@@ -1,11 +1,12 @@
 // @programs etcd-3.6 prometheus
 /** A real Prometheus scrapes a real daemon and a real etcd, using the shipped rules and dashboard. */
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
+import { CLUSTER_RELABELING } from '../../../tools/monitoring/alerts.ts';
 import { PANELS } from '../../../tools/monitoring/dashboard.ts';
-import { program } from '../../../tools/programs.ts';
+import { prometheusProgram, type PrometheusRelease, prometheusReleasesUnderTest } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { freePorts } from '../../support/network/ports.ts';
 import { startProcess, until, type Running } from '../../support/processes.ts';
@@ -30,30 +31,36 @@ beforeAll(async () => {
     clusters: { main: { endpoints: cluster.endpoints, backup, retention: { keepLast: 2 } } },
     stores: { disk: { type: 'local', path: store } },
   });
-  const [port] = await freePorts(1);
-  url = `http://127.0.0.1:${port}`;
-  const job = (name: string, target: string): object => ({
-    job_name: name,
-    static_configs: [{ targets: [target.replace('http://', '')] }],
-  });
-  const config = {
-    global: { scrape_interval: '1s', evaluation_interval: '1s' },
-    rule_files: [RULES],
-    scrape_configs: [job('etcd-warden', daemon.url), job('etcd', cluster.members[0]!.direct)],
-  };
-  writeFileSync(join(directory, 'prometheus.yml'), stringify(config));
-  prometheus = startProcess(program('prometheus'), [
-    `--config.file=${join(directory, 'prometheus.yml')}`,
-    `--storage.tsdb.path=${join(directory, 'data')}`,
-    `--web.listen-address=127.0.0.1:${port}`,
-  ]);
 });
 afterAll(async () => {
-  await prometheus?.stop();
   await daemon?.[Symbol.asyncDispose]();
   await cluster?.stop();
   removeDirectory(directory);
 });
+
+/** The targets have a label `cluster` of their own, and the daemon's job has the relabeling that the docs give for that. */
+async function startPrometheus(release: PrometheusRelease): Promise<void> {
+  const [port] = await freePorts(1);
+  url = `http://127.0.0.1:${port}`;
+  const job = (name: string, target: string): object => ({
+    job_name: name,
+    static_configs: [{ targets: [target.replace('http://', '')], labels: { cluster: 'paris' } }],
+  });
+  const config = {
+    global: { scrape_interval: '1s', evaluation_interval: '1s' },
+    rule_files: [RULES],
+    scrape_configs: [
+      { ...job('etcd-warden', daemon.url), ...(parse(CLUSTER_RELABELING) as object) },
+      job('etcd', cluster.members[0]!.direct),
+    ],
+  };
+  writeFileSync(join(directory, 'prometheus.yml'), stringify(config));
+  prometheus = startProcess(prometheusProgram('prometheus', release), [
+    `--config.file=${join(directory, 'prometheus.yml')}`,
+    `--storage.tsdb.path=${join(directory, release)}`,
+    `--web.listen-address=127.0.0.1:${port}`,
+  ]);
+}
 
 async function fetchData<T>(path: string): Promise<T | undefined> {
   try {
@@ -71,12 +78,27 @@ async function firing(): Promise<string[]> {
 
 const logTails = (): string => `${prometheus.output().slice(-2_000)}\n${daemon.output().slice(-2_000)}`;
 
-describe('Prometheus', () => {
+describe.for(prometheusReleasesUnderTest())('%s', (release) => {
+  beforeAll(() => startPrometheus(release));
+  afterAll(() => prometheus?.stop());
+
+  test('keeps our label `cluster` beside a target label of that name', async () => {
+    const clusters = async (): Promise<string[]> =>
+      (await fetchData<string[]>('/api/v1/label/cluster/values?match[]=etcd_warden_leader')) ?? [];
+    await until(async () => (await clusters()).length > 0, logTails);
+    expect(await clusters()).toEqual(['main']);
+  });
+
   test('returns data for every query of the dashboard', async () => {
     for (const expr of PANELS.flatMap(({ queries }) => Object.values(queries))) {
-      const query = expr.replaceAll(/\$(cluster|job)/g, '.+').replaceAll(/\[(5m|1h)\]/g, '[30s]');
+      const query = expr
+        .replaceAll(/\$(cluster|job)/g, '.+')
+        .replaceAll(/\[(5m|1h)\]/g, '[30s]')
+        .replaceAll('$__range', '1d');
+      // A tile has NaN instead of a missing value.
+      const path = `/api/v1/query?query=${encodeURIComponent(`(${query}) >= 0`)}`;
       await until(
-        async () => ((await fetchData<{ result: unknown[] }>(`/api/v1/query?query=${encodeURIComponent(query)}`))?.result.length ?? 0) > 0,
+        async () => ((await fetchData<{ result: unknown[] }>(path))?.result.length ?? 0) > 0,
         () => `no data for ${query}\n${logTails()}`,
       );
     }
@@ -87,7 +109,7 @@ describe('Prometheus', () => {
     renameSync(store, `${store}.away`);
     writeFileSync(store, 'a file instead of the directory');
     await until(async () => (await firing()).includes('EtcdWardenBackupsFail'), logTails);
-    renameSync(store, `${store}.file`);
+    rmSync(store);
     mkdirSync(directory, { recursive: true });
     renameSync(`${store}.away`, store);
     await until(async () => !(await firing()).includes('EtcdWardenBackupsFail'), logTails);
