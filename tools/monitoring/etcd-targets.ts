@@ -25,7 +25,9 @@ const RECENT_CLUSTERS = `(last_over_time(${LEADER}[1d]) or last_over_time(${QUOR
 const MAYBE_REMOVED = `${RECENT_CLUSTERS} and on (job, namespace) etcd_warden_build_info unless on (job, instance) up == 0`;
 /** This alert tells a removed cluster from a lost one, and lasts as long as the target is down. A pending one counts too. */
 const LOST_CLUSTERS = previousAlerts('alertname="EtcdWardenGone",cluster!=""');
-const CLUSTERS = `${QUORUM} or ${LEADER} or ${LOST_CLUSTERS} or ${RECENT_CLUSTERS} unless on (cluster) (${MAYBE_REMOVED})`;
+/** A daemon that starts while etcd is down exports the counter before it has probed the cluster. */
+const CURRENT_CLUSTERS = `${QUORUM} or ${LEADER} or etcd_warden_etcd_leader_changes_total`;
+const CLUSTERS = `${CURRENT_CLUSTERS} or ${LOST_CLUSTERS} or ${RECENT_CLUSTERS} unless on (cluster) (${MAYBE_REMOVED})`;
 const WITHOUT_QUORUM = `(${CLUSTERS}) unless on (cluster) (${WITH_QUORUM})`;
 
 /** The jobs without any member that is up, while every cluster has a quorum. Nothing links a job to a cluster, hence every cluster. */

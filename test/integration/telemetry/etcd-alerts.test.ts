@@ -117,6 +117,14 @@ test('an outage that includes the daemon pages beside a healthy cluster', async 
   const targetDown = { ...healthy, ...daemon('a', { main: {} }, { until: 60, fate: 'down' }) };
   const replay = expectAlerts(WITH_GONE, {
     'its target is down': { series: targetDown, firing: { '25h30m': withGone, ...(isEveryVariantTested() && { '39h': withGone }) } },
+    'its daemon has just restarted': {
+      series: {
+        ...healthy,
+        ...daemon('a', { main: { until: 60 } }),
+        'etcd_warden_etcd_leader_changes_total{job="warden",instance="a",cluster="main"}': between(0, 90, '0'),
+      },
+      firing: { '90m': outage },
+    },
     'its target has left': { series: { ...healthy, ...daemon('a', { main: {} }, { until: 60 }) }, firing: { '90m': withGone } },
   });
   await expect(replay).resolves.toBeUndefined();
