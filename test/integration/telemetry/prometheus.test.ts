@@ -90,13 +90,14 @@ describe.for(prometheusReleasesUnderTest())('%s', (release) => {
   });
 
   test('returns data for every query of the dashboard', async () => {
-    for (const expr of PANELS.flatMap(({ queries }) => Object.values(queries))) {
+    // A tile has NaN instead of a missing value, and no comparison is true for that.
+    const exprs = PANELS.flatMap(({ type, queries }) => Object.values(queries).map((expr) => (type === 'stat' ? `(${expr}) >= 0` : expr)));
+    for (const expr of exprs) {
       const query = expr
         .replaceAll(/\$(cluster|job)/g, '.+')
         .replaceAll(/\[(5m|1h)\]/g, '[30s]')
         .replaceAll('$__range', '1d');
-      // A tile has NaN instead of a missing value.
-      const path = `/api/v1/query?query=${encodeURIComponent(`(${query}) >= 0`)}`;
+      const path = `/api/v1/query?query=${encodeURIComponent(query)}`;
       await until(
         async () => ((await fetchData<{ result: unknown[] }>(path))?.result.length ?? 0) > 0,
         () => `no data for ${query}\n${logTails()}`,
