@@ -198,15 +198,18 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
   },
   // One of three members is paused: it has no series, and the other two have a leader.
   EtcdNoLeader: {
+    at: '15m',
     fires: { [`up{${E}}`]: `1${LONG}`, [`etcd_server_has_leader{${E}}`]: `0${LONG}`, 'up{job="etcd",instance="m2:2381"}': `0${LONG}` },
     quiet: { [`up{${E}}`]: `1${LONG}`, [`etcd_server_has_leader{${E}}`]: `1${LONG}`, 'up{job="etcd",instance="m2:2381"}': `0${LONG}` },
   },
   EtcdInsufficientMembers: {
+    at: '15m',
     fires: members(1, 0, 0),
     quiet: members(1, 1, 0),
   },
-  EtcdMemberDown: gauge('up', E, 0, 1),
+  EtcdMemberDown: { at: '15m', ...gauge('up', E, 0, 1) },
   EtcdNotScraped: {
+    at: '15m',
     fires: { [`up{${E}}`]: `0${LONG}`, [`etcd_warden_etcd_quorum{${C}}`]: `1${LONG}` },
     quiet: { [`up{${E}}`]: `1${LONG}`, [`etcd_warden_etcd_quorum{${C}}`]: `1${LONG}` },
   },

@@ -38,7 +38,8 @@ async function exportFindings(codes: readonly FindingCode[]): Promise<{ series: 
   }));
 }
 
-describe('the alerts, checked by promtool', () => {
+// `npm run test:all` evaluates five times as often, and on two releases.
+describe('the alerts, checked by promtool', { timeout: 600_000 }, () => {
   test('are valid Prometheus rules', async () => {
     expect(await runPromtool(['check', 'rules', RULES])).toContain(`${NAMES.length} rules found`);
   });
