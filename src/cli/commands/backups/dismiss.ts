@@ -9,6 +9,7 @@ import { otherClustersHint, requiredStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { signedFactContext } from '../../../catalog/signing/settings.ts';
 import { clusterText } from '../../../util/names.ts';
+import { printNote } from '../../output/terminal.ts';
 
 export const definition = defineCommand({
   description:
@@ -33,13 +34,14 @@ export const definition = defineCommand({
       );
     const names = requiredStores(selected.from.length > 0 ? selected.from : Object.keys(config.stores));
     return withStores(config, names, context.logger, async (stores) => {
-      const [{ loadCatalog }, { listClusters }, { writeGenerationFact }, { dismissalOf }] = await Promise.all([
+      const [{ loadCatalog, unlistedText }, { listClusters }, { writeGenerationFact }, { dismissalOf }] = await Promise.all([
         import('../../../catalog/load.ts'),
         import('../../../catalog/clusters.ts'),
         import('../../../catalog/facts.ts'),
         import('../../../catalog/dismissal.ts'),
       ]);
       const catalog = await loadCatalog(stores, cluster, context);
+      for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
       const newest = catalog.backups.at(-1);
       const { reason } = invocation.options;
       const json = { cluster: fullName, dismissed: true, newest: newest?.id ?? null };

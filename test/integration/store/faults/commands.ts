@@ -133,7 +133,13 @@ export const COMMANDS = {
   },
   hold: { ...WRITES, args: () => ['hold', 'latest'], hasSucceeded: storesCheck('hold') },
   release: { ...WRITES, args: ({ ids }) => ['release', ids[1]!], hasSucceeded: storesCheck('release') },
-  dismiss: { ...WRITES, args: () => ['dismiss', 'main'], hasSucceeded: prints(/is dismissed/), clusterName: 'renamed' },
+  dismiss: {
+    ...WRITES,
+    args: () => ['dismiss', 'main'],
+    codes: { away: 0, unwritable: 3 },
+    hasSucceeded: prints(/is dismissed/),
+    clusterName: 'renamed',
+  },
   copy: {
     codes: READS.codes,
     names: READS.names,
