@@ -5,8 +5,8 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { withDiskTimeout } from '../store/local/disk-timeout.ts';
-import { deviceOf, mountOf, readMounts } from '../util/mounts.ts';
-import { isShare, tracePath } from '../util/path-trace.ts';
+import { deviceOf, isShare, mountOf, readMounts } from '../util/mounts.ts';
+import { tracePath } from '../util/path-trace.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { matchInstances, type WantedCluster } from './instances/match.ts';
 import { type DiskPaths, findDiskPaths, observeInstances } from './record/observe.ts';

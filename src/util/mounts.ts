@@ -76,3 +76,11 @@ export function mountIn(directory: string, mounts: readonly Mount[]): string | u
 export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }
+
+/** These wait for a server or a daemon. A lookup below `autofs` waits for its mount. */
+const SHARE_TYPES = /^(?:nfs4?|cifs|smb3|ceph|9p|afs|lustre|gpfs|beegfs|pvfs2|virtiofs|autofs|fuse(?:blk)?(?:\..*)?)$/;
+
+/** Whether this is a network or FUSE mount. */
+export function isShare(mount: Mount | undefined): boolean {
+  return mount !== undefined && SHARE_TYPES.test(mount.type);
+}

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
-import type { Mount } from './mounts.ts';
-import { isShare, tracePath } from './path-trace.ts';
+import { isShare, type Mount } from './mounts.ts';
+import { tracePath } from './path-trace.ts';
 
 let root: string;
 const at = (path: string): string => join(root, path);

@@ -5,11 +5,9 @@
 import { readlink } from 'node:fs/promises';
 import { isAbsolute, join, resolve, sep } from 'node:path';
 import { isErrno } from './errno.ts';
-import { type Mount, mountOf } from './mounts.ts';
+import { isShare, type Mount, mountOf } from './mounts.ts';
 import { raceTimeout } from './timeouts.ts';
 
-/** These wait for a server or a daemon. A lookup below `autofs` waits for its mount. */
-const SHARE_TYPES = /^(?:nfs4?|cifs|smb3|ceph|9p|afs|lustre|gpfs|beegfs|pvfs2|virtiofs|autofs|fuse(?:blk)?(?:\..*)?)$/;
 /** The limit of Linux. */
 const MAX_LINKS = 40;
 /** A local disk can hang too. A sleeping one needs ten seconds to spin up. */
@@ -25,11 +23,6 @@ export interface PathTrace {
   readonly visited: readonly string[];
   /** From a share or a missing directory on, the names are taken as they are. */
   readonly resolved: string;
-}
-
-/** Whether this is a network or FUSE mount. */
-export function isShare(mount: Mount | undefined): boolean {
-  return mount !== undefined && SHARE_TYPES.test(mount.type);
 }
 
 /**

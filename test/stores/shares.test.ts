@@ -42,15 +42,21 @@ interface Setup {
   /** The order of the stores. The spool is in the first. */
   readonly stores?: readonly ('nas' | 'disk')[];
   readonly recipients?: readonly string[];
+  readonly maxRate?: string;
 }
 
-async function wardenOn(share: Share, { stores = ['nas'], recipients }: Setup = {}) {
+async function wardenOn(share: Share, { stores = ['nas'], recipients, maxRate }: Setup = {}) {
   const home = `/var/lib${share.path}`;
   const paths = { nas: `${share.path}/etcd`, disk: `${home}/disk` };
   const config = {
     stateDir: `${home}/state`,
     clusters: {
-      main: { endpoints: ['http://127.0.0.1:2379'], retention: { keepLast: 1 }, ...(recipients && { encryption: { recipients } }) },
+      main: {
+        endpoints: ['http://127.0.0.1:2379'],
+        backup: { maxRate },
+        retention: { keepLast: 1 },
+        ...(recipients && { encryption: { recipients } }),
+      },
     },
     stores: Object.fromEntries(stores.map((name) => [name, { type: 'local', path: paths[name] }])),
   };
@@ -59,6 +65,7 @@ async function wardenOn(share: Share, { stores = ['nas'], recipients }: Setup = 
     `NODE_COMPILE_CACHE=/tmp/compiled /opt/etcd-warden/bin/etcd-warden ${args} --config ${home}/config.yaml`;
   return {
     home,
+    commandOf,
     run: (args: string) => guest.run(commandOf(args)),
     /** Returns both output streams. */
     succeed: (args: string) => guest.sh(`${commandOf(args)} 2>&1`),
@@ -168,5 +175,22 @@ test('while an NFS server is away, list names the share and exits, and restore w
     expect(stdout + stderr).toContain('store nas could not be listed');
     await succeed(`restore --latest --from disk --data-dir ${home}/restored ${NEW_MEMBER} --yes`);
     await guest.sh(`test -s ${home}/restored/member/snap/db`);
+  });
+});
+
+test('a backup whose NFS server goes away while the spool is open there still exits', async () => {
+  const share = await server.mount('NFS', 'hard');
+  const { home, commandOf, backUp } = await wardenOn(share, { stores: ['nas', 'disk'], maxRate: '200kB/s' });
+  await backUp();
+  const hasSpool = `[ -n "$(find ${share.exported}/etcd/.tmp -type f)" ]`;
+  await guest.sh(`{ set +e; ${commandOf('backup')} & echo $! >${home}/pid; wait $!; echo $? >${home}/code; } &>${home}/log &
+    until ${hasSpool} && sleep 1 && ${hasSpool}; do sleep 0.2; done`);
+  await server.withoutNfs(async () => {
+    // The signal saves the two minutes of the disk timeout.
+    const code = await guest.sh(`until grep -q 'waiting for the store nas' ${home}/log; do sleep 0.5; done
+      kill $(cat ${home}/pid)
+      for _ in {1..60}; do [ -s ${home}/code ] && break; sleep 1; done
+      cat ${home}/code`);
+    expect(code.trim()).toBe('130');
   });
 });

@@ -4,8 +4,8 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mountOf, readMounts } from '../../util/mounts.ts';
-import { isShare, tracePath } from '../../util/path-trace.ts';
+import { isShare, mountOf, readMounts } from '../../util/mounts.ts';
+import { tracePath } from '../../util/path-trace.ts';
 import { succeeds } from '../../util/waiting.ts';
 
 const children = new Set<ChildProcess>();

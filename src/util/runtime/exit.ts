@@ -4,6 +4,7 @@
  */
 import { accessSync, constants } from 'node:fs';
 import { isSea } from 'node:sea';
+import { handOverShareFiles } from './share-files.ts';
 
 const SHELL = '/bin/sh';
 /** Under this name, the single executable exits with the code in its first argument. */
@@ -46,6 +47,7 @@ function replaceProcess(code: number): void {
   ];
   const chosen = candidates.find(({ binary }) => isExecutable(binary));
   if (chosen === undefined) return;
+  if (chosen.binary === SHELL) handOverShareFiles(SHELL);
   restoreBlockingOutput();
   // A shell examines its working directory, which may be on the hung mount.
   process.chdir('/');
