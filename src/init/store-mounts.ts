@@ -90,6 +90,8 @@ export async function canUserEnter(directory: string, user: Owner | undefined): 
  */
 export function mountsUnitOf(mountPoints: readonly string[]): string {
   const paths = mountPoints.map((path) => word(path).replaceAll('$', () => '$$'));
+  // A unit has its own syntax for quoting, which differs from that of a shell.
+  const start = ['timeout', MOUNT_WAIT_SECONDS, 'systemctl', 'start', ...paths];
   return fileOf([
     '[Unit]',
     'Description=etcd-warden, waits for the mounts of its stores',
@@ -100,6 +102,6 @@ export function mountsUnitOf(mountPoints: readonly string[]): string {
     '[Service]',
     'Type=oneshot',
     '# The services also start if a mount fails or takes longer.',
-    `ExecStart=-timeout ${MOUNT_WAIT_SECONDS} systemctl start ${paths.join(' ')}`,
+    `ExecStart=-${start.join(' ')}`,
   ]);
 }
