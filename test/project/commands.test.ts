@@ -27,6 +27,8 @@ const HARMLESS = [
   /(?:systemctl (?:stop|start|cat)|mv) \$\{(?:unit|directory)\}/,
   /mkdir -p \$\{directory\}/,
   /mount (?:that|the) disk /,
+  // No shell reads this line of a unit. Its paths have systemd's quoting.
+  /ExecStart=-timeout \$\{MOUNT_WAIT_SECONDS\} systemctl start /,
 ];
 
 test('every command that is printed for the user is built with the quoting functions', () => {
