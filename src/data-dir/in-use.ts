@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { runBinary } from '../util/run-binary.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { deviceOf, isWithin, mountOf, readMounts } from '../util/mounts.ts';
+import { listOwnPaths } from './own-files.ts';
 
 const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */
@@ -43,8 +44,8 @@ export async function findLockHolder(directories: readonly string[]): Promise<Us
 }
 
 async function listLockableFiles(directory: string): Promise<readonly string[]> {
-  const names = await readdir(directory, { recursive: true }).catch(() => []);
-  return names.filter((name) => name === 'db' || name.endsWith('/db') || name.endsWith('.wal')).map((name) => join(directory, name));
+  const paths = await listOwnPaths(directory, await readMounts());
+  return paths.filter((path) => path.endsWith('/db') || path.endsWith('.wal'));
 }
 
 /** A line of /proc/locks is `1: FLOCK  ADVISORY  WRITE 1234 fd:01:5678 0 EOF`, see proc(5). OFD locks have the pid -1. */

@@ -68,7 +68,7 @@ async function startSilentServer(): Promise<Disposable & { readonly url: string;
   };
 }
 
-function bucketOf({ bucket }: Fault, silentUrl: string): Setup['bucket'] {
+function bucketOf({ bucket }: Fault, silentUrl: string): Setup['other'] {
   if (bucket === undefined) return undefined;
   const endpoint = bucket === 'refuses' ? gateway!.endpoint : silentUrl;
   const login = { accessKeyId: gateway!.accessKey, secretAccessKey: 'a-revoked-secret' };
@@ -79,7 +79,7 @@ function setupOf(command: Command, fault: Fault, position: Setup['position'], si
   const own = command.clusterOptions?.(template.directory) ?? {};
   const slowed = { ...own, backup: { ...(own['backup'] as object), ...SLOW_STREAM.backup } };
   const clusterOptions = fault.isDuringWrite === true ? slowed : own;
-  return { position, bucket: bucketOf(fault, silentUrl), clusterName: command.clusterName, clusterOptions };
+  return { position, other: bucketOf(fault, silentUrl), clusterName: command.clusterName, clusterOptions };
 }
 
 async function waitForSpool({ namespace, share, directory }: Site, position: Setup['position']): Promise<void> {
@@ -163,6 +163,24 @@ describe.runIf(canHangShare).concurrent('with one broken store of two', () => {
       });
       expect(output).not.toContain('waiting for the store other');
       expect(silent.sockets).toHaveLength(0);
+    },
+  );
+
+  test.for(variants(['linked'], ['mounted']))(
+    'restore --from keeps a hung store that is %s in the data directory',
+    async (how, { expect }) => {
+      const dataDir = join(template.directory, 'restored');
+      const entry = join(dataDir, 'nas');
+      await using site = await openSite(template, { position: 'first', other: { type: 'local', path: join(entry, 'etcd') } });
+      const args = [...COMMANDS.restore.args(site), '--from', 'disk', '--replace'];
+      await site.start(args).done;
+      await (how === 'linked' ? site.namespace.run('ln', '-s', site.mountPoint, entry) : site.namespace.run('mkdir', entry));
+      await site.namespace.hang(how === 'linked' ? site.mountPoint : entry);
+      const { code, stderr } = await site.start(args).done;
+      expect(code, stderr).toBe(0);
+      expect(readdirSync(site.pathOf('restored'))).toEqual(
+        expect.arrayContaining(['member', 'nas', expect.stringContaining('before-restore')]),
+      );
     },
   );
 

@@ -29,7 +29,7 @@ export interface Template {
 export interface Setup {
   readonly position: 'first' | 'last';
   /** Replaces the share. */
-  readonly bucket?: Options | undefined;
+  readonly other?: Options | undefined;
   readonly clusterName?: string | undefined;
   readonly clusterOptions?: Options | undefined;
 }
@@ -49,10 +49,10 @@ export interface Site extends Template, AsyncDisposable {
 
 function configOf(
   { directory, cluster }: Pick<Template, 'directory' | 'cluster'>,
-  { position, bucket, clusterName = 'main', clusterOptions }: Setup,
+  { position, other: replacement, clusterName = 'main', clusterOptions }: Setup,
 ): Options {
   const disk = { type: 'local', path: join(directory, 'disk') };
-  const other = bucket ?? { type: 'local', path: join(directory, 'mount/etcd') };
+  const other = replacement ?? { type: 'local', path: join(directory, 'mount/etcd') };
   return {
     stateDir: join(directory, 'state'),
     http: { listen: 'off' },
