@@ -20,6 +20,15 @@ describe('mounts', () => {
     ]);
   });
 
+  test.each([
+    ['fuse.rclone remote: rw,user_id=0,group_id=0', true],
+    ['fuse /backing rw,user_id=0,group_id=0,default_permissions', true],
+    ['fuseblk /dev/sdb1 rw,user_id=0,group_id=0,allow_other,blksize=4096', undefined],
+    ['cifs //nas/share rw,file_mode=0755', undefined],
+  ])('%s denies other users: %s', (fields, expected) => {
+    expect(parseMounts(`50 1 0:42 / /mnt rw - ${fields}`)[0]!.deniesOtherUsers).toBe(expected);
+  });
+
   test('a path belongs to the deepest mount, and to the later of two at the same path', () => {
     const mounts = parseMounts(TEXT);
     expect(mountOf('/var/lib/etcd/member', mounts)?.device).toBe('00:2b');

@@ -13,7 +13,11 @@ export interface Mount {
   readonly isDeleted?: true;
   /** Set if a new binary cannot be written or run there: the mount is `ro` or `noexec`. */
   readonly rejectsBinaries?: true;
+  /** Set for FUSE without `allow_other`. Only the user who has mounted it has access, whatever the modes say. */
+  readonly deniesOtherUsers?: true;
 }
+
+const FUSE_TYPES = /^fuse(?:blk)?(?:\..*)?$/;
 
 export async function readMounts(file = '/proc/self/mountinfo'): Promise<readonly Mount[]> {
   return parseMounts(await readFile(file, 'utf8').catch(() => ''));
@@ -21,21 +25,26 @@ export async function readMounts(file = '/proc/self/mountinfo'): Promise<readonl
 
 /**
  * The third field is major:minor. The fourth is the source, which ends in `//deleted` after a deletion. The fifth is
- * the path, with special characters in octal. The sixth has the options. The field after `-` is the type. See proc(5).
+ * the path, with special characters in octal. The sixth has the options. The field after `-` is the type, and the
+ * last one has the options of the file system. See proc(5).
  */
 export function parseMounts(text: string): readonly Mount[] {
   return text.split('\n').flatMap((line) => {
     const [, , device, source, path, ...rest] = line.split(' ');
     const numbers = /^(\d+):(\d+)$/.exec(device ?? '');
     if (numbers === null || path === undefined) return [];
+    const type = rest[rest.indexOf('-') + 1] ?? '';
+    const ownOptions = rest.at(-1)?.split(',') ?? [];
+    const deniesOtherUsers = FUSE_TYPES.test(type) && !ownOptions.includes('allow_other');
     return [
       {
         path: unescapeMountPath(path),
         source: unescapeMountPath(source),
         device: formatDevice(Number(numbers[1]), Number(numbers[2])),
-        type: rest[rest.indexOf('-') + 1] ?? '',
+        type,
         ...(source?.endsWith('//deleted') === true ? { isDeleted: true as const } : {}),
         ...(/(?:^|,)(?:ro|noexec)(?:,|$)/.test(rest[0] ?? '') ? { rejectsBinaries: true as const } : {}),
+        ...(deniesOtherUsers ? { deniesOtherUsers } : {}),
       },
     ];
   });
@@ -77,10 +86,10 @@ export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
 }
 
-/** These wait for a server or a daemon. A lookup below `autofs` waits for its mount. */
-const SHARE_TYPES = /^(?:nfs4?|cifs|smb3|ceph|9p|afs|lustre|gpfs|beegfs|pvfs2|virtiofs|autofs|fuse(?:blk)?(?:\..*)?)$/;
+/** These wait for a server. A lookup below `autofs` waits for its mount. */
+const SHARE_TYPES = /^(?:nfs4?|cifs|smb3|ceph|9p|afs|lustre|gpfs|beegfs|pvfs2|virtiofs|autofs)$/;
 
 /** Whether this is a network or FUSE mount. */
 export function isShare(mount: Mount | undefined): boolean {
-  return mount !== undefined && SHARE_TYPES.test(mount.type);
+  return mount !== undefined && (SHARE_TYPES.test(mount.type) || FUSE_TYPES.test(mount.type));
 }

@@ -5,6 +5,7 @@
 import { constants, type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isErrno } from '../../util/errno.ts';
+import { mountOf, readMounts } from '../../util/mounts.ts';
 import { temporaryName } from '../temporary-files.ts';
 import type { StoreNote } from '../types.ts';
 import { syncDirectory } from './directories.ts';
@@ -69,7 +70,10 @@ async function probeModes(directory: string): Promise<Modes> {
     // Only the owner may chmod the directory, and that may be another user. So a rejection proves nothing.
     if (entering.length === 0 && (await makePrivate(handle, mode & 0o7777))) return { acceptsChmod: true, isReadable: false };
     const { acceptsChmod, fileMode } = await probePrivateFile(directory);
-    return { acceptsChmod, isReadable: entering.some(({ read }) => (fileMode & read) !== 0) };
+    const hasReadableMode = entering.some(({ read }) => (fileMode & read) !== 0);
+    if (!hasReadableMode) return { acceptsChmod, isReadable: false };
+    const mount = mountOf(directory, await readMounts());
+    return { acceptsChmod, isReadable: mount?.deniesOtherUsers !== true };
   } finally {
     await handle.close();
   }

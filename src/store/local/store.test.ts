@@ -25,6 +25,7 @@ import { afterEach, onTestFinished, beforeEach, describe, expect, test, vi } fro
 import { completeSpool } from '../../../test/integration/store/test-spool.ts';
 import { type ErrnoName, systemError } from '../../../test/support/system-error.ts';
 import { createSpool } from '../../archive/spool.ts';
+import * as mounts from '../../util/mounts.ts';
 import type { Store } from '../types.ts';
 import { localError } from './errors.ts';
 import type { IdentityReader } from './identity.ts';
@@ -528,6 +529,15 @@ describe('a network share', () => {
     await store.check(1, { signal });
     expect(store.remarks!.map(({ code }) => code)).toEqual(codes);
     expect(readdirSync(store.spoolDirectory!)).toEqual([]);
+  });
+
+  test('is not readable on a FUSE mount that other users cannot enter', async () => {
+    await put();
+    chmodSync(store.spoolDirectory!, 0o755);
+    await withFileMode(0o644);
+    vi.spyOn(mounts, 'readMounts').mockResolvedValue(mounts.parseMounts('50 1 0:42 / / rw - fuse.rclone remote: rw,user_id=0,group_id=0'));
+    await store.check(1, { signal });
+    expect(store.remarks).toEqual([]);
   });
 
   test('is not suspected on a local disk whose modes the operator has opened', async () => {
