@@ -4,7 +4,7 @@ import { type Removal, removeBackup } from '../../catalog/removal/remove.ts';
 import { readClusterChanges } from '../../changes/cluster-changes.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { asError, refused } from '../../errors.ts';
+import { asError, type ErrorDetails, errorDetails, refused } from '../../errors.ts';
 import type { Store } from '../../store/types.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { forgetBackup } from '../inventory/last-listing.ts';
@@ -14,6 +14,7 @@ interface StoreRemoval extends Pick<Removal, 'kept' | 'reason'> {
   readonly store: string;
   /** For `failed`, the reason is the store's error. */
   readonly outcome: Removal['outcome'] | 'planned' | 'failed';
+  readonly error?: ErrorDetails;
 }
 
 interface DeleteOptions extends DeletionRequest {
@@ -42,13 +43,12 @@ export async function deleteBackup(
   const removals: StoreRemoval[] = [];
   const failures: Error[] = [];
   for (const { store, newer } of deletions) {
-    const removal = await removeBackup(store, { cluster: catalog.cluster, id, clearance, stores, newer, signal: context.signal }).catch(
-      asError,
-    );
+    const options = { cluster: catalog.cluster, id, clearance, stores, newer, signal: context.signal };
+    const removal = await removeBackup(store, options).catch(asError);
     if (removal instanceof Error) {
       context.signal.throwIfAborted();
       failures.push(removal);
-      removals.push({ store: store.name, outcome: 'failed', kept: [], reason: removal.message });
+      removals.push({ store: store.name, outcome: 'failed', kept: [], reason: removal.message, error: errorDetails(removal) });
       continue;
     }
     // Nothing has been deleted yet, so the whole command is refused.

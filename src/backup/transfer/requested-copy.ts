@@ -57,7 +57,14 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
   const hasCopied = segments.length > 0 || backups.some(({ outcome }) => outcome !== 'present');
   if (unreached[0] !== undefined && !hasCopied) throw unreached[0].error;
   for (const { store, error } of unreached)
-    backups.push({ id: id ?? '', from: '', to: store, outcome: 'failed', bytes: 0, error: errorDetails(error) });
+    backups.push({
+      id: wantsMissing ? '' : findOnSources(catalog, sources, id).id,
+      from: '',
+      to: store,
+      outcome: 'failed',
+      bytes: 0,
+      error: errorDetails(error),
+    });
   const destinationNames = destinations.map(({ name }) => name);
   const skipped = wantsMissing ? missingWithDoubtfulSource(catalog, destinationNames) : [];
   for (const backup of skipped) request.onWarning(doubtfulSourceWarning(backup, request.unnamedSources));

@@ -184,6 +184,27 @@ describe.runIf(canHangShare).concurrent('with one broken store of two', () => {
     },
   );
 
+  test('delete reports the code and the hint of the store that has failed', async ({ expect }) => {
+    await using site = await openSite(template, { position: 'last' });
+    await FAULTS['read-only'].inject(site);
+    const { stdout } = await site.start(['delete', site.ids[0]!, '--json']).done;
+    const error = { code: 'store-unavailable', hint: expect.stringContaining('read-write') };
+    expect(JSON.parse(stdout)).toMatchObject({ results: [{ outcome: 'removed' }, { store: 'other', outcome: 'failed', error }] });
+  });
+
+  test('copy latest reports the ID of the backup also for a destination that is away', async ({ expect }) => {
+    await using site = await openSite(template, { position: 'last' });
+    await FAULTS.unmounted.inject(site);
+    const { stdout } = await site.start(['copy', 'latest', '--from', 'disk', '--to', 'other', '--to', site.pathOf('copy'), '--json']).done;
+    const id = site.ids[1];
+    expect(JSON.parse(stdout)).toMatchObject({
+      results: [
+        { id, outcome: 'copied' },
+        { id, outcome: 'failed' },
+      ],
+    });
+  });
+
   test('a command exits although another process is blocked on the same path', async ({ expect }) => {
     await using site = await openSite(template, { position: 'last' });
     await FAULTS.hung.inject(site);

@@ -1,3 +1,4 @@
+import { hintLine } from '../../output/hint.ts';
 import { printNote } from '../../output/terminal.ts';
 import { storesNamed, withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
@@ -21,19 +22,21 @@ export const definition = defineCommand({
         invocation.context,
       );
       for (const warning of warnings) printNote(invocation.output, warning, 'warning');
-      const results = removals.map(({ store, outcome, kept, reason: objection }) => {
+      const results = removals.map(({ store, outcome, kept, reason: objection, error }) => {
         const objects = kept.map(({ key, until, reason }) => ({ key, until: until?.toISOString() ?? null, reason }));
-        return { store, outcome, kept: objects, ...(objection === undefined ? {} : { reason: objection }) };
+        return { store, outcome, kept: objects, ...(objection === undefined ? {} : { reason: objection }), ...(error && { error }) };
+      });
+      const hints = new Set(results.flatMap(({ error }) => error?.hint ?? []));
+      const lines = results.map(({ store, outcome, reason, kept: [first] }) => {
+        if (outcome === 'planned') return `${id} on ${store}: would be removed`;
+        if (reason !== undefined) return `${id} on ${store}: ${outcome}: ${reason}`;
+        const until = first === undefined ? '' : ` until ${first.until ?? 'the store allows the deletion'}: ${first.reason}`;
+        return `${id} on ${store}: ${outcome}${until}`;
       });
       return {
         exitCode: results.some(({ outcome }) => outcome === 'kept' || outcome === 'spared' || outcome === 'failed') ? 3 : 0,
         json: { id, dryRun, results },
-        text: results.map(({ store, outcome, reason, kept: [first] }) => {
-          if (outcome === 'planned') return `${id} on ${store}: would be removed`;
-          if (reason !== undefined) return `${id} on ${store}: ${outcome}: ${reason}`;
-          const until = first === undefined ? '' : ` until ${first.until ?? 'the store allows the deletion'}: ${first.reason}`;
-          return `${id} on ${store}: ${outcome}${until}`;
-        }),
+        text: [...lines, ...Array.from(hints, (hint) => hintLine(hint))],
       };
     }),
 });
