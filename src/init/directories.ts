@@ -2,12 +2,12 @@
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { refused, WardenError } from '../errors.ts';
+import { listNames } from '../platform/instances/files.ts';
 import { readMountFacts } from '../platform/start/storage.ts';
 import { registerDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { command } from '../util/quote.ts';
 import { isDenied } from '../util/permission.ts';
-import { exists } from './files.ts';
 import { isClosedToRoot } from './handover.ts';
 import { findForeignEntry } from './own-store.ts';
 import { ADD_USER, readServiceUser, USER } from './service-user.ts';
@@ -44,7 +44,9 @@ export async function requireResponsiveDisk(store: string, signal: AbortSignal):
 
 /** @throws WardenError `refused` if `init` would write below an empty mount point */
 export async function requireMounted(path: string, signal: AbortSignal): Promise<void> {
-  const { unmounted } = await readMountFacts([await resolveLinks(path)], await exists(path), signal);
+  // A `noauto` mount counts unless the directory is in use without it. An empty directory may be the mount point itself.
+  const isInUse = (await listNames(path)).length > 0;
+  const { unmounted } = await readMountFacts([await resolveLinks(path)], isInUse, signal);
   const [first] = unmounted;
   if (first === undefined) return;
   throw refused(

@@ -111,6 +111,19 @@ test('a sole store keeps its dependency on the mount', async () => {
   expect(await host.property('etcd-warden', 'ReadWritePaths')).toBe('/srv/nas/etcd');
 });
 
+test('the empty mount point of a noauto mount is refused as a store, until it is mounted or in use', async () => {
+  const host = await addHost('noauto', '/srv/nas');
+  await host.sh('systemctl stop /srv/nas; sed -i s/nofail/noauto/ /etc/fstab; systemctl daemon-reload');
+  const plan = ['etcd-warden', 'init', '--dry-run', '--to', DISK, '--to', '/srv/nas'];
+  expect(await host.attempt(plan)).toMatchObject({ code: 14, stderr: expect.stringContaining('systemctl start /srv/nas') });
+
+  await host.sh('systemctl start /srv/nas');
+  expect(await host.sh(plan)).toContain('etcd-warden-mounts.service');
+
+  await host.sh('systemctl stop /srv/nas; etcd-warden backup --to /srv/nas');
+  expect(await host.succeeds(plan)).toBe(true);
+});
+
 test('the service reads a configuration in /root, and sees nothing else there', async () => {
   const host = await addHost('root', '/srv/nas');
   await host.write('/root/private', 'text');
