@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { selectFiles } from '../backup/files/selection.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { readText } from '../platform/instances/files.ts';
-import { isHiddenFromService, isInHome, isTemporary } from '../platform/sandbox.ts';
+import { isHiddenFromService, isInHome, isWholeTmp } from '../platform/sandbox.ts';
 import { isWithin } from '../util/mounts.ts';
 import { resolveLinks } from './directories.ts';
 import { exists } from './files.ts';
@@ -50,8 +50,7 @@ async function isPersonal(directory: string): Promise<boolean> {
 async function findMountFor(path: string): Promise<string> {
   const directory = await findDeepestDirectory(path);
   // The service writes to its own /tmp, which must not be replaced.
-  const isWholeTmp = isTemporary(directory) && !isTemporary(dirname(directory));
-  return isWholeTmp ? resolveLinks(path) : directory;
+  return isWholeTmp(directory) ? resolveLinks(path) : directory;
 }
 
 /** Follows the path up to its first part that is a file, a symbolic link or missing. */

@@ -6,7 +6,7 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Owner } from '../data-dir/owner.ts';
-import { isTemporary } from '../platform/sandbox.ts';
+import { isWholeTmp } from '../platform/sandbox.ts';
 import { LOCAL_TYPES } from '../store/local/identity.ts';
 import { isWithin, type Mount } from '../util/mounts.ts';
 import { isWholeHome } from './host-files.ts';
@@ -58,8 +58,7 @@ function isShare({ type }: Mount): boolean {
 async function listOpenableParents(path: string, canEnter: (directory: string) => Promise<boolean>): Promise<string[]> {
   const parents: string[] = [];
   for (let parent = dirname(path); parent !== '/'; parent = dirname(parent)) {
-    const isWholeTmp = isTemporary(parent) && !isTemporary(dirname(parent));
-    if (isWholeTmp || (await isWholeHome(parent)) || !(await canEnter(parent))) break;
+    if (isWholeTmp(parent) || (await isWholeHome(parent)) || !(await canEnter(parent))) break;
     parents.push(parent);
   }
   return parents;

@@ -20,6 +20,10 @@ export function isTemporary(path: string): boolean {
   return /^(\/var)?\/tmp(\/|$)/.test(path);
 }
 
+export function isWholeTmp(directory: string): boolean {
+  return directory === '/tmp' || directory === '/var/tmp';
+}
+
 export function isHiddenFromService(path: string): boolean {
   return isInHome(path) || isTemporary(path);
 }
