@@ -42,17 +42,25 @@ export async function requireResponsiveDisk(store: string, signal: AbortSignal):
   await withDiskTimeout(store, () => readNearestFreeBytes(store), { signal });
 }
 
-/** @throws WardenError `refused` if `init` would write below an empty mount point */
-export async function requireMounted(path: string, signal: AbortSignal): Promise<void> {
-  // A `noauto` mount counts unless the directory is in use without it. An empty directory may be the mount point itself.
-  const isInUse = (await listNames(path)).length > 0;
-  const { unmounted } = await readMountFacts([await resolveLinks(path)], isInUse, signal);
-  const [first] = unmounted;
-  if (first === undefined) return;
-  throw refused(
-    `${path} belongs on ${first.path}, which ${first.source} names, but that is not mounted`,
-    `run \`${command('systemctl', 'start', first.path)}\`, then init again`,
-  );
+/**
+ * Finds the directories whose mount is configured, but not mounted.
+ * @returns a warning for each that is not a store
+ * @throws WardenError `refused` if the first backup would go below an empty mount point
+ */
+export async function checkMounts(directories: readonly string[], stores: readonly string[], signal: AbortSignal): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const path of directories) {
+    // A `noauto` mount counts unless the directory is in use without it. An empty directory may be the mount point itself.
+    const isInUse = (await listNames(path)).length > 0;
+    const { unmounted } = await readMountFacts([await resolveLinks(path)], isInUse, signal);
+    const [first] = unmounted;
+    if (first === undefined) continue;
+    const problem = `${path} belongs on ${first.path}, which ${first.source} names, but that is not mounted`;
+    const hint = `run \`${command('systemctl', 'start', first.path)}\`, then init again`;
+    if (stores.includes(path)) throw refused(problem, hint);
+    warnings.push(`${problem}: ${hint}`);
+  }
+  return warnings;
 }
 
 /** @throws WardenError `refused` if the directory has files that init does not take over: all but the backups of root */

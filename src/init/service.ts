@@ -11,7 +11,7 @@ import { runHostCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../store/local/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { addApiServerKeys, keysUnitsOf } from './api-server-keys.ts';
-import { isStateDirectory, readUsedPath, requireMounted, requireUsableDirectory, resolveLinks } from './directories.ts';
+import { checkMounts, isStateDirectory, readUsedPath, requireUsableDirectory, resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { planDropIns } from './drop-ins.ts';
 import { findExposedHomes } from './exposed-homes.ts';
@@ -66,7 +66,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const createsUser = needsUser && (await readServiceUser()) === undefined;
   if (createsUser && systemd.isServiceRunning) throw dynamicUserError(directories);
   for (const path of directories) await requireUsableDirectory(path);
-  if (systemd.isInstalled) for (const path of directories) await requireMounted(path, signal);
+  const mountWarnings = systemd.isInstalled ? await checkMounts(directories, storeDirectoriesOf(config), signal) : [];
 
   const credentials = credentialsOf(draft, loaded);
   const hasSecrets = credentials.size > 0 || cluster.kubernetes.encryptionConfig !== undefined;
@@ -104,6 +104,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...watchUnits, ...dropIns.files];
   const warnings = [
     ...storeWarningsOf(config),
+    ...mountWarnings,
     ...dropIns.warnings,
     ...credentialWarningsOf(systemd, readsSecretsDirectly),
     ...hostFiles.warnings,

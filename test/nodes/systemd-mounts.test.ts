@@ -111,11 +111,14 @@ test('a sole store keeps its dependency on the mount', async () => {
   expect(await host.property('etcd-warden', 'ReadWritePaths')).toBe('/srv/nas/etcd');
 });
 
-test('the empty mount point of a noauto mount is refused as a store, until it is mounted or in use', async () => {
+test('the empty mount point of a noauto mount is refused only as a store, until it is mounted or in use', async () => {
   const host = await addHost('noauto', '/srv/nas');
   await host.sh('systemctl stop /srv/nas; sed -i s/nofail/noauto/ /etc/fstab; systemctl daemon-reload');
   const plan = ['etcd-warden', 'init', '--dry-run', '--to', DISK, '--to', '/srv/nas'];
   expect(await host.attempt(plan)).toMatchObject({ code: 14, stderr: expect.stringContaining('systemctl start /srv/nas') });
+  const withDrills = await host.attempt(['etcd-warden', 'init', '--dry-run', '--to', DISK, '--drill-folder', '/srv/nas/drills']);
+  expect(withDrills.code).toBe(0);
+  expect(withDrills.stdout + withDrills.stderr).toContain('systemctl start /srv/nas');
 
   await host.sh('systemctl start /srv/nas');
   expect(await host.sh(plan)).toContain('etcd-warden-mounts.service');
