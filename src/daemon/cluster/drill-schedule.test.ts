@@ -266,6 +266,16 @@ test('a failed drill leaves the metrics when its name means another store', asyn
   expect(await metrics.text()).not.toContain('etcd_warden_drill_failed{');
 });
 
+test('a successful drill leaves the metrics when its name means another store', async () => {
+  const { it, metrics } = await drills(config(['local']));
+  const sound = drilled(SLOT - DAY, { recoveryMs: 2_000 });
+  const ofSuccess = /^etcd_warden_drill_(last_success_timestamp|recovery)_seconds\{/gm;
+  it.tick(SLOT - HOUR, inventory([known('local', { address: '/old', last: sound, sound })]));
+  expect((await metrics.text()).match(ofSuccess)).toHaveLength(2);
+  it.tick(SLOT - HOUR, inventory([known('local', { address: '/new' })]));
+  expect(await metrics.text()).not.toMatch(ofSuccess);
+});
+
 test('a failed drill counts until a later one succeeds', () => {
   const failed = drilled(2, { outcome: 'failed' });
   expect(failedDrill(known('local', { failed }))).toBe(failed);

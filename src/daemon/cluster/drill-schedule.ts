@@ -164,11 +164,22 @@ export class DrillSchedule {
       // After a reload, the name may mean another store, which has had no drill.
       if (last === undefined) metrics.remove('etcd_warden_drill_failed', { cluster, store });
       else metrics.set('etcd_warden_drill_failed', { cluster, store }, failedDrill(entry) === undefined ? 0 : 1);
-      if (sound === undefined) continue;
+      if (sound === undefined) {
+        this.#forgetSuccess(store);
+        continue;
+      }
       const { level = 'offline', atMs, recoveryMs } = sound;
       metrics.set('etcd_warden_drill_last_success_timestamp_seconds', { cluster, store, level }, atMs / 1000);
       if (recoveryMs !== undefined) metrics.set('etcd_warden_drill_recovery_seconds', { cluster, store }, recoveryMs / 1000);
     }
+  }
+
+  #forgetSuccess(store: string): void {
+    const { metrics } = this.#context;
+    const cluster = this.#config.name;
+    metrics.remove('etcd_warden_drill_recovery_seconds', { cluster, store });
+    for (const level of ['started', 'offline'])
+      metrics.remove('etcd_warden_drill_last_success_timestamp_seconds', { cluster, store, level });
   }
 
   #save(): void {
