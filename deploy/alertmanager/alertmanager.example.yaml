@@ -12,6 +12,7 @@ route:
   receiver: tickets
   routes:
     - matchers: ['alertname=~"Etcd.+"']
+      receiver: tickets
       group_by: [prometheus, cluster]
       routes:
         # The alerts on etcd's own metrics name a job. Nothing links it to a cluster, so a lost quorum pages twice.

@@ -69,3 +69,8 @@ test('the inhibit rules name only alerts that exist, and each source is critical
   expect(new Set(rules.flatMap((rule) => rule.source_matchers.flatMap(severitiesOf)))).toEqual(new Set(['critical']));
   expect(rules.flatMap((rule) => rule.target_matchers.flatMap(severitiesOf))).not.toContain(undefined);
 });
+
+test('a warning does not inherit the receiver of the configuration into which the example is merged', () => {
+  const { route } = parse(readFileSync(EXAMPLE, 'utf8')) as { route: { routes: object[] } };
+  expect(route.routes).toMatchObject([{ receiver: 'tickets' }]);
+});
