@@ -33,7 +33,9 @@ test.each([
 
 test('alertLabels fill only the labels that an alert lacks, so that no two alerts collide', async () => {
   const team = 'a "b" {{ $value }}';
-  const groups = await renderGroups('deployment', { alertLabels: { namespace: 'backups', job: 'warden', severity: 'info', team } });
+  const groups = await renderGroups('deployment', {
+    alertLabels: { namespace: 'backups', job: 'warden', severity: 'info', team, tier: '' },
+  });
   expect(JSON.stringify(groups)).not.toContain('info\\"');
   const series = {
     'up{job="warden",namespace="backups",instance="a"}': '0x20',

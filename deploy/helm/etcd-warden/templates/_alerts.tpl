@@ -7,14 +7,14 @@
 
 {{- /*
 Takes a rule and labels, and adds those to the rule. Each is a Prometheus template that prefers the label of the series:
-a constant could give two series the same labels, and the rule would fail.
+a constant could give two series the same labels, and the rule would fail. With an empty value, `ALERTS` would show the template.
 EtcdWardenGone reads its own alerts, and would take one with an added `job` for that of an installation.
 */ -}}
 {{- define "etcd-warden.fillLabels" -}}
 {{- $rule := first . -}}
 {{- range $name, $value := last . -}}
   {{- $isReadBack := and (eq $rule.alert "EtcdWardenGone") (eq $name "job") -}}
-  {{- if not (or (hasKey $rule.labels $name) $isReadBack (kindIs "invalid" $value)) -}}
+  {{- if not (or (hasKey $rule.labels $name) $isReadBack (empty $value)) -}}
     {{- $_ := set $rule.labels $name (printf "{{ or $labels.%s %q }}" $name $value) -}}
   {{- end -}}
 {{- end -}}
