@@ -24,6 +24,9 @@ const FILE_SHARE = quotaShare('etcd_mvcc_db_total_size_in_bytes');
 /** With one or two voters, maintenance leaves the free pages of a file to new history. */
 const KEEPS_FREE_PAGES = `${quotaShare('etcd_mvcc_db_total_size_in_use_in_bytes')} <= 0.95 and ${FILE_SHARE} < ${MAX_KEPT_FILE_SHARE} and on (job) count by (job) (up{${JOB}}) <= 2`;
 
+/** A gRPC proxy exports the gauges of a member too. It never has a leader, or a database. */
+const HAS_LEADER = `etcd_server_has_leader{${JOB}} unless on (job, instance) etcd_mvcc_db_total_size_in_bytes{${JOB}} == 0`;
+
 /** Streams are left out, because etcd counts one that its client has closed as failed. */
 function requestRate(matchers: string): string {
   return `rate(grpc_server_handled_total{${JOB},grpc_type!~".*_stream",${matchers}}[5m])`;
@@ -42,7 +45,7 @@ export const ETCD_ALERTS: AlertGroup = {
       name: 'EtcdNoLeader',
       finding: 'no-quorum',
       // A stopped member exports no series, so the expression also uses `up`.
-      expr: `max by (job) (etcd_server_has_leader{${JOB}}) == 0 or count by (job) (${MEMBERS_UP} == 0) unless on (job) max by (job) (etcd_server_has_leader{${JOB}}) == 1 unless on (job) ${NOT_SCRAPED}`,
+      expr: `max by (job) (${HAS_LEADER}) == 0 or count by (job) (${MEMBERS_UP} == 0) unless on (job) max by (job) (etcd_server_has_leader{${JOB}}) == 1 unless on (job) ${NOT_SCRAPED}`,
       after: '1m',
       severity: 'critical',
       summary: '{{ $labels.job }} has no leader and accepts no writes, or no member can be scraped',

@@ -7,8 +7,10 @@ const WAS_UP = `max_over_time(up{${JOB}}[1d]) == 1`;
 const WAS_MEMBER = `last_over_time(etcd_server_has_leader{${JOB}}[1d])`;
 /** After a day, only their alerts show that a job had members. */
 const HAD_DEAD_MEMBERS = firedLately(['EtcdNoLeader', 'EtcdInsufficientMembers', 'EtcdMemberDown', 'EtcdNotScraped'], 'job');
+/** Metric relabeling does not apply to `up`. If it changes `instance`, nothing says which targets of that job are members. */
+const RELABELED_MEMBERS = `${WAS_MEMBER} unless on (job, instance) ${WAS_UP}`;
 /** These targets have responded without the metrics of etcd, as a node exporter does. */
-const OTHER_TARGETS = `${WAS_UP} unless on (job, instance) ${WAS_MEMBER}`;
+const OTHER_TARGETS = `${WAS_UP} unless on (job, instance) ${WAS_MEMBER} unless on (job) (${RELABELED_MEMBERS})`;
 const OTHER_JOBS = `${WAS_UP} unless on (job) (${WAS_MEMBER} or ${HAD_DEAD_MEMBERS})`;
 
 /** The series `up` of each target that is a member, or may be one. */

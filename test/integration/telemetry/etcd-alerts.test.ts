@@ -82,6 +82,28 @@ test('dead members page for days, also in a job with a live exporter', async () 
   await expect(replay).resolves.toBeUndefined();
 });
 
+test('members count although metric relabeling has changed their instance', async () => {
+  const series = { ...exporter('etcd', 'm1', 60), 'etcd_server_has_leader{job="etcd",instance="host1"}': between(0, 60) };
+  const firing = { '55m': [], '80m': [...NO_LEADER, down('m1')] };
+  await expect(expectAlerts({ alerts: OUTAGE, interval: '5m' }, { relabeled: { series, firing } })).resolves.toBeUndefined();
+});
+
+test('a gRPC proxy is no member without a leader', async () => {
+  const withoutLeader = (databaseBytes: number): Series => ({
+    'up{job="etcd",instance="a"}': '1x6',
+    'etcd_server_has_leader{job="etcd",instance="a"}': '0x6',
+    'etcd_mvcc_db_total_size_in_bytes{job="etcd",instance="a"}': `${databaseBytes}x6`,
+  });
+  const replay = expectAlerts(
+    { alerts: OUTAGE, interval: '5m' },
+    {
+      proxy: { series: withoutLeader(0), firing: { '30m': [] } },
+      member: { series: withoutLeader(20_480), firing: { '30m': ['EtcdNoLeader{job="etcd"}'] } },
+    },
+  );
+  await expect(replay).resolves.toBeUndefined();
+});
+
 const WITH_GONE = { alerts: new RegExp(`${OUTAGE.source}|^EtcdWardenGone$`), interval: '5m' };
 
 test('a name that was removed does not turn a fault in the scraping into a page', async () => {
