@@ -13,6 +13,10 @@ test('init says how much history the service keeps, and when', () => {
   expect(textOf({ keepHistory: '5000', compaction: 'on' })).toContain('the last 5000 revisions (maintenance.keep).');
 });
 
+test('init names the setting that also stops the compaction under NOSPACE', () => {
+  expect(textOf({})).toContain('can still remove all history, unless maintenance.enabled is false');
+});
+
 test.each([{ compaction: 'off' }, { maintenance: false }])('with %j, it announces no compaction', (flags) => {
   expect(textOf(flags)).toBe('');
 });

@@ -12,5 +12,6 @@ export function describeCompaction({ maintenance }: ClusterConfig): string[] {
     `The service compacts etcd's history to the last ${kept} (maintenance.keep)${condition}.`,
     'Near the quota it keeps less, whoever compacts. Older revisions can then be neither read nor watched.',
     'To turn both off, set maintenance.compaction to off.',
+    'NOSPACE recovery can still remove all history, unless maintenance.enabled is false.',
   ];
 }
