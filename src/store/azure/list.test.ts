@@ -75,7 +75,12 @@ describe('old versions', () => {
     await versions.check('etcd/1', signal);
     await versions.check('etcd/1', signal);
     expect(versions.notes).toEqual([
-      { code: 'old-versions-stay', message: expect.stringMatching(/keeps old versions.*daysAfterCreationGreaterThan.*"backups\/etcd\/"/) },
+      {
+        code: 'old-versions-stay',
+        message: expect.stringMatching(
+          /keeps old versions.*counts from the creation.*soft delete.*daysAfterCreationGreaterThan.*"backups\/etcd\/"/,
+        ),
+      },
     ]);
   });
 

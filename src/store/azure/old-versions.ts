@@ -30,7 +30,7 @@ export function watchOldVersions(container: Container, containerName: string, lo
         if (stays === true)
           notes.push({
             code: 'old-versions-stay',
-            message: `${container.location}: the account keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${lifecycleRule(`${containerName}/${container.prefix}`)}`,
+            message: `${container.location}: the account keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them. It counts from the creation of a backup, so only soft delete lets you undo the deletion of an older one. The rule: ${lifecycleRule(`${containerName}/${container.prefix}`)}`,
           });
       } catch (error) {
         signal.throwIfAborted();
