@@ -28,13 +28,15 @@ interface Call {
 
 const RETENTION = '--keep-within 2d --keep-daily 7 --keep-weekly 5 --keep-monthly 12';
 const OWN_STORE = '--to /srv/own --cluster prod';
+const METRICS_FILE = '/var/lib/node_exporter/textfile/etcd-warden/etcd-warden.prom';
 const LOST_PROTECTION = /new backups are not encrypted and not signed/;
 
 /** A call may read what an earlier one has stored. */
 const CALLS: readonly Call[] = [
   { line: 'backup --prune', shownIn: 'systemd/etcd-warden-backup.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: 'run --once', shownIn: 'systemd/etcd-warden-once.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
-  { line: 'backup --metrics-file /var/lib/node_exporter/textfile/etcd-warden.prom', shownIn: 'docs/messages.md', withoutFile: OWN_STORE },
+  { line: `backup --metrics-file ${METRICS_FILE}`, withoutFile: OWN_STORE },
+  { line: `run --once --metrics-file ${METRICS_FILE}`, shownIn: 'docs/messages.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: 'list --cluster prod --json', shownIn: 'docs/cli.md', withoutFile: '--from /srv/own' },
   { line: 'drill', shownIn: 'docs/drill.md', withoutFile: '--from /srv/own --drill-shared-disk' },
   { line: 'maintain --endpoints 127.0.0.1:2379', shownIn: 'docs/cli.md' },
