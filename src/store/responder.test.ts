@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { pretendNodeVersion } from '../../test/support/node-version.ts';
 import { diagnoseProxy, faultError } from './faults.ts';
 import { routeOf } from './http-agent.ts';
 import { isFromStore, ProxyResponse, type RawResponse, watchResponder } from './responder.ts';
@@ -81,6 +82,7 @@ describe('the error for a response of a proxy', () => {
   });
 
   test('names the proxy of the environment without its password, unless NO_PROXY exempts the store', () => {
+    pretendNodeVersion('24.5.0');
     const env = { HTTP_PROXY: 'warden:secret@proxy:3128' };
     expect(reported(403, HTML, PAGE, env)).toMatch(/failed: the proxy http:\/\/proxy:3128, .* add s3.example.test to NO_PROXY$/);
     expect(reported(403, HTML, PAGE, { ...env, NO_PROXY: 'example.test' })).toContain('a proxy at http://s3.example.test:9000');
