@@ -1,6 +1,5 @@
 /** Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing. */
 import { resolve } from 'node:path';
-import { meanGapMs } from '../config/formats/cron.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
@@ -10,22 +9,21 @@ import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
-import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
-import { drillBytesOf } from '../data-dir/drill-directory.ts';
-import { readNearestFreeBytes } from '../store/local/errors.ts';
 import { borrowNetworkVariables } from '../util/net/environment.ts';
 import { describeCompaction } from './compaction.ts';
-import { requireResponsiveDisk, resolveLinks } from './directories.ts';
+import { requireResponsiveDisk } from './directories.ts';
+import { addDiskSettings } from './disk-settings.ts';
 import { readDraft, type Draft } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
+import { readEarlierChoices } from './earlier-choices.ts';
 import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
+import { chooseEndpoints } from './endpoints.ts';
 import { planRecord } from './etcd-record.ts';
 import { checkExistingKey } from './existing-key.ts';
 import { exists, moveAsideCommandOf, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment } from './network.ts';
 import { isExample } from './packaged-files.ts';
-import { retentionFor } from './retention.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
@@ -77,9 +75,13 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const { config: preliminary } = draft.load();
   progress({ step: 'ask', message: 'querying the members and the stores' });
   const view = await probeCluster(accessOf(preliminary.clusters[draft.cluster]!), { signal, logger });
-  addOtherMembers(draft, preliminary, view);
+  const earlier = await readEarlierChoices(path);
+  const chosen = chooseEndpoints(preliminary.clusters[draft.cluster]!.endpoints, view.members, earlier?.endpoints);
+  draft.set(draft.option('endpoints'), chosen.endpoints);
   draft.notes.push(...describeCompaction(preliminary.clusters[draft.cluster]!));
-  const warnings = [...first.warnings, ...access.warnings, ...(await addDiskSettings(draft, preliminary, view, etcd, identity))];
+  const warnings = [...first.warnings, ...access.warnings];
+  if (chosen.warning !== undefined) warnings.push(chosen.warning);
+  warnings.push(...(await addDiskSettings(draft, preliminary, { view, etcd, identity, earlier })));
   if (given('cluster') === undefined)
     warnings.push(...(await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary })));
   const keyWarning = await checkExistingKey(draft, identity, { ...context, config: draft.load().config });
@@ -150,56 +152,6 @@ async function continueUnnamedBackups(
     `the store already has backups of this cluster as "${name}", so the service keeps that name, and its retention applies to them: --cluster NAME leaves them alone`,
     ...(staysPlain ? ['the earlier backups stay unencrypted'] : []),
   ];
-}
-
-/** With only the local member as an endpoint, no command would reach the cluster while that member is down. */
-function addOtherMembers(draft: Draft, config: Config, view: ClusterView): void {
-  const { endpoints } = config.clusters[draft.cluster]!;
-  const others = view.members.flatMap(({ status, learner }) => (status === undefined || learner ? [] : [status.endpoint]));
-  draft.set(draft.option('endpoints'), [...new Set([...endpoints, ...others.toSorted()])]);
-}
-
-/**
- * Sets retention and drills so that the daemon stays ready with the disks and keys of this host.
- * @returns warnings
- */
-async function addDiskSettings(
-  draft: Draft,
-  config: Config,
-  view: ClusterView,
-  etcd: ChosenEtcd,
-  identity: IdentitySource | undefined,
-): Promise<string[]> {
-  const { backup, drill, endpoints, retention, dataDir = etcd.dataDir } = config.clusters[draft.cluster]!;
-  const databaseBytes = Math.max(0, ...view.members.map(({ status }) => status?.dbSize ?? 0));
-  const stores = Object.values(config.stores);
-  const paths = stores.flatMap((store) => (store.type === 'local' ? [store.path] : []));
-  const warnings: string[] = [];
-  for (const path of paths)
-    if (dataDir !== undefined && `${await resolveLinks(path)}/`.startsWith(`${await resolveLinks(dataDir)}/`))
-      throw refused(`the store ${path} is inside etcd's data directory ${dataDir}`, 'choose a directory outside it');
-  if (paths.length === stores.length) {
-    warnings.push('unless the store is a network share, the backups are lost with this host: add a bucket (docs/stores.md)');
-    if (view.members.length > 1)
-      warnings.push('only one daemon of a cluster takes backups: to run it on several hosts, give them the same store');
-  }
-  if (!Object.keys(retention).some((name) => name.startsWith('keep') && draft.has(draft.option(`retention.${name.replace(/Ms$/, '')}`)))) {
-    const freeBytes = Math.min(...(await Promise.all(paths.map(async (path) => (await readNearestFreeBytes(path)) ?? Infinity))));
-    const { options, warning } = retentionFor(databaseBytes, freeBytes, meanGapMs(backup.schedule.cron, new Date()));
-    for (const [name, value] of Object.entries(options)) draft.set(draft.option(`retention.${name}`), value);
-    if (warning !== undefined) warnings.push(warning);
-  }
-  const [schedule, sharedDisk] = [draft.option('drill.schedule'), draft.option('drill.sharedDisk')];
-  const scratch = drill.folder ?? config.stateDir;
-  const lacksSpace = ((await readNearestFreeBytes(scratch)) ?? Infinity) < drillBytesOf(2 * databaseBytes);
-  const obstacle =
-    identity === 'elsewhere' ? 'this host has no age identity' : lacksSpace ? `${scratch} has too little free space` : undefined;
-  if (obstacle !== undefined && !draft.has(schedule)) {
-    draft.set(schedule, 'off', obstacle);
-    warnings.push(`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/drill.md)`);
-  } else if (!draft.has(sharedDisk) && (await findDataDirOnSameDevice(scratch, dataDir, { endpoints })) !== undefined)
-    draft.set(sharedDisk, true, "the weekly drill runs on etcd's disk; if this host has another one, set drill.folder instead");
-  return warnings;
 }
 
 async function readExisting(others: readonly NewFile[], configuration: NewFile): Promise<Pick<InitPlan, 'files' | 'movesExampleTo'>> {

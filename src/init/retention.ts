@@ -1,4 +1,5 @@
 /** Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs. */
+import { isDeepStrictEqual } from 'node:util';
 import { keptCountOf } from '../retention/forecast.ts';
 import { NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy } from '../retention/rules.ts';
@@ -19,6 +20,11 @@ export interface RetentionChoice {
   readonly options: Readonly<Record<string, string | number>>;
   /** Set if the recommended rules do not fit. */
   readonly warning?: string;
+}
+
+/** Returns whether `retentionFor()` chooses these options for some size of the disk. */
+export function isRetentionChoice(options: unknown): options is RetentionChoice['options'] {
+  return CHOICES.some((rules) => isDeepStrictEqual(optionsOf(rules), options));
 }
 
 /**

@@ -1,0 +1,83 @@
+// @programs etcd-3.6
+/** A playbook repeats its `init` while the cluster and the disks change. Each test continues the one before. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { loadConfig } from '../../../src/config/load/load.ts';
+import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+
+interface Plan {
+  readonly endpoints: string[];
+  readonly files: { path: string; existed: boolean; content?: string }[];
+  readonly warnings: string[];
+}
+
+let cluster: Cluster;
+let directory: string;
+let file: string;
+let first: string;
+beforeAll(async () => {
+  cluster = await startCluster({ minor: '3.6', members: 3, changing: true });
+  directory = temporaryDirectory('init-again');
+  file = join(directory, 'config.yaml');
+  first = cluster.endpoints[0]!;
+  const { files } = (await init()).json<Plan>();
+  writeFileSync(file, files.at(-1)!.content!);
+});
+afterAll(async () => {
+  await cluster.stop();
+  removeDirectory(directory);
+});
+
+function init(flags = ['--endpoints', first]) {
+  return runInProcess(['init', '--dry-run', '--json', '--config', file, '--to', join(directory, 'store'), ...flags]);
+}
+
+/** @returns the warnings about the endpoints */
+async function expectKept(): Promise<string[]> {
+  const result = await init();
+  expect(result.code, result.stdout).toBe(0);
+  const { files, warnings } = result.json<Plan>();
+  expect(files.at(-1)).toMatchObject({ path: file, existed: true, content: readFileSync(file, 'utf8') });
+  return warnings.filter((warning) => warning.includes('endpoints'));
+}
+
+function edit(pattern: RegExp, replacement: string): void {
+  const text = readFileSync(file, 'utf8');
+  expect(text).toMatch(pattern);
+  writeFileSync(file, text.replace(pattern, replacement));
+}
+
+test('a new voter is named, with a line that the next run accepts', async () => {
+  const added = await cluster.addLearner();
+  expect(await expectKept()).toEqual([]);
+  await cluster.promote(added);
+  const [warning] = await expectKept();
+  expect(warning).toContain(`lack ${added.name}:`);
+
+  edit(/endpoints: .*/, /`(.*)`/.exec(warning!)![1]!);
+  expect(await expectKept()).toEqual([]);
+  expect((await init()).json<Plan>().endpoints).toContain(added.endpoint);
+});
+
+test('other flags are refused', async () => {
+  expect((await init(['--endpoints', cluster.endpoints[1]!])).code).toBe(14);
+  expect((await init(['--endpoints', first, '--schedule', '7 * * * *'])).code).toBe(14);
+  expect((await init(['--endpoints', first, '--keep-last', '5'])).code).toBe(14);
+});
+
+test('a member that is down stays in the configuration', async () => {
+  await cluster.members.at(-1)!.stop();
+  expect(await expectKept()).toEqual([]);
+});
+
+test('the retention and the drills that init chose for a smaller disk are kept, but rules from other flags are refused', async () => {
+  const { stateDir } = loadConfig({ flags: { config: file }, env: {} }).config;
+  edit(/(^ +keep.*\n)+/m, '      keepLast: 3\n      keepDaily: 7\n');
+  edit(/( +drill:\n.*\n)?(?=stores:)/, `    drill:\n      schedule: off # ${stateDir} has too little free space\n`);
+  await expectKept();
+  edit(/keepLast: 3/, 'keepLast: 4');
+  expect((await init()).code).toBe(14);
+});
