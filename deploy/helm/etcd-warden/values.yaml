@@ -175,8 +175,8 @@ env: []
 envFrom: []
 # Additional labels for all objects and pods, but not for selectors. A change restarts the pods, in `sidecar` mode with etcd.
 commonLabels: {}
-# Replaces fields of the pods' `securityContext`, and `null` removes one. In `sidecar` mode, it also applies to etcd. On a control-plane
-# node, only root can read the client key.
+# Replaces fields of the pods' `securityContext`, and `""` removes one, as in `runAsUser: ""`. So does `null`, but some releases of Helm 3 and
+# 4 ignore that. In `sidecar` mode, it also applies to etcd. On a control-plane node, only root can read the client key.
 podSecurityContext: {}
 # Additional pod labels.
 podLabels: {}

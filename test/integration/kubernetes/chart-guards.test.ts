@@ -150,6 +150,14 @@ describe('the usual values of a chart', () => {
     expect(monitors.map(({ spec }) => spec!['endpoints'])).toMatchObject([1, 2].map(() => [{ relabelings: [{ action: 'drop' }] }]));
   });
 
+  test('remove a field of the security context with an empty string, which every Helm passes on, but keep 0 and false', async () => {
+    const podSecurityContext = { runAsUser: '', fsGroup: '', seccompProfile: '', runAsGroup: 0, runAsNonRoot: false };
+    const { manifests } = await install({ mode: 'deployment', podSecurityContext });
+    const { spec } = podTemplateOf(ofKind(manifests, 'Deployment')!)!;
+    expect(spec).toMatchObject({ securityContext: { runAsGroup: 0, runAsNonRoot: false } });
+    for (const field of ['runAsUser', 'fsGroup', 'seccompProfile']) expect(spec).not.toHaveProperty(['securityContext', field]);
+  });
+
   test('suspend all CronJobs, but never resume one that kubectl has suspended', async () => {
     const suspensions = async (suspend: boolean): Promise<unknown[]> => {
       const { manifests } = await install({ 'cronjob.suspend': suspend, [`${MAIN}.maintenance.schedule`]: '5 * * * *' });

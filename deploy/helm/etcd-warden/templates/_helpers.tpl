@@ -151,7 +151,8 @@ seccompProfile: { type: RuntimeDefault }
 {{- define "etcd-warden.podSecurityContext" -}}
 {{- $context := last . | fromYaml -}}
 {{- range $field, $value := (first .).Values.podSecurityContext -}}
-  {{- if kindIs "invalid" $value }}{{ $_ := unset $context $field }}{{ else }}{{ $_ := set $context $field $value }}{{ end -}}
+  {{- /* Some releases of Helm drop a `null` before the chart sees it. `0` and `false` are values. */ -}}
+  {{- if or (kindIs "invalid" $value) (eq (toString $value) "") }}{{ $_ := unset $context $field }}{{ else }}{{ $_ := set $context $field $value }}{{ end -}}
 {{- end -}}
 {{- toYaml $context -}}
 {{- end -}}
