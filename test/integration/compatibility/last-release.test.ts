@@ -152,8 +152,7 @@ class Host {
         generations,
         seams,
         oddities,
-        // The last release does not report `limits`.
-        window: window && { ...window, limits: undefined },
+        window,
       };
     };
     const [last, today] = await Promise.all([view('last'), view('today')]);
