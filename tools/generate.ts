@@ -1,7 +1,10 @@
 /** `npm run generate` rewrites the files that are derived from the source: reference pages, alerts, dashboards and manifests. */
-import { spawnSync } from 'node:child_process';
-import { globSync, readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Files } from './kubernetes/chart.ts';
+import { areManifestsStale, manifestFiles } from './kubernetes/manifests.ts';
+import { program } from './programs.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -14,7 +17,20 @@ const { status } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs'
   stdio: 'inherit',
 });
 
-// The chart comes last, because it contains the alerts.
-const { writeChartFiles } = await import('./kubernetes/chart.ts');
-writeChartFiles();
+// The chart follows, because it contains the alerts. Helm rejects values that its schema does not list.
+const { chartFiles } = await import('./kubernetes/chart.ts');
+write(chartFiles());
+if (areManifestsStale()) write(manifestFiles(findHelm()));
 process.exitCode = status ?? 1;
+
+function write(files: Files): void {
+  for (const [path, text] of Object.entries(files)) writeFileSync(join(ROOT, path), text);
+}
+
+/** The tests need the pinned release, but any Helm 4 renders the same manifests. */
+function findHelm(): string {
+  const installed = spawnSync('helm', ['version', '--short'], { encoding: 'utf8', timeout: 20_000 });
+  if (installed.status === 0 && installed.stdout.startsWith('v4.')) return 'helm';
+  execFileSync(process.execPath, ['tools/setup.cjs', 'helm'], { cwd: ROOT, stdio: 'inherit' });
+  return program('helm');
+}

@@ -105,8 +105,6 @@ export const PROVIDED_BY: Partial<Record<OtherCommand, string>> = {
   ptp: 'containerd',
   'host-local': 'containerd',
   loopback: 'containerd',
-  'helm-3': 'helm',
-  'prometheus-crds': 'helm',
 };
 
 /** Returns the path of a real binary that setup found or built. */

@@ -1,4 +1,4 @@
-// @programs helm
+// @programs helm prometheus-crds
 /** Follows docs/tutorial-kubeadm.md. Step 1 needs AWS and a registry, so the test network provides its results. */
 import { beforeAll, expect, test } from 'vitest';
 import { program } from '../../tools/programs.ts';

@@ -1,10 +1,8 @@
 /**
- * Writes the generated files of the Helm chart, and the manifests in deploy/kubernetes. Requires `npm run setup --
- * test`. The options under `config` come from the option table. Everything else comes from values.yaml and its
- * comments.
+ * Builds the generated files of the Helm chart. The options under `config` come from the option table. Everything else
+ * comes from values.yaml and its comments.
  */
-import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isCollection, isMap, isScalar, parseDocument, type Pair, type Scalar } from 'yaml';
 import { describeDefault, type Option } from '../../src/config/options/option.ts';
@@ -12,25 +10,16 @@ import { STORE_RETENTION_OPTIONS } from '../../src/config/options/store-retentio
 import { OPTIONS } from '../../src/config/options/table.ts';
 import { DAEMON_ONLY_OPTIONS } from '../../src/daemon/once/unused-options.ts';
 import { optionsOf, RECOMMENDED } from '../../src/retention/recommended.ts';
-import { program } from '../programs.ts';
 import { amountLimits } from './chart-amounts.ts';
 import { chartSchema, PASS_THROUGH_VALUES, type Value } from './chart-schema.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const CHART = join(ROOT, 'deploy/helm/etcd-warden');
-const EXAMPLES = join(CHART, 'examples');
 
-type Files = Readonly<Record<string, string>>;
+/** The content of files, by their path from the project root. */
+export type Files = Readonly<Record<string, string>>;
 
-/** Returns all generated files, keyed by their path from the project root. */
 export function chartFiles(): Files {
-  return {
-    ...filesInChart(),
-    ...Object.fromEntries(readdirSync(EXAMPLES).map((file) => [`deploy/kubernetes/${file}`, renderManifests(file)])),
-  };
-}
-
-function filesInChart(): Files {
   const text = readFileSync(join(CHART, 'values.yaml'), 'utf8');
   const values = valuesOf(text);
   return {
@@ -42,18 +31,6 @@ function filesInChart(): Files {
     'deploy/helm/etcd-warden/values.schema.json': `${JSON.stringify(chartSchema(values), null, 2).replaceAll('\uFEFF', '\\ufeff')}\n`,
     'deploy/helm/etcd-warden/README.md': valuesMarkdown(values),
   };
-}
-
-/** Renders the manifests that `helm install` would apply, including the template comments. In `default`, they name no namespace. */
-function renderManifests(example: string): string {
-  const args = ['template', 'etcd-warden', CHART, '--namespace=default', `--values=${join(EXAMPLES, example)}`];
-  const rendered = execFileSync(program('helm'), args, { encoding: 'utf8' });
-  const [head] = /^(?:#.*\n)+/.exec(readFileSync(join(EXAMPLES, example), 'utf8'))!;
-  const plain = rendered
-    .replaceAll(/^# Source: .*\n/gm, '')
-    .replaceAll(/ +$/gm, '')
-    .replaceAll(/\n+/g, '\n');
-  return `${head}#\n# Rendered from the chart in deploy/helm, for installations without Helm.\n${plain}`;
 }
 
 /** Returns the leaves of values.yaml. Each comment describes the value that follows it. */
@@ -132,14 +109,4 @@ function section(prefix: string, options: readonly Option[], suffix = ''): strin
 function code(value: unknown): string {
   if (value === undefined || value === '' || (typeof value === 'object' && Object.keys(value ?? {}).length === 0)) return '';
   return `\`${typeof value === 'string' ? value : JSON.stringify(value)}\``;
-}
-
-function write(files: Files): void {
-  for (const [path, text] of Object.entries(files)) writeFileSync(join(ROOT, path), text);
-}
-
-export function writeChartFiles(): void {
-  // Write the schema first, because Helm rejects values that it does not list.
-  write(filesInChart());
-  write(chartFiles());
 }

@@ -115,15 +115,32 @@ const PROGRAMS = {
     unoptimized: true,
     install: `${GO} Alertmanager`,
   },
-  // This includes Helm 3 and the Prometheus Operator CRDs, which the chart tests need. Helm and Kubernetes share one Go
-  // module, so they use the same dependency versions, and Go compiles those packages (half of Kubernetes) only once.
+  // Helm and Kubernetes share one Go module, so they use the same dependency versions, and Go compiles those packages
+  // (half of Kubernetes) only once.
   helm: {
-    commands: ['helm', 'helm-3', 'prometheus-crds'],
+    commands: ['helm'],
     module: 'kubernetes',
-    go: { helm: 'helm.sh/helm/v4/cmd/helm', 'helm-3': 'helm.sh/helm/v3/cmd/helm', 'prometheus-crds': './prometheus-crds' },
+    go: { helm: 'helm.sh/helm/v4/cmd/helm' },
     versionVariable: 'helm.sh/helm/v4/internal/version.version',
     unoptimized: true,
     install: `${GO} Helm 4`,
+  },
+  'helm-3': {
+    commands: ['helm-3'],
+    module: 'kubernetes',
+    go: { 'helm-3': 'helm.sh/helm/v3/cmd/helm' },
+    versionVariable: 'helm.sh/helm/v3/internal/version.version',
+    unoptimized: true,
+    install: `${GO} Helm 3 as helm-3`,
+  },
+  // It prints the CRDs of the Prometheus Operator, against which the chart is tested.
+  'prometheus-crds': {
+    commands: ['prometheus-crds'],
+    module: 'kubernetes',
+    go: { 'prometheus-crds': './prometheus-crds' },
+    pinnedBy: 'github.com/prometheus-operator/prometheus-operator',
+    unoptimized: true,
+    install: 'Go 1.21 or newer',
   },
   'kube-apiserver': {
     commands: ['kube-apiserver', 'kubectl'],
@@ -303,6 +320,8 @@ const TESTED = [
   'chromium',
   'alertmanager',
   'helm',
+  'helm-3',
+  'prometheus-crds',
   'kube-apiserver',
 ];
 

@@ -1,4 +1,4 @@
-// @programs etcd-3.6 helm kube-apiserver prometheus
+// @programs etcd-3.6 helm helm-3 kube-apiserver prometheus prometheus-crds
 /** Checks that a real API server accepts what the chart renders. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { loadConfig } from '../../../src/config/load/load.ts';
 import { ERRORS } from '../../../src/errors.ts';
 import { optionsOf, RECOMMENDED } from '../../../src/retention/recommended.ts';
 import { chartFiles } from '../../../tools/kubernetes/chart.ts';
+import { manifestFiles } from '../../../tools/kubernetes/manifests.ts';
 import { program, variants } from '../../../tools/programs.ts';
 import { EVALUATION_INTERVAL } from '../../support/alert-cases.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
@@ -243,7 +244,7 @@ describe('the chart', () => {
   });
 
   test('has up-to-date documentation, schema, alerts and plain manifests', () => {
-    for (const [path, text] of Object.entries(chartFiles()))
+    for (const [path, text] of Object.entries({ ...chartFiles(), ...manifestFiles(program('helm')) }))
       expect(readFileSync(join(ROOT, path), 'utf8'), `\`npm run generate\` writes ${path}`).toBe(text);
   });
 
