@@ -60,6 +60,8 @@ export interface MemberStatus {
   readonly leader: bigint;
   readonly version: string;
   readonly storageVersion: string | undefined;
+  /** Such as `3.5.0`, while a downgrade is enabled. Members before etcd 3.6 do not report it. */
+  readonly downgradeTarget?: string | undefined;
   readonly dbSize: number;
   readonly dbSizeInUse: number;
   /** Undefined before 3.6.6. Negative = no quota. */

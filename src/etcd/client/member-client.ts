@@ -397,6 +397,7 @@ function statusOf(endpoint: string, reply: StatusResponse, latencyMs: number): M
     name: '',
     version: reply.version,
     storageVersion: reply.storageVersion || undefined,
+    downgradeTarget: reply.downgradeInfo?.enabled === true ? reply.downgradeInfo.targetVersion : undefined,
     dbSize: Number(reply.dbSize),
     dbSizeInUse: Number(reply.dbSizeInUse),
     dbSizeQuota: quotaOf(reply),
