@@ -38,8 +38,10 @@ function jsonString(text: string, from: number): string {
 
 /** The file is read as latin1, one character per byte. Text that is already decoded is returned unchanged. */
 export function utf8(text: string): string {
+  // A decoded `µ` or `é` is a latin1 character too, but no sequence of a lead byte and a continuation byte.
+  const hasSequence = /[\u00c2-\u00f4][\u0080-\u00bf]/.test(text);
   // eslint-disable-next-line no-control-regex
-  return /[\u0080-\u00ff]/.test(text) && !/[^\u0000-\u00ff]/.test(text) ? Buffer.from(text, 'latin1').toString() : text;
+  return hasSequence && !/[^\u0000-\u00ff]/.test(text) ? Buffer.from(text, 'latin1').toString() : text;
 }
 
 /**
