@@ -98,13 +98,15 @@ function openInput(file: string): { readonly input: Readable; readonly size: num
 }
 
 /** The fields are documented in docs/json.md. */
-function logJson({ verdict, findings, gaps, members, names, elections, lines, unrecognizedLines, startMs, endMs }: LogReport): unknown {
+function logJson(report: LogReport): unknown {
+  const { verdict, findings, gaps, members, names, elections, lines, unrecognizedLines, subsecondSlowRequests, startMs, endMs } = report;
   return {
     verdict,
     start: isoTime(startMs),
     end: isoTime(endMs),
     lines,
     unrecognizedLines,
+    subsecondSlowRequests,
     members: members.map((member) => ({
       name: names.nameOf(member.id) ?? (member.name || null),
       id: member.id || null,
@@ -148,7 +150,24 @@ function periodText({ startMs, endMs, lines }: LogReport): string {
   return `${isoSecond(startMs)} to ${isoSecond(endMs)} (${formatDurationShort(endMs - startMs)}), ${count(lines, 'line')}`;
 }
 
-function electionsText({ names, members, startMs = 0, endMs = 0, findings, elections, gaps }: LogReport): Text {
+function slowRequestsText({ members, names, subsecondSlowRequests, unassignedSlowRequests }: LogReport): Text {
+  const byMember = members.map((member) => {
+    const { slowRequests, longestRequestMs, readWaits } = member;
+    const parts = [
+      slowRequests > 0 && `${count(slowRequests, 'request')} took over a second (longest: ${formatDurationShort(longestRequestMs)})`,
+      readWaits > 0 && `${count(readWaits, 'read')} waited for the leader`,
+    ].filter((part) => part !== false);
+    return parts.length > 0 && `${labelOf(member, names)}: ${parts.join(', ')}`;
+  });
+  return [
+    byMember,
+    unassignedSlowRequests > 0 && `${count(unassignedSlowRequests, 'request')} took over a second; the log does not show on which member`,
+    subsecondSlowRequests > 0 && `etcd logged ${count(subsecondSlowRequests, 'slow request')} that took under a second`,
+  ];
+}
+
+function electionsText(report: LogReport): Text {
+  const { names, members, startMs = 0, endMs = 0, findings, elections, gaps } = report;
   const { count: all, kept, longest, losses } = elections;
   const contact = members
     .filter(({ contactLosses }) => contactLosses > 0)
@@ -156,12 +175,7 @@ function electionsText({ names, members, startMs = 0, endMs = 0, findings, elect
       (member) =>
         `only ${labelOf(member, names)} lost contact with the leader ${times(member.contactLosses)}, for up to ${formatDurationShort(member.longestContactLossMs)}, and reconnected to the same leader: check its network and CPU`,
     );
-  const slow = members
-    .filter(({ slowRequests, readWaits }) => slowRequests + readWaits > 0)
-    .map(
-      (member) =>
-        `${labelOf(member, names)}: ${count(member.slowRequests, 'request')} took over a second (longest: ${formatDurationShort(member.longestRequestMs)}), ${count(member.readWaits, 'read')} waited for the leader`,
-    );
+  const slow = slowRequestsText(report);
   const disk = findings.some(({ code }) => code === 'leader-changes' || code === 'slow-disk') ? undefined : diskClaim(members);
   const isLeaderless = members.some(({ leaderless }) => leaderless !== undefined);
   const none = isLeaderless ? 'no new leader was elected' : 'no leader changes';

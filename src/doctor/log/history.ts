@@ -3,6 +3,7 @@ import type { Election, Elections, Signs } from './elections.ts';
 import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts';
 import { Exits } from '../../etcd/log/exits.ts';
 import { PeerTls } from '../../etcd/log/peer-tls.ts';
+import { isStalledRequest } from './slow-requests.ts';
 
 /** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */
 const SIGN_WINDOW_BEFORE_MS = 15_000;
@@ -167,6 +168,7 @@ export class LogHistory {
         this.longestSyncMs = Math.max(this.longestSyncMs, event.ms);
         return this.#recordSign({ syncMs: event.ms }, timeMs);
       case 'slow-request':
+        if (!isStalledRequest(event)) return;
         this.slowRequests += 1;
         this.longestRequestMs = Math.max(this.longestRequestMs, event.ms);
         return;

@@ -8,6 +8,7 @@ import type { LogEvent } from '../../etcd/log/events.ts';
 import type { LoggedEvent } from '../../etcd/log/reader.ts';
 import { LogHistory } from './history.ts';
 import type { Names } from './names.ts';
+import { isSubsecondRequest } from './slow-requests.ts';
 
 /** A file with more members is not the log of a real cluster. */
 const MAX_MEMBERS = 200;
@@ -68,7 +69,7 @@ export class Members {
 
   /** Handles an event that any of several members could have logged. */
   #takeAmbiguous(event: LogEvent, timeMs: number | undefined): void {
-    if (event.kind === 'handshake-failed') return;
+    if (event.kind === 'handshake-failed' || isSubsecondRequest(event)) return;
     // An exit is reported even if the log does not show whose it is.
     if (event.kind === 'fault') {
       this.#unknown ??= this.#history();

@@ -207,6 +207,55 @@ describe.each(['elections-3.6', 'elections-3.5', 'elections-3.4', 'elections-3.7
   });
 });
 
+describe('slow requests', () => {
+  const time = '2026-12-21T05:50:00.000Z';
+  const msg = 'apply request took too long';
+  const fields = (took: string) => ({ took, 'expected-duration': '100ms', prefix: 'read-only range ', request: 'key:"/a" ' });
+  const entry = (took: string) => ({ level: 'warn', ts: time, caller: 'txn/util.go:93', msg, ...fields(took) });
+  const json = (took: string): string => JSON.stringify(entry(took));
+  const text = (took: string): string => `read-only range request "key:\\"/a\\" " with result "size:5" took too long (${took}) to execute`;
+  const formats: Record<string, (took: string) => string> = {
+    JSON: json,
+    'JSON with spaces': (took) => dumps(entry(took)),
+    'JSON with sorted fields': (took) => JSON.stringify(sorted(entry(took))),
+    'JSON with the threshold first': (took) => json(took).replace(/("took":"[^"]*"),("expected-duration":"100ms")/, '$2,$1'),
+    Docker: (took) => JSON.stringify({ log: `${json(took)}\n`, stream: 'stderr', time }),
+    console: (took) => `${time}\twarn\ttxn/util.go:93\t${msg}\t${dumps(fields(took))}`,
+    'the text of 3.4': (took) => `2026-12-21 05:50:00.000000 W | etcdserver: ${text(took)}`,
+    'the text of 3.4 on Windows': (took) => `2026-12-21 05:50:00.000000 W | etcdserver: ${text(took)}\r`,
+    'the journal of 3.4': (took) => `Dec 21 05:50:00 cp1 etcd[812]: ${text(took)}`,
+  };
+  const start = '2026-12-21 05:49:00.000000 I | etcdserver: starting member 5fc863eeff3994aa in cluster a4602c7eb0116df8\n';
+
+  it.each(Object.keys(formats))('are counted by their duration, wherever they are, in %s', async (format) => {
+    const lines = ['450ms', '999.999ms', '87.5µs', '1.45s', '1m0.5s'].map((took) => `${formats[format]!(took)}\n`).join('');
+    const first = format === 'the journal of 3.4' ? start.replace(/^.*etcdserver:/, 'Dec 21 05:49:00 cp1 etcd[812]:') : start;
+    expect(await read(first + lines.repeat(20), 1_000)).toMatchObject({
+      verdict: 'ok',
+      subsecondSlowRequests: 60,
+      unassignedSlowRequests: 0,
+      members: [{ slowRequests: 40, longestRequestMs: 60_500 }],
+    });
+  });
+
+  it('are counted in a log that does not name its member', async () => {
+    const report = await read(`${json('450ms')}\n${json('2s')}\n`);
+    expect(report).toMatchObject({ verdict: 'ok', subsecondSlowRequests: 1, unassignedSlowRequests: 1 });
+  });
+
+  it('of under a second are no gap in the mixed log of several members', async () => {
+    const raft = (id: string): string => `raft2026/12/21 05:49:30 INFO: raft.node: ${id} elected leader 5fc863eeff3994aa at term 2\n`;
+    const mixed = ['5fc863eeff3994aa', 'ec0b271dcf405998', '5fc863eeff3994aa'].map(raft).join('');
+    expect(await read(mixed + json('450ms'))).toMatchObject({ gaps: [], subsecondSlowRequests: 1 });
+    expect((await read(mixed + json('2s'))).gaps).toHaveLength(1);
+  });
+
+  it('are not counted if the line is cut in the duration', async () => {
+    const report = await read(start + json('450ms').replace(/450ms.*/, '450m'));
+    expect(report).toMatchObject({ subsecondSlowRequests: 0, members: [{ slowRequests: 0 }] });
+  });
+});
+
 describe('lines that are not understood', () => {
   it('are counted', async () => {
     expect(await read(`$ cat etcd.log\n\n${sample('elections-3.6')}^C\n`)).toMatchObject({ unrecognizedLines: 2, verdict: 'ok' });

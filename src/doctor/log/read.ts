@@ -16,6 +16,7 @@ import { Names } from './names.ts';
 import { inOrder } from './order.ts';
 import { rejoinLines } from './rejoin.ts';
 import { LineScanner } from './scan.ts';
+import { isStalledRequest, isSubsecondRequest } from './slow-requests.ts';
 
 export interface LogReport {
   readonly verdict: Verdict;
@@ -29,6 +30,10 @@ export interface LogReport {
   readonly lines: number;
   /** Lines in no format of etcd, such as those of other services. */
   readonly unrecognizedLines: number;
+  /** The requests of all members that etcd logged as slow, but that took under a second. They affect no finding. */
+  readonly subsecondSlowRequests: number;
+  /** The requests that took over a second, on none of `members` as far as the log shows. */
+  readonly unassignedSlowRequests: number;
   readonly startMs: number | undefined;
   readonly endMs: number | undefined;
 }
@@ -61,10 +66,15 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
   const elections = new Elections();
   const members = new Members(elections, names);
   let [unrecognizedLines, fragments, batches] = [0, 0, 0];
+  let [subsecondRequests, stalledRequests] = [0, 0];
   let isSortedInParts = false;
   let replayedMs = -Infinity;
   const replay = (): void => {
-    const events = inOrder(reader.drain());
+    const logged = reader.drain();
+    // The scanner counts only the lines that it skips. Like it, count before duplicates are dropped.
+    subsecondRequests += logged.filter(({ event }) => isSubsecondRequest(event)).length;
+    const events = inOrder(logged);
+    stalledRequests += events.filter(({ event }) => isStalledRequest(event)).length;
     isSortedInParts ||= batches > 0 && (events[0]?.timeMs ?? Infinity) < replayedMs - 60_000;
     replayedMs = events.at(-1)?.timeMs ?? replayedMs;
     for (const each of events) members.take({ ...each, timeMs: each.timeMs ?? reader.period.startMs });
@@ -114,7 +124,18 @@ export async function readLog(input: Readable, { signal, now, onBytes }: LogCont
         : []),
     ],
   });
-  return { ...parsed, verdict, findings, gaps, lines: scanner.lines, unrecognizedLines, startMs };
+  const assignedRequests = parsed.members.reduce((sum, { slowRequests }) => sum + slowRequests, 0);
+  return {
+    ...parsed,
+    verdict,
+    findings,
+    gaps,
+    lines: scanner.lines,
+    unrecognizedLines,
+    subsecondSlowRequests: scanner.subsecondRequests + subsecondRequests,
+    unassignedSlowRequests: stalledRequests - assignedRequests,
+    startMs,
+  };
 }
 
 function gapsOf(members: Members, damage: string | undefined): string[] {

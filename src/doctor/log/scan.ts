@@ -1,6 +1,6 @@
 /**
  * Finds the relevant lines of a log at disk speed. Nearly all lines of a large log report slow requests and rejected
- * connections, so those are skipped before anything is parsed.
+ * connections, so those are skipped before anything is parsed. Slow requests of under a second are only counted.
  */
 
 /** Longer lines are truncated. etcd's longest lines end with a stack trace or a request. */
@@ -45,8 +45,8 @@ const NOISE_PREFIXES: ReadonlyMap<number, readonly string[]> = byFirst([
 /** Prefixes of irrelevant raft messages, which follow the member ID. */
 const VOTES = ['received Msg', 'has received ', 'became ', 'switched to ', '[term: '];
 const SLOW = 'apply request took too long';
-/** The maximum distance between the message and the duration after it: quotes, spaces, backslashes and the field name. */
-const SLOW_GAP = 24;
+/** What follows that message if the request took under a second, such as `","took":"123.4ms`. That is a delay, but not a stall. */
+const TOOK_MILLISECONDS = /[\\", ]+took[\\": ]+[\d.]+ms/y;
 const SLOW_TEXT_END = 'ms) to execute';
 
 /** A peer with a bad certificate is rejected 20 times a second, so a sample of these lines is enough. */
@@ -61,7 +61,9 @@ const CARRIAGE_RETURN = 13;
 const SPACE = 32;
 const QUOTE = 34;
 const BACKSLASH = 92;
-const LETTER_M = 109;
+
+/** Only `relevant` lines need the parser. */
+type LineKind = 'relevant' | 'noise' | 'subsecond-request';
 
 function byFirst(prefixes: readonly string[]): ReadonlyMap<number, readonly string[]> {
   return Map.groupBy(prefixes, (prefix) => prefix.charCodeAt(0));
@@ -74,6 +76,7 @@ export class LineScanner {
   #lines = 0;
   #last = '';
   #skipped = 0;
+  #subsecondRequests = 0;
 
   /** @param take receives each line that may be relevant */
   constructor(take: (line: string) => void) {
@@ -82,6 +85,11 @@ export class LineScanner {
 
   get lines(): number {
     return this.#lines;
+  }
+
+  /** The slow requests of under a second in the lines that were not reported. */
+  get subsecondRequests(): number {
+    return this.#subsecondRequests;
   }
 
   /** The last line so far, whether it was reported or not. */
@@ -135,9 +143,10 @@ export class LineScanner {
       if (!isJson && bar < start) bar = positionOf(text, BAR, start);
       this.#lines += 1;
 
-      const isNoiseLine = isJson ? isNoiseField(text, field) : isNoiseText(text, start, bar, end);
-      if (isNoiseLine) this.#skipped += 1;
-      if (!isNoiseLine || this.#isSample(text, start, end)) this.#take(lineOf(text, start, end));
+      const kind = isJson ? kindOfJson(text, field) : kindOfText(text, start, bar, end);
+      if (kind !== 'relevant') this.#skipped += 1;
+      if (kind === 'relevant' || this.#isSample(text, start, end)) this.#take(lineOf(text, start, end));
+      else if (kind === 'subsecond-request') this.#subsecondRequests += 1;
       last = start;
       start = end + 1;
     }
@@ -166,27 +175,31 @@ function positionOf(text: string, marker: string, from: number): number {
 }
 
 /** @param at the position of `msg` in `"msg":"` or, inside another JSON string, `\"msg\":\"`. A space can follow the colon. */
-function isNoiseField(text: string, at: number): boolean {
+function kindOfJson(text: string, at: number): LineKind {
   const nameEnd = at + 'msg'.length;
   const isEscaped = text.charCodeAt(nameEnd) === BACKSLASH;
-  if (!isEscaped && text.charCodeAt(nameEnd) !== QUOTE) return false;
+  if (!isEscaped && text.charCodeAt(nameEnd) !== QUOTE) return 'relevant';
   const quoteLength = isEscaped ? 2 : 1;
   const afterColon = nameEnd + quoteLength + 1;
   const spaces = text.charCodeAt(afterColon) === SPACE ? 1 : 0;
   const message = afterColon + spaces + quoteLength;
-  if (!text.startsWith(SLOW, message)) return isNoise(text, message);
+  if (!text.startsWith(SLOW, message)) return kindOfMessage(text, message);
 
-  const messageEnd = message + SLOW.length;
-  const took = text.slice(messageEnd, messageEnd + SLOW_GAP).search(/\d/);
-  return took !== -1 && isShort(text, messageEnd + took);
+  TOOK_MILLISECONDS.lastIndex = message + SLOW.length;
+  return TOOK_MILLISECONDS.test(text) ? 'subsecond-request' : 'relevant';
 }
 
 /** @param bar the position of the next {@link BAR} */
-function isNoiseText(text: string, start: number, bar: number, end: number): boolean {
-  if (text.startsWith('raft2', start)) return isNoise(text, start + RAFT_PREFIX_LENGTH);
-  if (bar > end) return false;
+function kindOfText(text: string, start: number, bar: number, end: number): LineKind {
+  if (text.startsWith('raft2', start)) return kindOfMessage(text, start + RAFT_PREFIX_LENGTH);
+  if (bar > end) return 'relevant';
   const last = text.charCodeAt(end - 1) === CARRIAGE_RETURN ? end - 1 : end;
-  return text.startsWith(SLOW_TEXT_END, last - SLOW_TEXT_END.length) || isNoise(text, bar + BAR.length);
+  if (text.startsWith(SLOW_TEXT_END, last - SLOW_TEXT_END.length)) return 'subsecond-request';
+  return kindOfMessage(text, bar + BAR.length);
+}
+
+function kindOfMessage(text: string, at: number): LineKind {
+  return isNoise(text, at) ? 'noise' : 'relevant';
 }
 
 function isNoise(text: string, at: number): boolean {
@@ -201,13 +214,4 @@ function isNoise(text: string, at: number): boolean {
 function isNoiseVote(text: string, at: number): boolean {
   if (text.startsWith('[logterm: ', at)) return text.startsWith('] sent Msg', text.indexOf(']', at));
   return VOTES.some((prefix) => text.startsWith(prefix, at));
-}
-
-/** Whether a Go duration is below a second, such as `123.4ms`. That is an unusual delay, but not a stall. */
-function isShort(text: string, at: number): boolean {
-  for (let index = at; index < at + 20; index += 1) {
-    const code = text.charCodeAt(index);
-    if (code === QUOTE || code === BACKSLASH) return text.charCodeAt(index - 2) === LETTER_M;
-  }
-  return false;
 }

@@ -81,7 +81,7 @@ const EXACT: ReadonlyMap<string, Rule> = new Map(
       ms: goDuration(entry.field('exceeded-duration')),
     }),
     'slow fdatasync': (entry) => ({ kind: 'slow-sync', ms: goDuration(entry.field('took')) }),
-    'apply request took too long': (entry) => ({ kind: 'slow-request', ms: goDuration(entry.field('took')) }),
+    'apply request took too long': (entry) => slowRequest(entry.field('took')),
     'waiting for ReadIndex response took too long, retrying': () => ({ kind: 'read-index' }),
     'lost TCP streaming connection with remote peer': (entry) =>
       peerLost(entry.field('remote-peer-id'), entry.field('error'), entry.field('local-member-id')),
@@ -117,7 +117,7 @@ const TEXTS: readonly (readonly [RegExp, (match: RegExpExecArray) => LogEvent | 
   [/^received \w+ signal, shutting down/, () => ({ kind: 'stopping' })],
   [/^failed to send out heartbeat on time \(exceeded the \S+ timeout for ([^\s,]+)/, ([, time = '']) => lateHeartbeat(time)],
   [/^sync duration of (\S+), expected/, ([, time = '']) => ({ kind: 'slow-sync', ms: goDuration(time) })],
-  [/ took too long \((\S+)\) to execute$/, ([, time = '']) => ({ kind: 'slow-request', ms: goDuration(time) })],
+  [/ took too long \((\S+)\) to execute$/, ([, time = '']) => slowRequest(time)],
   [/^waiting for ReadIndex response took too long/, () => ({ kind: 'read-index' })],
   [/^lost the TCP streaming connection with peer (\w+)/, ([, peer = '']) => peerLost(peer, '')],
   [/^peer (\w+) became active/, ([, peer = '']) => ({ kind: 'peer-back', peer })],
@@ -172,6 +172,11 @@ export function eventOf(entry: Entry): LogEvent | undefined {
   const fault = faultOf(entry);
   if (fault !== undefined) return { kind: 'fault', fault };
   return entry.structured ? undefined : firstMatch(TEXTS, message);
+}
+
+/** The duration is 0 if the line was cut in it: `450m` is no Go duration, but the start of `450ms`. */
+function slowRequest(took: string): LogEvent {
+  return { kind: 'slow-request', ms: took.endsWith('s') ? goDuration(took) : 0 };
 }
 
 function firstMatch<Event>(rules: readonly (readonly [RegExp, (match: RegExpExecArray) => Event])[], text: string): Event | undefined {
