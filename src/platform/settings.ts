@@ -56,9 +56,20 @@ export function settingOf({ settings }: Pick<UsedSettings, 'settings'>, name: st
   return configFileOf(settings) === undefined ? latest(settings, name) : valueFrom('file', settings, name);
 }
 
-/** Reads a Boolean setting. It accepts what Go's flags and YAML 1.1 take for true. */
+/** Reads a Boolean setting. */
 export function isSet(used: Pick<UsedSettings, 'settings'>, name: string): boolean {
-  return /^(?:1|t|true|y|yes|on)$/i.test(settingOf(used, name) ?? '');
+  return isTrue(settingOf(used, name));
+}
+
+/** Accepts what Go's flags and YAML 1.1 take for true. */
+export function isTrue(value: string | undefined): boolean {
+  return /^(?:1|t|true|y|yes|on)$/i.test(value ?? '');
+}
+
+/** etcd ignores --auto-tls and --peer-auto-tls if it is given a certificate. */
+export function usesAutoTls(used: Pick<UsedSettings, 'settings'>, side: 'client' | 'peer'): boolean {
+  const prefix = side === 'peer' ? 'peer-' : '';
+  return isSet(used, `${prefix}auto-tls`) && !settingOf(used, `${prefix}cert-file`);
 }
 
 export function configFileOf(settings: readonly Setting[]): string | undefined {

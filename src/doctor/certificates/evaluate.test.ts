@@ -26,6 +26,11 @@ function seen(life: number, left: number, part: Partial<ObservedCertificate> = {
 const evaluate = (...certificates: ObservedCertificate[]) => evaluateCertificates(certificates, { nowMs: NOW });
 const codes = (...certificates: ObservedCertificate[]) => evaluate(...certificates).map(({ code }) => code.replace('certificate-', ''));
 
+test('a certificate of --auto-tls is renewed by a restart without its files', () => {
+  const [finding] = evaluate(seen(365 * DAY, DAY, { subject: 'O=etcd', issuer: 'O=etcd' }));
+  expect(finding?.remedy).toMatch(/^Remove fixtures\/client from the data directory of m1, and restart etcd/);
+});
+
 describe('expiry warning thresholds', () => {
   test.each([
     ['a year, as from kubeadm', 365 * DAY, 31 * DAY, []],

@@ -20,6 +20,11 @@ export interface GatheredCertificates {
   readonly gaps: readonly string[];
 }
 
+export interface PortCertificates extends GatheredCertificates {
+  /** The kinds of ports whose certificates were left out, because etcd has generated them and they are not verified. */
+  readonly autoTls: readonly Port['kind'][];
+}
+
 interface PresentedCertificate {
   readonly port: Port;
   readonly certificate: X509Certificate;
@@ -28,7 +33,7 @@ interface PresentedCertificate {
 }
 
 /** @throws when the signal aborts */
-export async function gatherCertificates(ports: readonly Port[], access: Access, signal: AbortSignal): Promise<GatheredCertificates> {
+export async function gatherCertificates(ports: readonly Port[], access: Access, signal: AbortSignal): Promise<PortCertificates> {
   const { tls = {}, dialTimeoutMs: timeoutMs } = access;
   const gaps: string[] = [];
   const trusted = readFile(tls.caFile, 'CA', gaps);
@@ -39,10 +44,12 @@ export async function gatherCertificates(ports: readonly Port[], access: Access,
   }));
   signal.throwIfAborted();
   const presented: PresentedCertificate[] = [];
+  const autoTls = new Set<Port['kind']>();
   for (const { port, response } of responses) {
+    const isVerified = port.kind === 'server' && tls.insecureSkipVerify !== true;
     if (typeof response === 'string') gaps.push(`the ${port.kind === 'peer' ? 'peer' : 'client'} port ${portLabel(port)}: ${response}`);
-    else if (!isAutoTls(response) || (port.kind === 'server' && tls.insecureSkipVerify !== true))
-      presented.push({ port, certificate: response, caChain: caChainOf(response, [...presentedChainOf(response), ...trusted]) });
+    else if (isAutoTls(response) && !isVerified) autoTls.add(port.kind);
+    else presented.push({ port, certificate: response, caChain: caChainOf(response, [...presentedChainOf(response), ...trusted]) });
   }
   const signers = [...presented.flatMap(({ caChain }) => caChain), ...own.flatMap((one) => caChainOf(one, trusted))];
   const distinct = [...new Map(signers.map((one) => [one.fingerprint256, one])).values()];
@@ -57,6 +64,7 @@ export async function gatherCertificates(ports: readonly Port[], access: Access,
       ...own.map((one) => factsOf('client', one, tls.certFile ?? '')),
     ],
     gaps,
+    autoTls: [...autoTls],
   };
 }
 

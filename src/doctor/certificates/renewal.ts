@@ -9,6 +9,7 @@ import { command } from '../../util/quote.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import type { Finding } from '../types.ts';
+import { isAutoTls } from './chain.ts';
 import type { ObservedCertificate } from './types.ts';
 
 /** `rancher` stands for either RKE2 or k3s. */
@@ -28,13 +29,15 @@ export function platformOf(seen: readonly Pick<ObservedCertificate, 'issuer' | '
 }
 
 /** Certificates with the same owner have one remedy. */
-type Owner = 'platform' | 'operator' | 'ca' | 'kubernetes-ca';
+type Owner = 'platform' | 'operator' | 'auto-tls' | 'ca' | 'kubernetes-ca';
 
 /** The files that `kubeadm certs renew` writes. */
 const KUBEADM_FILE =
   /\/pki\/(?:etcd\/(?:server|peer|healthcheck-client)|apiserver(?:-etcd-client|-kubelet-client)?|front-proxy-client)\.crt$/;
 
-export function ownerOf({ kind, place, file }: ObservedCertificate, platform: Issuer): Owner {
+export function ownerOf(certificate: ObservedCertificate, platform: Issuer): Owner {
+  const { kind, place, file } = certificate;
+  if (kind === 'server' && file === undefined && isAutoTls(certificate)) return 'auto-tls';
   if (kind === 'ca') return file?.ofApiServer === true ? 'kubernetes-ca' : 'ca';
   const path = kind === 'client' ? place : file?.path;
   const isManaged = path === undefined ? platform !== undefined : KUBEADM_FILE.test(path) || /\/rancher\/(?:rke2|k3s)\//.test(path);
@@ -62,6 +65,7 @@ export function renewalOf(
   if (owner === 'kubernetes-ca') return { remedy: `Rotate this CA of Kubernetes${when}. kubeadm does not renew CAs.` };
   if (owner === 'ca') return caRemedy(platform, when);
   if (owner === 'operator') return replacementRemedy(certificates, when);
+  if (owner === 'auto-tls') return autoTlsRemedy(certificates, when);
   const hosts = hostsOf(certificates);
   if (platform !== undefined && platform !== 'kubeadm')
     return {
@@ -103,6 +107,15 @@ function hostsOf(certificates: readonly ObservedCertificate[]): (string | undefi
     const { member, place } = ones.find((one) => one.member !== undefined && URL.canParse(one.place)) ?? {};
     return member === undefined ? name || undefined : memberLocation(member, canonicalHostOf(place!));
   });
+}
+
+/** etcd generates the certificate at startup, and only if its files are missing (SelfCert in client/pkg/transport/listener.go). */
+function autoTlsRemedy(certificates: readonly ObservedCertificate[], when: string): Remedy {
+  const members = [...new Set(certificates.map(({ member, place }) => member ?? place))];
+  return remedyWithNote(
+    `Remove fixtures/client from the data directory of ${members.join(', ')}, and restart etcd, one member at a time${when}.`,
+    'With --auto-tls, etcd then generates a new certificate. Give it to the clients that trust the old one.',
+  );
 }
 
 function replacementRemedy(certificates: readonly ObservedCertificate[], when: string): Remedy {

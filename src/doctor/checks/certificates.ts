@@ -6,12 +6,13 @@ import type { ClusterView } from '../../etcd/types.ts';
 import type { JobContext } from '../../context.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { gatherCertificates, type GatheredCertificates } from '../certificates/gather.ts';
+import { gatherCertificates, type PortCertificates } from '../certificates/gather.ts';
 import { expiriesOf, evaluateCertificates, timeText } from '../certificates/evaluate.ts';
 import { portsOf } from '../certificates/ports.ts';
 import { cachedCertificates, cacheCertificates } from '../certificates/cache.ts';
 import { type LocalCertificates, readLocalCertificates, usedCertificatesOf, withFiles } from '../certificates/files.ts';
 import type { ObservedCertificate } from '../certificates/types.ts';
+import { autoTlsPortsOf, autoTlsText, plainPortsText } from '../certificates/unchecked.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, CheckReport } from '../types.ts';
@@ -22,8 +23,7 @@ export const certificates: DoctorCheck = {
     const { cluster, view, context } = checkContext;
     const nowMs = context.now().getTime();
     const known = cachedCertificates(checkContext, nowMs);
-    if (known !== undefined && evaluateCertificates(known, { nowMs }).length === 0)
-      return report(cluster, view, { seen: known, gaps: [] }, context);
+    if (known !== undefined && evaluateCertificates(known.seen, { nowMs }).length === 0) return report(cluster, view, known, context);
     const gathered = await gather(cluster, view, context);
     cacheCertificates(checkContext, gathered, nowMs);
     return report(cluster, view, gathered, context);
@@ -45,17 +45,17 @@ export async function checkConfiguredCertificates(
   return { ...(await report(cluster, undefined, gathered, context)), locksOut };
 }
 
-async function gather(cluster: ClusterConfig, view: ClusterView | undefined, { signal }: JobContext): Promise<GatheredCertificates> {
+async function gather(cluster: ClusterConfig, view: ClusterView | undefined, { signal }: JobContext): Promise<PortCertificates> {
   const access = accessOf(cluster);
   const { ports, skipped } = portsOf(view, credentialsOf(access).endpoints);
-  const { seen, gaps } = await gatherCertificates(ports, access, signal);
-  return { seen, gaps: [...skipped, ...gaps] };
+  const gathered = await gatherCertificates(ports, access, signal);
+  return { ...gathered, gaps: [...skipped, ...gathered.gaps] };
 }
 
 async function report(
   cluster: ClusterConfig,
   view: ClusterView | undefined,
-  ports: GatheredCertificates,
+  ports: PortCertificates,
   { now, signal }: JobContext,
 ): Promise<CheckReport> {
   const nowMs = now().getTime();
@@ -70,12 +70,15 @@ async function report(
     ...reportOf('certificates', { measured, findings, gaps }),
     expiries: expiriesOf(seen),
   });
-  if (seen.length > 0) return done(`${expiryText(seen, nowMs)}; ${scopeText(local)}`);
-  if (gaps.length === 0 && members.length > 0) return done('the cluster does not use TLS');
-  const isPlain = host.members.some(({ instance: { effective } }) => effective.complete && usedCertificatesOf(effective).length === 0);
-  if (gaps.length === 0 && isPlain) return done('the etcd of this host names no certificate; the other members were not checked');
+  if (seen.length > 0) return done([expiryText(seen, nowMs), autoTlsText(ports.autoTls), scopeText(local)].filter(Boolean).join('; '));
+  const launches = host.members.map(({ instance }) => instance.effective);
+  const autoTls = autoTlsText([...ports.autoTls, ...launches.flatMap(autoTlsPortsOf)]);
+  if (gaps.length === 0 && members.length > 0) return done(autoTls ?? plainPortsText(members));
+  const namesNoCertificate = launches.some((launch) => launch.complete && usedCertificatesOf(launch).length === 0);
+  if (gaps.length === 0 && namesNoCertificate)
+    return done(autoTls ?? 'the etcd of this host names no certificate; the other members were not checked');
   if (gaps.length === 0) gaps.push('no member responds, and this host shows no certificate of etcd');
-  return done('no certificate was found');
+  return done(autoTls ?? 'no certificate was found');
 }
 
 function expiryText(seen: readonly ObservedCertificate[], nowMs: number): string {

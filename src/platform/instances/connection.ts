@@ -6,7 +6,7 @@ import { isForClients } from '../../util/net/client-certificate.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { succeeds } from '../../util/waiting.ts';
-import { isSet, settingOf } from '../settings.ts';
+import { usesAutoTls } from '../settings.ts';
 import { certificatesIn, isIssuedBy, isNamed } from './certificates.ts';
 import { isInOtherNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
@@ -62,7 +62,7 @@ async function findCertificates({ effective, label }: EtcdInstance, url: string,
       return { connection: { endpoints: [url], caFile: ca, ...(cert && key ? { certFile: cert, keyFile: key } : {}) } };
     else if (await lacksClientUsage(cert, root)) serverOnly ??= cert;
   }
-  if (usesAutoTls(effective)) return { obstacle: await describeAutoTls(effective, url, root) };
+  if (usesAutoTls(effective, 'client')) return { obstacle: await describeAutoTls(effective, url, root) };
   if (denied !== undefined) return { obstacle: `this user may not read ${denied}: run as root` };
   const reason = serverOnly === undefined ? '' : `: ${serverOnly} lacks the extended key usage clientAuth`;
   return { obstacle: `no client certificate of ${label} was found${reason}` };
@@ -71,11 +71,6 @@ async function findCertificates({ effective, label }: EtcdInstance, url: string,
 async function lacksClientUsage(path: string | undefined, root: string): Promise<boolean> {
   const [certificate] = await readCertificates(path, root);
   return certificate !== undefined && !isForClients(certificate);
-}
-
-/** etcd ignores --auto-tls if it is given a certificate. */
-function usesAutoTls(launch: Launch): boolean {
-  return isSet(launch, 'auto-tls') && !settingOf(launch, 'cert-file');
 }
 
 /** The generated certificate is not used unasked: it verifies only this member, so the others would seem to be down. */

@@ -166,6 +166,36 @@ test('without TLS there is nothing to check', async () => {
   expect(checks).toMatchObject([{ verdict: 'ok', measured: 'the cluster does not use TLS', gaps: [] }]);
 });
 
+test.each([
+  ['https', 'http', 'client ports use TLS with self-signed certificates (--auto-tls)'],
+  ['http', 'https', 'peer ports use TLS with self-signed certificates (--peer-auto-tls)'],
+])('etcd with its own certificates, %s for clients and %s for peers, is said to use TLS', async (clientScheme, peerScheme, text) => {
+  const [clientPort, peerPort] = await freePorts(2);
+  const [endpoint, peer] = [`${clientScheme}://127.0.0.1:${clientPort}`, `${peerScheme}://127.0.0.1:${peerPort}`];
+  const etcd = startProcess(program('etcd', '3.6'), [
+    '--name=m1',
+    `--data-dir=${join(directory, `auto-${clientScheme}`)}`,
+    `--listen-client-urls=${endpoint}`,
+    `--advertise-client-urls=${endpoint}`,
+    `--listen-peer-urls=${peer}`,
+    `--initial-advertise-peer-urls=${peer}`,
+    `--initial-cluster=m1=${peer}`,
+    '--auto-tls',
+    '--peer-auto-tls',
+  ]);
+  try {
+    await untilServing(etcd);
+    const clusterOptions = clientScheme === 'https' ? { tls: { insecureSkipVerify: true } } : {};
+    const warden = product({ directory, cluster: { endpoints: [endpoint] }, clusterOptions });
+    const first = await runCheck(warden, 'schedule');
+    const cached = await runCheck(warden, 'schedule', first.memory.learned);
+    for (const { report } of [first, cached])
+      expect(report).toMatchObject({ verdict: 'ok', measured: `${text}, which were not checked`, findings: [], gaps: [] });
+  } finally {
+    await etcd.stop();
+  }
+});
+
 test('without a member and without settings, nothing is known about TLS', async () => {
   const [port] = await freePorts(1);
   const { report } = await runCheck(product({ directory, cluster: { endpoints: [`http://127.0.0.1:${port}`] } }));

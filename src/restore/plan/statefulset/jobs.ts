@@ -2,6 +2,7 @@
 import { dirname } from 'node:path/posix';
 import { isObject, listOf } from '../../../kubernetes/json.ts';
 import type { JsonObject } from '../../../kubernetes/types.ts';
+import { isTrue } from '../../../platform/settings.ts';
 import { type EtcdStatefulSet, podOf } from '../../../platform/statefulset/read.ts';
 import { unknownIn } from '../../../platform/statefulset/unknown-values.ts';
 import { readArgs, restoreArgv } from '../commands.ts';
@@ -132,7 +133,7 @@ export function etcdAccessOf({ set, members, access: given }: Pick<JobInput, 'se
   };
   const isTls = members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith('https:')));
   const files =
-    isTls && knownSetting('auto-tls') !== 'true'
+    isTls && !isTrue(knownSetting('auto-tls'))
       ? { cacert: knownSetting('trusted-ca-file'), cert: knownSetting('cert-file'), key: knownSetting('key-file') }
       : {};
   const named = Object.entries(files).flatMap(([flag, path]) =>
