@@ -739,7 +739,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: members run different etcd versions'
-          description: 'Members run different etcd versions. This is normal during an upgrade, but should not last for days: the cluster uses only the features of the oldest version, and has the bugs of every version.'
+          description: 'Members run different etcd versions. This is normal during an upgrade or a downgrade, but should not last for days: the cluster uses only the features of the oldest version, and has the bugs of every version.'
           runbook: docs/findings.md#mixed-versions
       - alert: EtcdDoctorQuotasDiffer
         expr: max by (cluster) (etcd_warden_finding{code="quotas-differ"} and on (cluster, instance) etcd_warden_leader == 1) == 1

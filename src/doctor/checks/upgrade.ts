@@ -5,6 +5,7 @@
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
+import { downgradeSuffix } from '../upgrade/downgrade.ts';
 import { checkUpgrade } from '../upgrade/preflight.ts';
 import { evaluateRunningReleases, nameAndId, versionsText } from '../upgrade/evaluate-members.ts';
 import { type BackupLists, compareNewestBackup } from '../upgrade/newest-backup.ts';
@@ -31,7 +32,7 @@ async function checkRunningRelease(checkContext: CheckContext): Promise<CheckRep
   // Without backups, only `--upgrade` reads that list.
   const lists = mayBeWrong && cluster.backup.enabled ? await compareNewestBackup(checkContext) : undefined;
   return reportOf('upgrade', {
-    measured: versionsText(view),
+    measured: `${versionsText(view)}${downgradeSuffix(view)}`,
     findings: [...evaluateRunningReleases(view), ...(lists === undefined ? [] : evaluateBackupLists(lists))],
     gaps: lists?.gap === undefined ? [] : [`the member list that etcd 3.6 would use: ${lists.gap}`],
   });

@@ -3,6 +3,9 @@ import { formatBytes } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { compareNames } from '../../util/values.ts';
+import type { ClusterView } from '../../etcd/types.ts';
+import { downgradeMinorOf, downgradeSuffix, reportsDowngrade } from '../upgrade/downgrade.ts';
+import { releaseOf } from '../upgrade/releases.ts';
 import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 
 export function versions({ view }: MembersObservation): Condition[] {
@@ -15,17 +18,32 @@ export function versions({ view }: MembersObservation): Condition[] {
   const [oldest, behind] = sorted[0]!;
   const newest = sorted.at(-1)![0];
   const names = behind.map(({ name }) => name).join(', ');
+  const running = sorted.map(([version, members]) => `${members.map(({ name }) => name).join(', ')}: etcd ${version}`).join('; ');
   return [
     {
       key: `versions ${oldest}`,
       graceMs: CHANGE_GRACE_MS,
       finding: {
         code: 'mixed-versions',
-        measured: sorted.map(([version, members]) => `${members.map(({ name }) => name).join(', ')}: etcd ${version}`).join('; '),
-        remedy: `Upgrade ${names} from ${oldest} to ${newest}. Take a backup first.`,
+        measured: `${running}${downgradeSuffix(view)}`,
+        remedy: `${downgradeRemedy(view) ?? upgradeRemedy(names, oldest, newest)} Take a backup first.`,
       },
     },
   ];
+}
+
+function downgradeRemedy(view: ClusterView): string | undefined {
+  const target = downgradeMinorOf(view);
+  if (target === undefined) return undefined;
+  const remaining = view.members.filter(({ status }) => (releaseOf(status?.version ?? '')?.minor ?? 0) > target);
+  if (remaining.length === 0) return undefined;
+  return `Finish the downgrade: install etcd 3.${target} on ${remaining.map(labelOf).join(', ')}, one member at a time.`;
+}
+
+function upgradeRemedy(names: string, oldest: string, newest: string): string {
+  const upgrade = `Upgrade ${names} from ${oldest} to ${newest}`;
+  const mayBeDowngrade = releaseOf(oldest)?.minor !== releaseOf(newest)?.minor && !reportsDowngrade(newest);
+  return mayBeDowngrade ? `${upgrade}, unless you are downgrading the cluster: these releases do not report a downgrade.` : `${upgrade}.`;
 }
 
 export function quotas({ view, samples }: MembersObservation): Condition[] {

@@ -146,6 +146,38 @@ describe('members that should be consistent', () => {
     );
   });
 
+  const downgrading = { version: '3.7.3', downgradeTarget: '3.6.0' };
+  test.each([
+    [
+      'during a downgrade',
+      [downgrading, downgrading, { version: '3.6.16', downgradeTarget: '3.6.0' }],
+      /^Finish the downgrade: install etcd 3\.6 on m1, m2, one/,
+    ],
+    [
+      'during a downgrade to a release that does not report it',
+      [{ version: '3.5.35' }, { version: '3.5.35' }, { downgradeTarget: '3.5.0', lag: 1n }],
+      /^Finish the downgrade: install etcd 3\.5 on m3, one/,
+    ],
+    [
+      'after a cancellation that one member has missed',
+      [{ version: '3.7.3' }, { ...downgrading, lag: 1n }, {}],
+      /^Upgrade m3 from 3\.6\.16 to 3\.7\.3\. /,
+    ],
+    [
+      'if no member can report a downgrade',
+      [{ version: '3.5.35' }, { version: '3.5.35' }, { version: '3.4.45' }],
+      /^Upgrade m3 .*, unless you are downgrading/,
+    ],
+    [
+      'that differ only in the patch',
+      [{ version: '3.5.35' }, { version: '3.5.35' }, { version: '3.5.9' }],
+      /^Upgrade m3 from 3\.5\.9 to 3\.5\.35\. /,
+    ],
+  ])('versions %s', (_, members, remedy) => {
+    const view = clusterViewOf(members.map((member, index) => memberView(BigInt(index + 1), member)));
+    expect(evaluateMembers(view)).toMatchObject([{ code: 'mixed-versions', remedy: expect.stringMatching(remedy) }]);
+  });
+
   test('quotas', () => {
     const GIB = 2 ** 30;
     const quotas = (...bytes: number[]) => Object.fromEntries(bytes.map((quotaBytes, index) => [String(index + 1), { quotaBytes }]));

@@ -4,6 +4,7 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { listText, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
+import { downgradeMinorOf, downgradeSuffix } from './downgrade.ts';
 import type { NamedMember } from './membership.ts';
 import { mustUpdateFirst, panicsOnOldWal, releaseOf, recommendedRelease } from './releases.ts';
 import type { UpgradeFacts } from './types.ts';
@@ -36,11 +37,12 @@ export function evaluateReleases({ view, target }: UpgradeFacts): Finding[] {
   const findings: Finding[] = [];
   if (newest > oldest) {
     const behind = members.filter(({ minor }) => minor === oldest);
-    findings.push({
-      code: 'upgrade-unfinished',
-      measured: versionsText(view),
-      remedy: `upgrade ${namesOf(behind.map(({ member }) => member))} to etcd 3.${oldest + 1} before anything else`,
-    });
+    const names = namesOf(behind.map(({ member }) => member));
+    const remedy =
+      downgradeMinorOf(view) === undefined
+        ? `upgrade ${names} to etcd 3.${oldest + 1} before anything else`
+        : `finish the downgrade before anything else; or cancel it, and then install etcd 3.${oldest + 1} on ${names} again`;
+    findings.push({ code: 'upgrade-unfinished', measured: `${versionsText(view)}${downgradeSuffix(view)}`, remedy });
   }
   if (target.minor > oldest + 1) {
     const between = Array.from(

@@ -6,6 +6,7 @@ import { restartHazards, withPrecautions } from '../members/next-restart.ts';
 import { reportOf } from '../report.ts';
 import { detectHostSetup } from '../rolling/host-setup.ts';
 import type { CheckReport, CheckContext } from '../types.ts';
+import { downgradeMinorOf, downgradeSuffix } from './downgrade.ts';
 import {
   evaluateHealth,
   evaluateReleases,
@@ -70,9 +71,10 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
     from: Math.min(...statusesOf(view).map(({ version }) => releaseOf(version)?.minor ?? target.minor)),
     unread: view.members.some(({ id }) => settings.get(id)?.complete !== true),
     commandTarget: checkContext,
+    downgradeMinor: downgradeMinorOf(view),
   };
   const clear =
-    findings.length + hazards.length === 0 && gaps.length === 0
+    findings.length + hazards.length === 0 && gaps.length === 0 && plan.downgradeMinor === undefined
       ? `; nothing was found that prevents an upgrade to etcd 3.${target.minor}`
       : '';
   const result =
@@ -80,7 +82,7 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
       ? ', so no member needs this upgrade'
       : `${listsText(facts)}${clear}${plan.unread ? '; the settings and files of members on other hosts were not checked' : ''}`;
   return {
-    ...reportOf('upgrade', { measured: `${versionsText(view)}${result}`, findings, gaps }),
+    ...reportOf('upgrade', { measured: `${versionsText(view)}${result}${downgradeSuffix(view)}`, findings, gaps }),
     steps: withPrecautions(upgradeSteps(plan), hazards),
   };
 }

@@ -2,7 +2,7 @@
 import type { Member } from '../../etcd/types.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';
-import { locationOf, type CommandTarget, wardenCommand } from '../rolling/command-builders.ts';
+import { locationOf, type CommandTarget, etcdctlCommand, wardenCommand } from '../rolling/command-builders.ts';
 import type { CheckContext } from '../types.ts';
 import { mustUpdateFirst, releaseOf, recommendedRelease, type Target } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';
@@ -44,11 +44,18 @@ export interface UpgradePlan {
   /** Whether the settings of some members are unknown. */
   readonly unread: boolean;
   readonly commandTarget: CommandTarget;
+  /** The target of a downgrade in progress. etcd keeps the cluster at that version until the downgrade ends. */
+  readonly downgradeMinor?: number | undefined;
 }
 
-export function upgradeSteps({ stages, platform, from, unread, commandTarget }: UpgradePlan): readonly Step[] {
+export function upgradeSteps({ stages, platform, from, unread, commandTarget, downgradeMinor }: UpgradePlan): readonly Step[] {
   if (stages.length === 0) return [];
   const steps: Step[] = [{ title: 'take a backup', commands: [backupCommand(commandTarget)] }];
+  if (downgradeMinor !== undefined)
+    steps.push({
+      title: `cancel the downgrade to etcd 3.${downgradeMinor}, with etcdctl 3.6 or later`,
+      commands: [etcdctlCommand(commandTarget, undefined, 'downgrade', 'cancel')],
+    });
   let before = from;
   for (const [index, { minor, release, members }] of stages.entries()) {
     const removed = unread ? removedBetween(before, minor) : [];

@@ -162,8 +162,8 @@ export const MEMBER_FINDINGS = {
   'mixed-versions': {
     verdict: 'warn',
     title: 'members run different etcd versions',
-    why: 'This is normal during an upgrade, but should not last for days: the cluster uses only the features of the oldest version, and has the bugs of every version.',
-    act: 'Finish the upgrade.',
+    why: 'This is normal during an upgrade or a downgrade, but should not last for days: the cluster uses only the features of the oldest version, and has the bugs of every version.',
+    act: 'Finish the upgrade or the downgrade.',
     behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'quotas-differ': {

@@ -38,9 +38,9 @@ export const UPGRADE_FINDINGS = {
   },
   'upgrade-unfinished': {
     verdict: 'warn',
-    title: 'an earlier upgrade is not finished',
+    title: 'an earlier upgrade or downgrade is not finished',
     why: 'The cluster operates at the version of its oldest member. etcd does not support members that are two minor releases apart.',
-    act: 'Upgrade the oldest members first.',
+    act: 'Upgrade the oldest members first. If a downgrade is in progress, finish or cancel it before that.',
     behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: false, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'minor-skipped': {

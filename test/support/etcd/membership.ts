@@ -8,6 +8,7 @@ export interface MemberOverrides {
   readonly learner?: boolean;
   readonly peerUrls?: readonly string[];
   readonly version?: string;
+  readonly downgradeTarget?: string;
   readonly lag?: bigint;
   /** The leader in the member's status; 0n if it has none. */
   readonly leader?: bigint;
@@ -30,6 +31,7 @@ export function memberView(
     leader: overrides.leader ?? 1n,
     version: overrides.version ?? '3.6.16',
     storageVersion: undefined,
+    downgradeTarget: overrides.downgradeTarget,
     dbSize: 1_000_000,
     dbSizeInUse: 900_000,
     dbSizeQuota: undefined,
