@@ -7,7 +7,8 @@ import { constants, lstat, readdir, readFile, readlink, realpath, stat, utimes }
 import { join } from 'node:path';
 import { WardenError } from '../errors.ts';
 import { removeTree } from '../store/local/directories.ts';
-import { mayFollow, STICKY } from '../util/links.ts';
+import { warnOfRefusedLink } from '../util/link-warnings.ts';
+import { mayFollow, refuseUntrustedLinks, STICKY } from '../util/links.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { readFreeBytes } from '../store/local/free-space.ts';
 import { requireHeadroom } from '../store/local/headroom.ts';
@@ -85,11 +86,23 @@ export async function makeDrillDirectory(
   };
 }
 
-/** In a directory such as /var/tmp, any user could create the subdirectory first, and then replace what is in it. */
+/** Chooses the subdirectory, or the parent itself if the subdirectory cannot be trusted. */
 async function locateDrills(parent: string): Promise<{ readonly directory: string; readonly prefix: string }> {
+  await refuseUntrustedLinks(parent);
+  const inParent = { directory: parent, prefix: SHARED_PREFIX };
+  // In a directory such as /var/tmp, any user could create the subdirectory first, and then replace what is in it.
   const mode = (await stat(parent).catch(() => undefined))?.mode ?? 0;
   const isShared = (mode & constants.S_IWOTH) !== 0 && (mode & STICKY) !== 0;
-  return isShared ? { directory: parent, prefix: SHARED_PREFIX } : { directory: join(parent, SUBDIRECTORY), prefix: '' };
+  if (isShared) return inParent;
+
+  const directory = join(parent, SUBDIRECTORY);
+  try {
+    await refuseUntrustedLinks(directory);
+    return { directory, prefix: '' };
+  } catch (error) {
+    warnOfRefusedLink(error);
+    return inParent;
+  }
 }
 
 /**

@@ -19,6 +19,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { removeTree } from '../store/local/directories.ts';
 import { readSmallFile, removeSmallFile, replaceSmallFile } from '../store/local/small-file.ts';
+import { withLinkWarnings } from '../util/link-warnings.ts';
 import { isRoot } from '../util/links.ts';
 import { findFreshStartObstacle, moveData } from './data-dir.ts';
 import { makeDrillDirectory } from './drill-directory.ts';
@@ -91,6 +92,23 @@ describe.runIf(isRoot())("in another user's directory, root", () => {
     writeFileSync(join(scratch.path, 'file'), 'scratch');
     await scratch.remove().catch(() => undefined);
     expect(readdirSync(at('users/moved'), { recursive: true })).toHaveLength(1);
+  });
+
+  test('runs a drill next to a refused link at its subdirectory, and warns of the link', async () => {
+    const path = link('users/drill', 'roots');
+    const warnings: string[] = [];
+    const scratch = await withLinkWarnings(
+      (warning) => warnings.push(warning),
+      () => makeDrillDirectory(at('users'), 0),
+    );
+    expect(dirname(scratch.name)).toBe(at('users'));
+    expect(warnings).toEqual([expect.stringContaining(`chown -h root ${path}`)]);
+    await scratch.remove();
+    expect(readdirSync(at('users'))).toEqual(['drill']);
+  });
+
+  test('runs no drill in a configured directory behind a refused link', async () => {
+    await expect(makeDrillDirectory(link('users/folder', 'roots'), 0)).rejects.toMatchObject({ code: 'refused' });
   });
 
   test('uses no fixed name for a drill in a directory that all users share', async () => {

@@ -2,6 +2,7 @@
 import { Damage } from '../../boltdb/errors.ts';
 import type { JobContext } from '../../context.ts';
 import { messageWithHint, type ErrorCode, WardenError } from '../../errors.ts';
+import { mayFollow, UntrustedLinkError } from '../../util/links.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import type { LogApplier } from '../from-member/data-dir-source.ts';
 import { reconstructionText } from '../from-member/reconstruction.ts';
@@ -35,6 +36,9 @@ export async function checkDisk(source: DataSource, applier: LogApplier, inputs:
     return { source: { kind, place, disk, ...facts, doubts: [doubt, ...facts.doubts], reconstructed: true } };
   } catch (error) {
     if (!(error instanceof WardenError)) throw error;
+    // Without a scratch directory nothing is known about the disk, so older data must not take its place.
+    const isScratchRefused = error instanceof UntrustedLinkError && !(await mayFollow(applier.directory));
+    if (isScratchRefused) throw error;
     const unfit = { ...source, doubts: [messageWithHint(error)], unfit: true } as const;
     if (provesDamage(error.code)) return { source: unfit, damage: cannotBeOpened(error) ? undefined : error.code };
     if (error.code !== 'refused' && error.code !== 'disk-failed') throw error;

@@ -11,6 +11,7 @@ import { hex } from '../../etcd/ids.ts';
 import { historyBroken } from '../../mvcc/errors.ts';
 import { readMetaBucket } from '../../mvcc/head.ts';
 import { openSurvivingRecords } from '../../mvcc/surviving-records.ts';
+import { UntrustedLinkError } from '../../util/links.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import { readAhead } from '../build/database/rewrite.ts';
 import { makeDrillDirectory } from '../../data-dir/drill-directory.ts';
@@ -247,6 +248,7 @@ class BaseSearch {
 
   #skip(what: string, error: unknown): void {
     this.#job.context.signal.throwIfAborted();
+    if (error instanceof UntrustedLinkError) throw error;
     if (!(error instanceof WardenError) || HOST_ERRORS.has(error.code)) throw error;
     this.skipped.push(`${what}: ${error.message}`);
   }

@@ -1,6 +1,18 @@
 // @programs etcd-3.6
 /** Root works in directories that belong to the users of etcd and of the service. */
-import { chownSync, cpSync, lchownSync, lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  chownSync,
+  cpSync,
+  lchownSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
@@ -99,6 +111,22 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
     expect(await exportCopy()).toMatchObject({ code: 14, text: expect.stringContaining(`chown -h root ${database}`) });
     lchownSync(database, 0, 0);
     expect(await exportCopy()).toMatchObject({ code: 0, text: expect.not.stringContaining('/proc/') });
+  });
+
+  test('prefers a reconstructed disk to the backup despite a linked `drill`, and stops without a scratch directory', async () => {
+    const [data, target] = [at('damaged'), directoryOf(0, 'scratch-disk')];
+    await cluster.etcdctl(['put', 'newest', 'only in the log']);
+    cpSync(cluster.members[0]!.dataDir, data, { recursive: true });
+    writeFileSync(join(data, 'member/snap/db'), Buffer.alloc(65_536, 1));
+    const args = ['restore', 'latest', '--plan', ...from, '--data-dir', data, '--drill-etcd', program('etcd', '3.6')];
+    const folder = linkOf(SERVICE, 'state/folder', target);
+    const stopped = await warden(...args, '--drill-folder', folder);
+    expect(stopped).toMatchObject({ code: 14, text: expect.stringContaining(`chown -h root ${folder}`) });
+
+    rmSync(at('state/drill'), { recursive: true, force: true });
+    linkOf(SERVICE, 'state/drill', target);
+    expect((await warden(...args)).text).toContain('its database is damaged, and its data is');
+    expect(readdirSync(target)).toEqual([]);
   });
 
   test('backs up although the service has linked each directory of the state to one of root', async () => {
