@@ -15,6 +15,7 @@ import { labelOf, nameInOtherCase } from '../etcd/cluster/cluster-view.ts';
 import { clusterOf } from '../store/stores.ts';
 import { addMember, promoteMember, removeMember } from './requests.ts';
 import { gatesFor } from './gates.ts';
+import { lastingAccessOf, otherEndpointsOf } from './lasting-access.ts';
 import { transferLeadershipFrom } from './leadership-transfer.ts';
 import { joinSettings, waitUntilCaughtUp, type JoinSettings } from './join.ts';
 import { chooseJoinRole } from './join-role.ts';
@@ -75,7 +76,10 @@ interface Target {
 
 function targetOf(name: string, context: JobContext): Target {
   const cluster = clusterOf(context.config, name);
-  const access = accessOf(cluster);
+  return targetThrough(accessOf(cluster), { cluster, context });
+}
+
+function targetThrough(access: ClusterAccess, { cluster, context }: Pick<Target, 'cluster' | 'context'>): Target {
   return { cluster, access, context, probe: () => probeCluster(access, { signal: context.signal, reads: true }) };
 }
 
@@ -207,9 +211,13 @@ async function promote(given: string, before: ClusterView, target: Target): Prom
   return { member: view.members.find(({ id }) => id === done.id) ?? done, view };
 }
 
-async function remove(given: string, before: ClusterView, target: Target): Promise<Changed> {
+/** The removed etcd exits, so neither the lock nor the last probe may depend on it. */
+async function remove(given: string, before: ClusterView, configured: Target): Promise<Changed> {
+  const leaving = findMember(before, given);
+  const staying = { members: before.members.filter((member) => member !== leaving), clusterId: before.clusterId };
+  const target = targetThrough(lastingAccessOf(configured.access, otherEndpointsOf(before, leaving)), configured);
   const { cluster, context, probe } = target;
-  return withLock(target, before, `removing ${given} from ${clusterText(cluster.name)}`, async (lock) => {
+  return withLock(target, staying, `removing ${given} from ${clusterText(cluster.name)}`, async (lock) => {
     const currentView = await probe();
     const member = findMember(currentView, given);
     const label = labelOf(member);
@@ -226,7 +234,7 @@ async function remove(given: string, before: ClusterView, target: Target): Promi
 /** Takes the lock through the healthy voters, whether they are configured or discovered. */
 async function withLock<T>(
   { cluster, access, context: { logger, signal, progress } }: Target,
-  view: ClusterView,
+  view: Pick<ClusterView, 'members' | 'clusterId'>,
   purpose: string,
   work: (lock: ClusterLock) => Promise<T>,
 ): Promise<T> {

@@ -41,6 +41,7 @@ export const MEMBER_RULES = [
   'wrong-data',
   'start-settings',
   'out-of-reach',
+  'last-endpoint',
   'managed',
 ] as const;
 

@@ -43,7 +43,7 @@ export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig
   ];
 }
 
-function connectionFlags({ endpoints, tls, user, password, keyPrefix }: ClusterConfig): string[] {
+export function connectionFlags({ endpoints, tls, user, password, keyPrefix }: ClusterConfig): string[] {
   return [
     '--endpoints',
     endpoints.join(','),

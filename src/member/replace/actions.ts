@@ -18,6 +18,7 @@ import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { serviceCommands } from '../../platform/platform-table.ts';
 import { command } from '../../util/quote.ts';
 import { addMember, promoteMember, removeMember } from '../requests.ts';
+import { otherEndpointsOf } from '../lasting-access.ts';
 import { transferLeadershipFrom } from '../leadership-transfer.ts';
 import { joinProgress, joinInstructions, joinSettings, type JoinSettings } from '../join.ts';
 import type { StepNote } from '../procedure.ts';
@@ -98,7 +99,9 @@ async function remove(member: Member, state: ReplaceState, run: StepContext): Pr
   const { context, runState, recordStore, now } = run;
   const { id, peerUrls, clientUrls, learner } = member;
   const name = nameOf(state);
-  runState.record = { name, clusterId: state.view.clusterId, oldId: id, peerUrls, clientUrls, learner, since: now().toISOString() };
+  const { clusterId } = state.view;
+  const otherEndpoints = otherEndpointsOf(state.view, member);
+  runState.record = { name, clusterId, oldId: id, peerUrls, clientUrls, learner, otherEndpoints, since: now().toISOString() };
   const locations = await recordStore.write(runState.record, context.signal);
   crashPoint('after-note');
   await changeUnderLock('remove', `removal of ${name}`, run, ({ view }) => removeMember(view, id, run));

@@ -30,6 +30,8 @@ export interface ProbeOptions {
   readonly manager: LocalService | undefined;
   readonly runState: StepContext['runState'];
   readonly now: () => Date;
+  /** Once the cluster is chosen, a member that starts as a new cluster must not outvote it. */
+  readonly clusterId?: bigint;
 }
 
 export async function probeReplaceState(
@@ -38,11 +40,11 @@ export async function probeReplaceState(
     peerUrls,
     dataPaths,
   }: { readonly member: string; readonly peerUrls: ReplaceState['peerUrls']; readonly dataPaths: DataPaths | undefined },
-  { access, manager, runState, now }: ProbeOptions,
+  { access, manager, runState, now, clusterId }: ProbeOptions,
   signal: AbortSignal,
 ): Promise<ReplaceState> {
   const [view, data, running] = await Promise.all([
-    probeCluster(access, { signal, reads: true }),
+    probeCluster(access, { signal, reads: true, choose: (ids) => ids.find((id) => id === clusterId) }),
     dataPaths === undefined ? undefined : inspectDataDir(dataPaths, signal),
     manager?.isStarted(signal),
   ]);

@@ -46,8 +46,7 @@ export function openRecordStore({
 }: RecordStoreOptions): ReplaceRecordStore {
   // There is one key per cluster, because only one member is replaced at a time, whether it is given by name or by ID.
   const key = ownKeyIn(keyPrefix, 'replace', cluster);
-  // The file name uses a hash, because a member name may contain any character.
-  const path = join(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
+  const path = recordPathOf({ stateDir, cluster, member });
 
   async function bestEffort<T>(what: string, signal: AbortSignal, work: () => Promise<T>): Promise<T | undefined> {
     try {
@@ -96,6 +95,19 @@ export function openRecordStore({
   };
 }
 
+type RecordLocation = Pick<RecordStoreOptions, 'stateDir' | 'cluster' | 'member'>;
+
+/** The file name uses a hash, because a member name may contain any character. */
+function recordPathOf({ stateDir, cluster, member }: RecordLocation): string {
+  return join(stateDir, 'replace', `${cluster}-${createHash('sha256').update(member).digest('hex').slice(0, 12)}.json`);
+}
+
+/** Reads the copy in the state directory, which needs no etcd. */
+export async function readLocalRecord(location: RecordLocation): Promise<ReplaceRecord | undefined> {
+  const text = await readSmallFile(recordPathOf(location)).catch(() => undefined);
+  return text === undefined ? undefined : decodeReplaceRecord(text);
+}
+
 export function encodeReplaceRecord(record: ReplaceRecord): string {
   return JSON.stringify({ ...record, clusterId: hex(record.clusterId), oldId: hex(record.oldId) });
 }
@@ -104,11 +116,12 @@ export function decodeReplaceRecord(text: string): ReplaceRecord | undefined {
   if (text.length > MAX_RECORD_LENGTH) return undefined;
   const found = tryParseJson(text);
   if (!isRecord(found)) return undefined;
-  const { name, clusterId, oldId, peerUrls, clientUrls, learner, since } = found;
+  const { name, clusterId, oldId, peerUrls, clientUrls, learner, since, otherEndpoints } = found;
   if (typeof name !== 'string' || typeof since !== 'string' || Number.isNaN(Date.parse(since)) || typeof learner !== 'boolean')
     return undefined;
   if (!isStringArray(peerUrls) || !isStringArray(clientUrls) || !isId(clusterId) || !isId(oldId)) return undefined;
-  return { name, clusterId: BigInt(`0x${clusterId}`), oldId: BigInt(`0x${oldId}`), peerUrls, clientUrls, learner, since };
+  const record = { name, clusterId: BigInt(`0x${clusterId}`), oldId: BigInt(`0x${oldId}`), peerUrls, clientUrls, learner, since };
+  return isStringArray(otherEndpoints) ? { ...record, otherEndpoints } : record;
 }
 
 function isStringArray(value: unknown): value is readonly string[] {

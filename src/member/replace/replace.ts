@@ -20,6 +20,7 @@ import { readOwnNamespace } from '../../platform/statefulset/hosts.ts';
 import { command } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { clusterOf } from '../../store/stores.ts';
+import { lastingAccessOf, needsLogin, reachesOtherVoter } from '../lasting-access.ts';
 import type { StepDone } from '../procedure.ts';
 import type { MemberGate } from '../rules.ts';
 import { healthyOf } from '../../etcd/cluster/voters.ts';
@@ -28,13 +29,14 @@ import { openShiftGates, replaceGates } from './gates.ts';
 import { podManager } from './local/pod-manager.ts';
 import type { LocalService } from './local/service-manager.ts';
 import { readReplaceLoss } from './loss.ts';
+import { flagsText, loginGate, type OtherEndpoints, withOtherEndpoints } from './other-endpoints.ts';
 import { gatherEvidence, probeReplaceState } from './probe.ts';
-import { openRecordStore } from './record.ts';
+import { openRecordStore, readLocalRecord } from './record.ts';
 import { rancherReplacement } from './rancher.ts';
 import { statefulSetGates } from './statefulset.ts';
 import { runReplace, type ReplaceOutcome } from './step-loop.ts';
 import { plannedSteps, type PlannedStep } from './step-text.ts';
-import { nameOf, subjectOf } from './subject.ts';
+import { nameOf, subjectOf, validRecord } from './subject.ts';
 import type { ReplaceTiming, StepContext } from './step-context.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 import { refuseBesideSuccessor } from '../../backup/succession/guard.ts';
@@ -112,8 +114,12 @@ export async function openReplace(
   const { request, manager } = inOwnPod(wanted, pod) ?? { request: wanted, manager: await findManager(wanted) };
   const runState: StepContext['runState'] = { record: undefined, dataMoved: request.dataMoved, checked: false };
   const probe = (inner: AbortSignal): Promise<ReplaceState> => probeReplaceState(request, { access, manager, runState, now }, inner);
+  const through = (endpoints: readonly string[]): OtherEndpoints => ({ cluster: { ...cluster, endpoints }, file: config.file });
   const initialState = await probe(signal).catch(async (error: unknown) => {
-    throw await addDataDiagnosis(asError(error), request, signal);
+    const stored = await readLocalRecord({ stateDir: config.stateDir, cluster: name, member: request.member });
+    const record = stored && validRecord(stored, request.member, stored.clusterId, now().getTime());
+    const recorded = record?.otherEndpoints?.length ? through(record.otherEndpoints) : undefined;
+    throw await addDataDiagnosis(asError(error), request, recorded, signal);
   });
   // The record and the lock use only healthy members, because a damaged database returns wrong results.
   const healthyAccess = accessThrough(access, healthyEndpoints(initialState, access));
@@ -169,12 +175,18 @@ export async function openReplace(
     };
     const namespace = pod && (await readOwnNamespace());
     const podFacts = { pod, namespace, isManaged: manager !== undefined, hasPlatform: request.platform !== undefined };
+    const { old, fresh } = subjectOf(first);
+    const healthy = healthyEndpoints(first, access);
+    const leaving = old ?? fresh;
+    const hasOthers = healthyOf(first.view).some((member) => member !== leaving);
+    const isOnlyWay = leaving !== undefined && hasOthers && !(await reachesOtherVoter(access, first.view, leaving, signal));
+    const losesLogin = isOnlyWay && old !== undefined && (await needsLogin(access, signal));
     const gates = (state: ReplaceState): MemberGate[] => [
       ...openShiftGates(detected),
       ...statefulSetGates(state, podFacts),
       ...replaceGates(state, { ...request, evidence }),
+      ...(losesLogin ? [loginGate(nameOf(first), through(healthy))] : []),
     ];
-    const { old, fresh } = subjectOf(first);
     const symptoms = old === undefined ? [] : symptomsOf(old, first, evidence);
     return {
       preview: {
@@ -194,11 +206,12 @@ export async function openReplace(
         logger.debug({ cluster: name, member: request.member, loss }, 'replacing a member');
         const timing = { ...DEFAULT_TIMING, ...(request.waitMs === undefined ? {} : { waitMs: request.waitMs }), ...options.timing };
         const { dataPaths } = request;
+        const lasting = lastingAccessOf(access, healthy);
         const result = await runReplace(
           {
             ...events,
-            access,
-            probe,
+            access: lasting,
+            probe: (inner) => probeReplaceState(request, { access: lasting, manager, runState, now, clusterId }, inner),
             gates,
             runState,
             manager,
@@ -211,7 +224,11 @@ export async function openReplace(
             timing,
           },
           onStep,
-        );
+        ).catch((error: unknown) => {
+          const mayBeRemoved = old === undefined || runState.record !== undefined;
+          if (!isOnlyWay || !mayBeRemoved || !(error instanceof WardenError)) throw error;
+          throw withOtherEndpoints(error, nameOf(first), through(healthy));
+        });
         return { ...result, warnings: [...result.warnings, ...alarmWarnings(result.state, runState.record?.oldId, access)] };
       },
       close,
@@ -222,9 +239,22 @@ export async function openReplace(
   }
 }
 
-/** On the host of the broken member, often only its own endpoint is known. Its files may show what is wrong. */
-async function addDataDiagnosis(failure: Error, { member, dataPaths }: ReplaceRequest, signal: AbortSignal): Promise<Error> {
+/**
+ * On the host of the broken member, often only its own endpoint is known. Its files may show what is wrong.
+ * @param recorded the members that an interrupted run has found healthy
+ */
+async function addDataDiagnosis(
+  failure: Error,
+  { member, dataPaths }: ReplaceRequest,
+  recorded: OtherEndpoints | undefined,
+  signal: AbortSignal,
+): Promise<Error> {
   if (signal.aborted || !(failure instanceof WardenError) || !['unreachable', 'timeout'].includes(failure.code)) return failure;
+  if (recorded !== undefined)
+    return new WardenError(failure.code, `${failure.message}; an earlier replacement of ${member} is unfinished`, {
+      hint: `continue it through a healthy member: ${flagsText(recorded)}`,
+      cause: failure,
+    });
   const data = dataPaths === undefined ? undefined : await inspectDataDir(dataPaths, signal).catch(asError);
   const found =
     data === undefined ? [] : data instanceof Error ? [data.message] : data.data === 'none' ? [missingDataText(data)] : data.damage;

@@ -17,6 +17,8 @@ export interface ReplaceRecord {
   readonly clientUrls: readonly string[];
   /** The member was a learner, and remains a learner. */
   readonly learner: boolean;
+  /** The addresses of the healthy members, for the hint of a run that reaches none. Absent in records before 1.10. */
+  readonly otherEndpoints?: readonly string[];
   /** An RFC 3339 timestamp. */
   readonly since: string;
 }
