@@ -2,12 +2,13 @@
 import { resolve } from 'node:path';
 import { ERRORS, usageError } from '../../errors.ts';
 import { planRestart } from '../../member/restart/restart.ts';
-import { refusedBy } from '../../member/rules.ts';
+import { type MemberGate, refusedBy } from '../../member/rules.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
 import type { CommandResult } from '../command.ts';
 import type { MemberInvocation } from './flags.ts';
 import { durationOption } from '../options.ts';
 import { confirm } from '../output/prompt.ts';
+import { render } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import { gatesJson, gatesText } from './members.ts';
 
@@ -45,6 +46,7 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
       json: json('planned'),
       text: [`this command would ${what}`, edits.map((path) => `it would change ${path}`), gatesText(gates, 'overridden', 'warned')],
     };
+  showWarnings(invocation, gates);
   const danger = gates.find(({ verdict }) => verdict === 'overridden')?.message;
   if (danger !== undefined) await confirm(invocation, `${what}; ${danger}`, `${what}? Danger: ${danger}.`);
   // A lost SSH connection must not leave etcd stopped.
@@ -53,11 +55,17 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
   return {
     json: json(pending === undefined ? 'done' : 'started'),
     text: [
-      gatesText(gates, 'warned'),
       edits.map((path) => `changed ${path}; the original is next to it`),
       pending === undefined ? `${name} was restarted, and has caught up` : `${name} was restarted, but has not caught up: ${pending}`,
     ],
   };
+}
+
+/** The operator must see them while etcd still runs, and also if the restart fails. */
+function showWarnings({ output, json, context }: MemberInvocation, gates: readonly MemberGate[]): void {
+  const warnings = gates.filter(({ verdict }) => verdict === 'warned');
+  if (json) for (const { message, hint } of warnings) context.logger.warn({ hint }, message);
+  else if (warnings.length > 0) output.err(render(gatesText(warnings, 'warned'), output.errWidth));
 }
 
 const ignore = (): void => undefined;

@@ -1,4 +1,6 @@
 /** Decides whether the etcd of this host may be restarted. Pure. */
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isUnknown } from '../../etcd/cluster/presence.ts';
 import { countText, hasMajority, healthyOf, isHealthy, majority, votersOf } from '../../etcd/cluster/voters.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { gate, type MemberGate } from '../rules.ts';
@@ -52,7 +54,12 @@ function quorumGate({ label, view, own, isServing }: RestartFacts): MemberGate {
   if (!isVoting || (!view.quorum && !hasMajority(view.members))) return gate('quorum-after', 'passed', 'no working quorum depends on it');
   const [others, voters] = [healthyOf(view).filter(({ id }) => id !== own.id).length, votersOf(view).length];
   const count = `without it, ${countText(others, voters)}`;
-  return others >= majority(voters)
-    ? gate('quorum-after', 'passed', count)
-    : gate('quorum-after', 'overridden', `the cluster is unavailable until ${label} is back: ${count}`);
+  if (others >= majority(voters)) return gate('quorum-after', 'passed', count);
+  // While TLS is turned on host by host, the members with the other scheme cannot be queried.
+  const unknown = votersOf(view).filter((member) => member.id !== own.id && isUnknown(member, view));
+  const message =
+    others + unknown.length >= majority(voters)
+      ? `the cluster may be unavailable until ${label} is back: ${count}; ${unknown.map(labelOf).join(', ')} cannot be queried from this host`
+      : `the cluster is unavailable until ${label} is back: ${count}`;
+  return gate('quorum-after', 'overridden', message);
 }

@@ -3,7 +3,7 @@ import type { JobContext } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterAccess, Member } from '../../etcd/types.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { rehearseHandshake } from '../../platform/start/handshake.ts';
+import { needsClientCertificate, rehearseHandshake } from '../../platform/start/handshake.ts';
 import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletSockets } from '../../platform/start/kubelet.ts';
 import { gate, type MemberGate } from '../rules.ts';
@@ -26,32 +26,43 @@ export async function checkImages(
 
 /**
  * A failure refuses the restart only if our TLS settings are known to fit the cluster. Otherwise they may be the fault,
- * and must not keep a member down.
+ * and must not keep a member down. To start requiring client certificates is deliberate, so that is not refused either.
  * @param own undefined if the cluster cannot be queried
  */
 export async function checkHandshake(
-  next: Launch,
+  { running, next }: { readonly running: Launch; readonly next: Launch },
   own: Member | undefined,
-  { tls = {} }: Pick<ClusterAccess, 'tls'>,
+  { tls = {}, direct }: Pick<ClusterAccess, 'tls'> & { readonly direct: readonly ClusterAccess[] },
   signal: AbortSignal,
 ): Promise<MemberGate[]> {
-  const url = lastingAddressOf(own, next) ?? next.clientUrls[0];
+  const url = lastingAddressOf(own, running, next) ?? next.clientUrls[0];
   if (url === undefined) return [];
+  const isTlsProven = own?.askedAt?.startsWith('https:') === true && own.status?.balanced !== true;
+  const isNewlyRequired = needsClientCertificate(next) && !needsClientCertificate(running);
+  const isBinding = isTlsProven && !isNewlyRequired;
   try {
-    await rehearseHandshake(next, url, tls, signal);
+    await rehearseHandshake(next, url, isBinding ? tls : completedTlsOf(tls, next, direct), signal);
     return [];
   } catch (error) {
     signal.throwIfAborted();
-    const isTlsProven = own?.askedAt?.startsWith('https:') === true && own.status?.balanced !== true;
-    return [gateOf(error, isTlsProven ? 'refused' : 'warned')];
+    return [gateOf(error, isBinding ? 'refused' : 'warned')];
   }
 }
 
+/** A connection from before the change lacks the files that it did not need. That is no fault of the next settings. */
+function completedTlsOf(tls: ClusterAccess['tls'], next: Launch, direct: readonly ClusterAccess[]): NonNullable<ClusterAccess['tls']> {
+  const accepted = direct.find((each) => each.tls?.certFile !== undefined)?.tls;
+  const { certFile, keyFile } = tls?.certFile === undefined ? { ...accepted } : tls;
+  return { ...tls, caFile: tls?.caFile ?? next.tlsFiles?.['trusted-ca-file'], certFile, keyFile };
+}
+
 /** Returns the address at which the member is queried, unless it is a proxy or the edit gives it up. */
-function lastingAddressOf(own: Member | undefined, next: Launch): string | undefined {
+function lastingAddressOf(own: Member | undefined, running: Launch, next: Launch): string | undefined {
   if (own?.askedAt === undefined || own.status?.balanced === true) return undefined;
-  const isGivenUp = own.clientUrls.includes(own.askedAt) && !next.clientUrls.includes(own.askedAt);
-  return isGivenUp ? undefined : own.askedAt;
+  const { askedAt } = own;
+  const isDropped = (before: readonly string[], after: readonly string[]): boolean => before.includes(askedAt) && !after.includes(askedAt);
+  const isGivenUp = isDropped(own.clientUrls, next.clientUrls) || isDropped(running.listenClientUrls, next.listenClientUrls);
+  return isGivenUp ? undefined : askedAt;
 }
 
 function gateOf(error: unknown, verdict: 'refused' | 'warned'): MemberGate {

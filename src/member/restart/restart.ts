@@ -1,16 +1,14 @@
 /** Implements `member restart`. */
 import { readFile, rm } from 'node:fs/promises';
 import type { JobContext } from '../../context.ts';
-import { asError, WardenError } from '../../errors.ts';
+import { WardenError } from '../../errors.ts';
 import { accessOf, accessThrough } from '../../etcd/client/access.ts';
-import { probeCluster } from '../../etcd/cluster/probe.ts';
-import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { withClusterLock } from '../../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../../etcd/coordination/coordination.ts';
-import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { hasData } from '../../data-dir/data-dir.ts';
 import { writeEdit } from '../../data-dir/files.ts';
+import type { Launch } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readOpenJournals } from '../../platform/attempts/journals.ts';
 import { withChange } from '../../platform/service/edited-launch.ts';
@@ -20,9 +18,11 @@ import { isServing, listenPeerUrlOf, type StartWatch, startWatched, waitUntilSer
 import type { EtcdService } from '../../platform/service/types.ts';
 import { isSet } from '../../platform/settings.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { poll, AGAIN } from '../../util/polling.ts';
-import { joinProgress } from '../join.ts';
+import { lastingAccessOf, otherEndpointsOf } from '../lasting-access.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
+import { hasQuorumWith, memberIn, probeOrError, waitForCatchUp } from './catch-up.ts';
+import { clientGates } from './client-gates.ts';
+import { checkDirectly, findDirectAccesses } from './direct-check.ts';
 import { type RestartFacts, restartGates } from './gates.ts';
 import { findLocalEtcd, type LocalChoice } from './local-etcd.ts';
 import { readNextStart } from './next-start.ts';
@@ -45,20 +45,12 @@ export interface RestartPlan {
   run(): Promise<string | undefined>;
 }
 
-const POLL_MS = 500;
-/** A cluster without a quorum may regain it with this member, or may need others to start first. */
-const ELECTION_GRACE_MS = 10_000;
-
 /** Changes nothing, except that it pulls a missing image. */
 export async function planRestart(request: RestartRequest, context: JobContext): Promise<RestartPlan> {
   const { signal, logger, progress } = context;
   const cluster = clusterOf(context.config, request.cluster);
   const access = accessOf(cluster);
-  const probe = (): Promise<ClusterView | Error> =>
-    probeCluster(access, { signal, reads: true })
-      .catch(asError)
-      .finally(() => signal.throwIfAborted());
-  const first = await probe();
+  const first = await probeOrError(access, signal);
   const { instance, service: found } = await findLocalEtcd(request, first, signal);
   const { identity, conflict, effective, platform, unit } = instance;
   const { name = instance.label } = effective;
@@ -74,13 +66,11 @@ export async function planRestart(request: RestartRequest, context: JobContext):
     };
   }
   const service = found;
-  const ownIn = (view: ClusterView | Error): RestartFacts['own'] =>
-    view instanceof Error || hex(view.clusterId) !== identity?.clusterId
-      ? undefined
-      : view.members.find(({ id }) => hex(id) === identity.memberId);
+  const ownIn = (view: ClusterView | Error): RestartFacts['own'] => memberIn(view, identity);
+  const readNextLaunch = async (): Promise<Launch> => request.changes.reduce(withChange, await service.readLaunch(signal));
 
   async function evaluate(view: ClusterView | Error): Promise<MemberGate[]> {
-    const launch = request.changes.reduce(withChange, await service.readLaunch(signal));
+    const launch = await readNextLaunch();
     const isEmpty = launch.dataDir !== undefined && !(await hasData(launch.dataDir));
     const isRecovering = (await readOpenJournals()).open.some(({ member }) => member.platform === platform && member.unit === unit);
     const member = { label: service.name, view, own: ownIn(view) };
@@ -95,43 +85,46 @@ export async function planRestart(request: RestartRequest, context: JobContext):
     const start = await readNextStart(instance, launch, context.now(), signal);
     const checked = [...stopGates, ...startGates(member, request.changes, start)];
     if (refusedBy(checked).length > 0) return checked;
-    const handshakeGates = await checkHandshake(launch, member.own, access, signal);
+    const launches = { running: effective, next: launch };
+    const direct = await findDirectAccesses(instance, launch, access, signal);
+    const handshakeGates = await checkHandshake(launches, member.own, { tls: access.tls, direct }, signal);
+    const changeGates = clientGates({ name, ...launches, changes: request.changes, mayConnect: direct.length > 0 });
     const imageGates = await checkImages(instance, launch, context);
-    return [...checked, ...handshakeGates, ...imageGates];
+    return [...checked, ...handshakeGates, ...changeGates, ...imageGates];
   }
 
-  async function catchUp(findFailure: StartWatch, hadQuorum: boolean): Promise<string | undefined> {
-    const polling = { timeoutMs: hadQuorum ? request.timeoutMs : ELECTION_GRACE_MS, intervalMs: POLL_MS, signal };
-    return poll(polling, async ({ isOverdue }) => {
-      const view = await probe();
-      const { done, message } = view instanceof Error ? { done: false, message: view.message } : joinProgress(name, ownIn(view));
-      if (done) return undefined;
-      const failure = await findFailure(signal);
-      if (failure !== undefined) throw failure;
-      if (isOverdue() && !hadQuorum) return message;
-      if (isOverdue())
-        throw new WardenError('timeout', `${service.name} was restarted, but: ${message}`, {
-          hint: 'restart no other member; run `etcd-warden doctor`',
-        });
-      progress({ step: 'catch-up', subject: name, message });
-      return AGAIN;
-    });
+  /** After an interrupted change of the client settings, the configured connection no longer reaches the member. */
+  async function hasQuorum(view: ClusterView | Error): Promise<boolean> {
+    if (hasQuorumWith(view, identity)) return true;
+    if (ownIn(view)?.reachable === true) return false;
+    const direct = await findDirectAccesses(instance, effective, access, signal);
+    const { state } = await checkDirectly(direct, { identity, raftIndex: 0n }, signal);
+    return state === 'caught-up' || state === 'behind';
   }
 
   const gates = await evaluate(first);
   const edits = refusedBy(gates).length > 0 ? [] : await tryEdits(service, request.changes, signal);
   async function runLocked(): Promise<string | undefined> {
     // The confirmation and the lock can take minutes.
-    const view = await probe();
+    const view = await probeOrError(access, signal);
     const isNew = ({ verdict }: MemberGate): boolean => verdict === 'overridden' && !gates.some((each) => each.verdict === verdict);
     stopIfRefused((await evaluate(view)).map((each) => (isNew(each) ? { ...each, verdict: 'refused' } : each)));
-    const hadQuorum = !(view instanceof Error) && view.quorum && ownIn(view) !== undefined;
-    return restartWith(service, request.changes, context, (findFailure) => catchUp(findFailure, hadQuorum));
+    const catchUp = {
+      name,
+      label: service.name,
+      identity,
+      access: view instanceof Error ? access : lastingAccessOf(access, otherEndpointsOf(view, ownIn(view))),
+      direct: await findDirectAccesses(instance, await readNextLaunch(), access, signal),
+      before: view,
+      hadQuorum: await hasQuorum(view),
+      timeoutMs: request.timeoutMs,
+    };
+    return restartWith(service, request.changes, context, (findFailure) => waitForCatchUp(catchUp, findFailure, context));
   }
   async function run(): Promise<string | undefined> {
     if (first instanceof Error || !first.quorum || !cluster.coordinate) return runLocked();
     const { keyPrefix } = cluster;
-    const others = healthyOf(first).flatMap((each) => (each === ownIn(first) ? [] : (each.endpoint ?? [])));
+    const others = otherEndpointsOf(first, ownIn(first));
     const through = others.length > 0 ? accessThrough(access, others) : access;
     const coordination = openCoordination(through, { keyPrefix, clusterId: first.clusterId, logger });
     const options = { work: 'memberRestart', purpose: `restart of ${name}`, keyPrefix, logger, progress } as const;

@@ -112,12 +112,16 @@ function certificatesOf(value: (name: string) => string | undefined, { environme
   const onHost = (path: string | undefined): string | undefined => (path ? absoluteIn(view, path, view.toHost) : undefined);
   // kubespray puts the settings for etcdctl into etcd's environment file. They are paths of the host.
   const [ownCa, cert, key] = ['CACERT', 'CERT', 'KEY'].map((name) => environment.get(`ETCDCTL_${name}`));
-  const ca = onHost(value('trusted-ca-file'));
   const forEtcdctl = ownCa && isAbsolute(ownCa) ? [{ ca: ownCa, cert: cert || undefined, key: key || undefined }] : [];
-  if (ca === undefined) return forEtcdctl;
-  const server = { ca, cert: onHost(value('cert-file')), key: onHost(value('key-file')) };
+  return [...forEtcdctl, ...usualCertificatesOf((flag) => onHost(value(flag)))];
+}
+
+/** @param pathOf returns the file that a flag of etcd names, as a path of the host */
+export function usualCertificatesOf(pathOf: (flag: string) => string | undefined): Certificates[] {
+  const ca = pathOf('trusted-ca-file');
+  if (ca === undefined) return [];
+  const server = { ca, cert: pathOf('cert-file'), key: pathOf('key-file') };
   return [
-    ...forEtcdctl,
     ...CLIENT_CERTIFICATES.map((name) => ({ ca, cert: join(dirname(ca), `${name}.crt`), key: join(dirname(ca), `${name}.key`) })),
     ...(server.cert === undefined || server.key === undefined ? [] : [server]),
   ];

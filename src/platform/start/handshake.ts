@@ -37,8 +37,8 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
   };
   const { 'cert-file': certFile, 'trusted-ca-file': caFile } = launch.tlsFiles ?? {};
   const clientHint = `set --cert and --key (tls.certFile, tls.keyFile) to a valid client certificate${caFile === undefined ? '' : ` that is signed by ${caFile}`}`;
-  const needsCertificate = Boolean(settingOf(launch, 'trusted-ca-file')) || isSet(launch, 'client-cert-auth');
-  if (needsCertificate && tls.certFile === undefined) fail('etcd requires a client certificate, and none was given', clientHint);
+  if (needsClientCertificate(launch) && tls.certFile === undefined)
+    fail('etcd requires a client certificate, and none was given', clientHint);
   const server = await createStandIn(launch);
   if (server === undefined) return;
   const [near, far] = duplexPair();
@@ -67,6 +67,11 @@ export async function rehearseHandshake(launch: Launch, url: string, tls: Tls, s
     client.destroy();
     far.destroy();
   }
+}
+
+/** A CA alone makes etcd require one. */
+export function needsClientCertificate(launch: Launch): boolean {
+  return Boolean(settingOf(launch, 'trusted-ca-file')) || isSet(launch, 'client-cert-auth');
 }
 
 function describe(code: string, ca: string): string {
