@@ -18,15 +18,20 @@ export function nameText(name: string): string {
   return name.replaceAll(/\p{Cc}/gu, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }
 
-/** Matches a name that a command would read as an option or a member ID, would trim, or that has a control character. */
-const MISREAD_NAME = /^[-\s]|[\s/]$|^(?:0x)?[0-9a-f]{13,}$|\p{Cc}|\\x[0-9a-f]{2}/iu;
+/** A command would read such a name as an option, or trim it. */
+const HAS_UNSAFE_ENDS = /^[-\s]|[\s/]$/u;
+/** Shorter member IDs are rare. A longer name, such as the machine ID of a host, cannot be one. */
+const LIKE_MEMBER_ID = /^(?:0x)?0*[1-9a-f][0-9a-f]{12,15}$/iu;
+/** The name may have passed through {@link nameText} already. */
+const HAS_CONTROL_CHARACTER = /\p{Cc}|\\x[0-9a-f]{2}/iu;
 
 /**
  * Returns the argument that selects a member in a printed command: its name, unless that would be misread.
  * @param id in hexadecimal. The default is a placeholder
  */
 export function memberArgument(name: string, id = 'ID'): string {
-  return name === '' || MISREAD_NAME.test(name) ? id : name;
+  const isMisread = [HAS_UNSAFE_ENDS, LIKE_MEMBER_ID, HAS_CONTROL_CHARACTER].some((pattern) => pattern.test(name));
+  return name === '' || isMisread ? id : name;
 }
 
 /** Returns `the store disk` or `the stores disk and s3`. */
