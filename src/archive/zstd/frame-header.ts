@@ -63,17 +63,31 @@ export function parseBlockHeader(bytes: Buffer, at: number): { readonly storedLe
   return { storedLength: type === 1 ? 1 : size, last: (header & 1) === 1 }; // type 1 repeats one byte `size` times
 }
 
-/** Returns whether `bytes` end before the last block or the checksum of the frame with this header. */
-export function isTruncated(bytes: Buffer, header: FrameHeader): boolean {
-  let end = header.headerLength;
+interface BlockWalk {
+  /** The end of the blocks that were passed. It may lie beyond the bytes, because only block headers are read. */
+  readonly end: number;
+  readonly stoppedAt: 'last-block' | 'reserved-type' | 'end-of-bytes';
+}
+
+/** Passes the blocks of one frame, from the block header at `start`. With more bytes, a walk can continue at its end. */
+export function walkBlocks(bytes: Buffer, start: number): BlockWalk {
+  let end = start;
   while (end + BLOCK_HEADER_LENGTH <= bytes.length) {
     const block = parseBlockHeader(bytes, end);
-    // The decoder rejects a block of the reserved type.
-    if (block === undefined) return false;
+    if (block === undefined) return { end, stoppedAt: 'reserved-type' };
     end += BLOCK_HEADER_LENGTH + block.storedLength;
-    if (block.last) return end + (header.checksum ? CHECKSUM_LENGTH : 0) > bytes.length;
+    if (block.last) return { end, stoppedAt: 'last-block' };
   }
-  return true;
+  return { end, stoppedAt: 'end-of-bytes' };
+}
+
+/** Returns whether `bytes` end before the last block or the checksum of the frame with this header. */
+export function isTruncated(bytes: Buffer, header: FrameHeader): boolean {
+  const { end, stoppedAt } = walkBlocks(bytes, header.headerLength);
+  // The decoder rejects such a block.
+  if (stoppedAt === 'reserved-type') return false;
+  const frameLength = end + (header.checksum ? CHECKSUM_LENGTH : 0);
+  return stoppedAt === 'end-of-bytes' || frameLength > bytes.length;
 }
 
 function readContentLength(bytes: Buffer, at: number, sizeBytes: number): number | undefined {

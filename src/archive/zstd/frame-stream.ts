@@ -5,10 +5,10 @@ import {
   BLOCK_HEADER_LENGTH,
   CHECKSUM_LENGTH,
   MAX_FRAME_HEADER_LENGTH,
-  parseBlockHeader,
   parseFrameHeader,
   SKIPPABLE_HEADER_LENGTH,
   skippableLength,
+  walkBlocks,
 } from './frame-header.ts';
 import { createFrameDecoder, FRAME_LENGTH, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { frameChecksumOf, type ReadRecord, withoutChecksum } from './read-record.ts';
@@ -84,13 +84,13 @@ async function takeFrame(queue: ByteQueue, label: string): Promise<Buffer> {
   if (header === undefined) throw verificationFailed(`${label} is damaged: it does not start with a zstd frame header`);
   if (Math.max(header.contentLength ?? 0, header.windowLength) > MAX_FRAME_LENGTH) throw tooLarge(label);
   let length = header.headerLength;
-  for (let last = false; !last;) {
+  for (;;) {
     if (!(await queue.fill(length + BLOCK_HEADER_LENGTH))) throw verificationFailed(`the file ends inside ${label}`);
-    const block = parseBlockHeader(queue.peek(length + BLOCK_HEADER_LENGTH), length);
-    if (block === undefined) throw verificationFailed(`${label} is damaged: one of its blocks has the reserved type`);
-    length += BLOCK_HEADER_LENGTH + block.storedLength;
-    if (length > MAX_STORED_LENGTH) throw tooLarge(label);
-    last = block.last;
+    const { end, stoppedAt } = walkBlocks(queue.peek(queue.length), length);
+    if (end > MAX_STORED_LENGTH) throw tooLarge(label);
+    if (stoppedAt === 'reserved-type') throw verificationFailed(`${label} is damaged: one of its blocks has the reserved type`);
+    length = end;
+    if (stoppedAt === 'last-block') break;
   }
   if (header.checksum) length += CHECKSUM_LENGTH;
   if (!(await queue.fill(length))) throw verificationFailed(`the file ends inside ${label}`);

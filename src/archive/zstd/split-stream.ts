@@ -7,10 +7,10 @@ import {
   BLOCK_HEADER_LENGTH,
   CHECKSUM_LENGTH,
   MAX_FRAME_HEADER_LENGTH,
-  parseBlockHeader,
   parseFrameHeader,
   SKIPPABLE_HEADER_LENGTH,
   skippableLength,
+  walkBlocks,
 } from './frame-header.ts';
 
 const CHUNK_LENGTH = 2 ** 20;
@@ -35,9 +35,9 @@ export async function* splitAtFrames(source: AsyncIterable<Buffer>, onTruncated:
 
   async function* passBlocks(): AsyncGenerator<Buffer> {
     while (await queue.fill(BLOCK_HEADER_LENGTH)) {
-      const block = parseBlockHeader(queue.peek(BLOCK_HEADER_LENGTH), 0);
-      yield* pass(block === undefined ? Infinity : BLOCK_HEADER_LENGTH + block.storedLength);
-      if (block === undefined || block.last) return;
+      const { end, stoppedAt } = walkBlocks(queue.peek(queue.length), 0);
+      yield* pass(stoppedAt === 'reserved-type' ? Infinity : end);
+      if (stoppedAt !== 'end-of-bytes') return;
     }
     yield* pass(BLOCK_HEADER_LENGTH);
   }
