@@ -4,10 +4,9 @@
  * compression. While one call hangs, further calls to its disk are therefore rejected.
  */
 import { dirname } from 'node:path';
-import { formatDurationShort } from '../../util/units.ts';
-import { WardenError } from '../../errors.ts';
 import { awaitStore } from '../awaited-stores.ts';
 import { Semaphore } from '../semaphore.ts';
+import { type Closable, type Disk, DiskCall, hungDiskError, isHung } from './disk-call.ts';
 import { ThreadLimit } from './thread-limit.ts';
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
@@ -16,46 +15,10 @@ const DISK_TIMEOUT_MS = 2 * 60_000;
 const MIN_SYNC_RATE = 100_000;
 /** Allows for a sync of many megabytes at that rate. */
 export const SYNC_TIMEOUT_MS = 10 * 60_000;
-/** After an abort, a call gets this long to clean up. */
-const ABORT_GRACE_MS = 2_000;
 /** Replaces the timeouts of a store after a signal. A slow disk still gets to remove its temporary files. */
 const SIGNAL_TIMEOUT_MS = 10_000;
 /** The delay after the daemon has reported the disk as hung. A job that runs for hours then retries the disk. */
 const HUNG_DISK_RETRY_MS = 60_000;
-
-interface Closable {
-  readonly close: () => Promise<void>;
-}
-
-interface RunningCall {
-  /** A time on the monotonic clock. */
-  readonly sinceMs: number;
-  /** Treats the call as timed out. */
-  readonly hang: () => void;
-  readonly signal: AbortSignal | undefined;
-  /** Resolves when the call has returned or timed out. */
-  readonly ended: Promise<void>;
-}
-
-interface Disk {
-  readonly directory: string;
-  /** The name of the store in this directory. */
-  store?: string | undefined;
-  /** The calls with a timeout that have begun. */
-  readonly running: Set<RunningCall>;
-  /** The files that could not be closed while the disk hung. */
-  readonly unclosed: Closable[];
-  /** Each function stops one caller from waiting. */
-  readonly waits: Set<() => void>;
-  /** The number of hung calls whose callers have stopped waiting. */
-  hanging: number;
-  /** A time on the monotonic clock. */
-  notBeforeMs: number;
-  /** Only stores have it. */
-  threads?: ThreadLimit;
-  /** Undefined if calls to this disk are not serialized. */
-  readonly queue?: Semaphore;
-}
 
 /** The disks by directory. */
 const disks = new Map<string, Disk>();
@@ -81,79 +44,21 @@ export function withDiskTimeout<T>(
 ): Promise<T> {
   const disk = diskOf(path);
   if (isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
-  const hasTimeout = timeoutMs !== Infinity;
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const end = Promise.withResolvers<void>();
-  let running: RunningCall | undefined;
-  let isAbandoned = false;
-  let isHanging = false;
-  let graceTimer: NodeJS.Timeout | undefined;
-  let timeoutTimer: NodeJS.Timeout | undefined;
+  const diskCall = new DiskCall(disk, timeoutMs, signal, reject);
+  const { hasTimeout } = diskCall;
+  const begin = (): Promise<T> => diskCall.begin(call);
+  const beginWithThread = (): Promise<T> => (hasTimeout && disk.threads !== undefined ? disk.threads.run(begin) : begin());
+  const beginInTurn = (): Promise<T> => (disk.queue === undefined ? beginWithThread() : disk.queue.run(beginWithThread));
 
-  function begin(): Promise<T> {
-    if (isAbandoned || isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
-    if (hasTimeout) {
-      timeoutTimer = setTimeout(hang, timeoutMs);
-      running = { sinceMs: performance.now(), hang, signal, ended: end.promise };
-      disk.running.add(running);
-    }
-    return call();
-  }
-  function beginWithThread(): Promise<T> {
-    return hasTimeout && disk.threads !== undefined ? disk.threads.run(begin) : begin();
-  }
-  function beginInTurn(): Promise<T> {
-    return disk.queue === undefined ? beginWithThread() : disk.queue.run(beginWithThread);
-  }
-  function hang(): void {
-    if (isHanging) return;
-    isHanging = true;
-    disk.hanging += 1;
-    stopWaiting(hungDiskError(disk.directory, timeoutMs));
-    stopTimeout();
-    // Queued calls would otherwise wait for as long as the disk hangs.
-    const hasQueue = disk.queue !== undefined || disk.threads !== undefined;
-    if (hasQueue) for (const other of disk.waits) other();
-  }
-  function onAbort(): void {
-    graceTimer = setTimeout(() => stopWaiting(signal?.reason as Error), ABORT_GRACE_MS);
-  }
-  /** The timeout keeps running, because the call may still turn out to hang. */
-  function stopWaiting(error: Error): void {
-    isAbandoned = true;
-    stopListening();
-    timeoutTimer?.unref();
-    reject(error);
-  }
-  function stopListening(): void {
-    clearTimeout(graceTimer);
-    signal?.removeEventListener('abort', onAbort);
-    disk.waits.delete(hang);
-  }
-  function stopTimeout(): void {
-    clearTimeout(timeoutTimer);
-    if (running !== undefined) disk.running.delete(running);
-    end.resolve();
-  }
-  function settled(): void {
-    if (isHanging) disk.hanging -= 1;
-    if (!isHung(disk)) disk.unclosed.splice(0).forEach(closeLate);
-    stopListening();
-    stopTimeout();
-  }
-
-  disk.waits.add(hang);
-  signal?.addEventListener('abort', onAbort, { once: true });
-  if (signal?.aborted === true) onAbort();
   const result = queued ? afterAbortedCalls(disk, beginInTurn) : beginWithThread();
   result.then(
     (value) => {
-      settled();
-      if (isAbandoned) closeLate(value);
+      diskCall.finish(value);
       resolve(value);
     },
     (error: unknown) => {
-      settled();
+      diskCall.finish();
       reject(error);
     },
   );
@@ -165,12 +70,8 @@ export function withDiskTimeout<T>(
  * A command thus waits for a hung disk once, however many of its steps give up earlier.
  */
 function afterAbortedCalls<T>(disk: Disk, begin: () => Promise<T>): Promise<T> {
-  const aborted = [...disk.running].filter(({ signal }) => signal?.aborted === true);
+  const aborted = [...disk.running.keys()].filter(({ isAborted }) => isAborted);
   return aborted.length === 0 ? begin() : Promise.all(aborted.map(({ ended }) => ended)).then(begin);
-}
-
-function isHung({ hanging, notBeforeMs }: Disk): boolean {
-  return hanging > 0 || performance.now() < notBeforeMs;
 }
 
 /** Returns the timeout for a sync of this many bytes. */
@@ -197,8 +98,9 @@ export async function closeOnDisk(path: string, handle: Closable): Promise<void>
 export function abandonBlockedStores(): void {
   const nowMs = performance.now();
   for (const disk of disks.values()) {
-    const blocked = [...disk.running].filter(({ sinceMs }) => nowMs - sinceMs >= SIGNAL_TIMEOUT_MS);
-    if (disk.store !== undefined) for (const { hang } of blocked) hang();
+    if (disk.store === undefined) continue;
+    const blocked = [...disk.running].filter(([, sinceMs]) => nowMs - sinceMs >= SIGNAL_TIMEOUT_MS);
+    for (const [call] of blocked) call.markHung();
   }
 }
 
@@ -207,7 +109,7 @@ export function markDisksHung(directories: readonly string[]): void {
   for (const directory of directories) {
     const disk = diskOf(directory);
     disk.notBeforeMs = performance.now() + HUNG_DISK_RETRY_MS;
-    for (const hang of disk.waits) hang();
+    for (const call of disk.awaited) call.markHung();
   }
 }
 
@@ -236,7 +138,7 @@ export function serializeDiskCalls(directory: string, device: string): void {
 }
 
 function newDisk(directory: string): Disk {
-  return { directory, running: new Set(), unclosed: [], waits: new Set(), hanging: 0, notBeforeMs: -Infinity };
+  return { directory, running: new Map(), unclosed: [], awaited: new Set(), hanging: 0, notBeforeMs: -Infinity };
 }
 
 function diskOf(path: string): Disk {
@@ -248,17 +150,4 @@ function diskOf(path: string): Disk {
   const directory = dirname(path);
   registerDisk(directory);
   return disks.get(directory)!;
-}
-
-function hungDiskError(directory: string, forMs?: number): WardenError {
-  const duration = forMs === undefined || forMs === Infinity ? '' : ` for ${formatDurationShort(forMs)}`;
-  return new WardenError('disk-failed', `the disk of ${directory} has not responded${duration}`, {
-    hint: 'check the disk or the file server, and the kernel log; processes that are blocked on it cannot be killed',
-  });
-}
-
-/** Closes a file that was opened after the caller stopped waiting. */
-function closeLate(value: unknown): void {
-  if (typeof value === 'object' && value !== null && 'close' in value && typeof value.close === 'function')
-    void Promise.resolve((value.close as () => unknown)()).catch(() => undefined);
 }
