@@ -56,9 +56,9 @@ export async function removeStuckProcessRecord(stateDir: string, name: string): 
 export async function readStuckProcesses(stateDir: string, nowMs: number): Promise<readonly StuckProcess[]> {
   const directory = directoryOf(stateDir);
   const found: StuckProcess[] = [];
-  for (const name of await withDiskTimeout(stateDir, () => withHeldDirectory(directory, (held) => readdir(held))).catch(
-    (): string[] => [],
-  )) {
+  const listNames = (): Promise<string[]> => withHeldDirectory(directory, (held) => readdir(held));
+  const names = await withDiskTimeout(stateDir, listNames).catch((): string[] => []);
+  for (const name of names) {
     const path = join(directory, name);
     const process = decode(await readSmallFile(path).catch(() => ''));
     const seenMs = (await stat(path).catch(() => undefined))?.mtimeMs ?? 0;
