@@ -76,7 +76,6 @@ export const EXTENDED_FILES = [
   'maintenance/without-backups', // daemon/once, daemon/maintenance
   'member/direct-check', // systemd-client-settings on nodes
   'member/list', // member/replace, doctor/members
-  'member/own-endpoint', // member/replace, member/remove
   'member/replace-interrupted', // member/replace
   'member/replace-releases', // member/replace
   'restore/accepted', // restore/check, doctor/succession
