@@ -10,7 +10,7 @@ import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { configuredFlags, type KnownConfig, settingsAsFlags } from './config-flags.ts';
 import { type FileUse, fileUseOf } from './file-use.ts';
-import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
+import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
 import { completeText } from './in-text.ts';
 import { protectionFlagNames, protectionFlags } from './protection.ts';
 import { canFlagsReach } from './store-flags.ts';
@@ -101,11 +101,7 @@ function withSelection({ options, config, cluster }: CurrentCommand, fileUse: Fi
 
 /** Returns those flags of the current command that the suggested one needs too. */
 function repeatedFlags({ options, config, directory }: CurrentCommand, { name, usesEtcd, usesStores }: Suggestion): string[] {
-  const stores = Object.values(config.stores).map((store) => ({
-    name: store.name,
-    kind: store.type,
-    location: store.type === 'local' ? store.path : '',
-  }));
+  const stores = configuredStoresOf(config);
   const isUsed = (flag: string): boolean => actsOnFlag(name, flag);
   const given = (scope: FlagScope, flags: readonly string[]): string[] =>
     givenFlags(options, scope, flags.filter(isUsed), { directory, stores });

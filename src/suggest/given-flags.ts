@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { isKeyText } from '../config/formats/signing-keys.ts';
 import { flagOptions, type FlagScope } from '../config/options/flags.ts';
+import type { Config } from '../config/types.ts';
 import type { Store } from '../store/types.ts';
 import { withQueryPlaceholders } from '../util/net/mask-query.ts';
 
@@ -36,6 +37,11 @@ export function givenFlags(
     return (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, absolute(flags, String(each))]);
   });
   return withQueryPlaceholders(args);
+}
+
+/** Returns the stores that `givenFlags()` needs, whether the command has opened them or not. */
+export function configuredStoresOf({ stores }: Pick<Config, 'stores'>): Pick<Store, 'name' | 'kind' | 'location'>[] {
+  return Object.values(stores).map((store) => ({ name: store.name, kind: store.type, location: store.type === 'local' ? store.path : '' }));
 }
 
 function absoluteItemsOf(list: string, directory: string, isPath: (item: string) => boolean): string {

@@ -2,13 +2,12 @@
 import { completeCommand } from '../../suggest/complete.ts';
 import { withStoreDirection } from '../../suggest/suggestion.ts';
 import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';
 import type { Invocation } from '../command.ts';
-import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
+import { configuredStoresOf, givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
 
-export function storeFlags({ options }: Invocation, { stores }: RestoreInputs): string[] {
-  const given = { directory: process.cwd(), stores };
+export function storeFlags({ options, loaded }: Invocation): string[] {
+  const given = { directory: process.cwd(), stores: configuredStoresOf(loaded.config) };
   const own = (['call', 'store'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given));
   return [...own, ...givenFlags(options, 'cluster', BACKUP_READ_FLAGS, given)];
 }
@@ -19,10 +18,9 @@ export function storeFlags({ options }: Invocation, { stores }: RestoreInputs): 
  */
 export function commandBuilderFor(
   { options, loaded, context: { flagsFor = () => [] } }: Invocation,
-  { stores }: RestoreInputs,
   platform?: Platform,
 ): (...args: readonly string[]) => string {
-  const given = { directory: process.cwd(), stores };
+  const given = { directory: process.cwd(), stores: configuredStoresOf(loaded.config) };
   const accessFlags = givenFlags(options, 'cluster', ETCD_ACCESS_FLAGS, given);
   const { certificates } = platform === undefined ? {} : PLATFORM_TABLE[platform];
   const defaultTlsFlags =

@@ -3,13 +3,13 @@ import type { CommandName } from '../../config/command-traits.ts';
 import { camelCase, type FlagScope } from '../../config/options/flags.ts';
 import { tlsFlagsOf } from '../../platform/instances/connection.ts';
 import type { PlanFlags } from '../../restore/flows/plan-input.ts';
-import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
-import { BACKUP_READ_FLAGS, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
+import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import { protectionFlags } from '../../suggest/protection.ts';
 import { settingsForFile } from '../selection.ts';
 import type { RestoreInvocation } from './flags.ts';
 
-export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>, { stores }: RestoreInputs): PlanFlags {
+export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>): PlanFlags {
+  const stores = configuredStoresOf(loaded.config);
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
     givenFlags(options, scope, names, { directory: process.cwd(), stores });
   return {

@@ -60,7 +60,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
     options,
     inputs,
     {
-      flags: planFlagsOf(invocation, inputs),
+      flags: planFlagsOf(invocation),
       preview: previewOptionsOf('summary', invocation, settings),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       survivorCommands: (platform, stagingDir) => survivorCommandsOf(call, platform, stagingDir),
@@ -91,7 +91,7 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
     },
     text: [
       leftOutHeadline(plan),
-      ranked && candidatesText(ranked, commandBuilderFor(invocation, inputs), pods === undefined),
+      ranked && candidatesText(ranked, commandBuilderFor(invocation), pods === undefined),
       refusalsAndNotesText(prepared),
       compared?.text,
       '',
@@ -102,10 +102,10 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
 }
 
 /** Adds the command that prints the same plan for the newest backup. */
-function withBackupPlan(ranked: RankedSources, { invocation, inputs, pods }: RestoreCall, foundIn?: DiskLocation): ReportedSources {
+function withBackupPlan(ranked: RankedSources, { invocation, pods }: RestoreCall, foundIn?: DiskLocation): ReportedSources {
   const backup = ranked.sources.find(({ kind }) => kind === 'backup');
   if (backup === undefined || ranked.best === undefined || ranked.best.kind === 'backup') return ranked;
-  const warden = commandBuilderFor(invocation, inputs);
+  const warden = commandBuilderFor(invocation);
   const args = ['restore', backup.name, '--plan', ...ownFlags({ ...foundIn, ...invocation.options })];
   const backupPlan =
     pods === undefined ? warden(...args) : planCommand(pods.unit, warden(...args, '--manifest', '-'), undefined, pods.beside);
@@ -120,8 +120,8 @@ function withUnfitDisks(error: WardenError, ranked: RankedSources | undefined): 
     : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
 }
 
-function planElsewhere({ invocation, settings, inputs, pods }: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
-  const warden = commandBuilderFor(invocation, inputs);
+function planElsewhere({ invocation, settings, pods }: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
+  const warden = commandBuilderFor(invocation);
   if (pods === undefined) return planOnOtherHost(ranked, best, warden, settings);
   const planner = warden('restore', '--latest', '--plan', '--manifest', '-', ...ownFlags(invocation.options));
   return planBackupFirst(
@@ -132,14 +132,14 @@ function planElsewhere({ invocation, settings, inputs, pods }: RestoreCall, rank
   );
 }
 
-function survivorCommandsOf({ invocation, inputs }: RestoreCall, host: DetectedPlatform, stagingDir: string): SurvivorCommands {
+function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform, stagingDir: string): SurvivorCommands {
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
-  const build = commandBuilderFor(invocation, inputs, host.platform);
+  const build = commandBuilderFor(invocation, host.platform);
   const endpointFlags = invocation.loaded.hasConnection ? [] : containerEndpointFlags(host);
   const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
   return {
-    storeFlags: storeFlags(invocation, inputs),
+    storeFlags: storeFlags(invocation),
     backup: hasStore ? warden('backup') : warden('backup', '--to', stagingDir),
     accept: hasStore ? warden('accept-cluster') : undefined,
   };

@@ -137,7 +137,7 @@ async function restoreMembers(
     options,
     inputs,
     {
-      flags: planFlagsOf(invocation, inputs),
+      flags: planFlagsOf(invocation),
       search: searchOptionsOf(invocation),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       note: (text) => printNote(output, text),

@@ -71,7 +71,7 @@ export async function readStatefulSet(invocation: RestoreInvocation): Promise<Gi
             ...members,
             image: found.image,
             owner: prepared.request.owner,
-            backup: viaKubectlExec(unitOf(found.set), commandBuilderFor(invocation, inputs)('backup')),
+            backup: viaKubectlExec(unitOf(found.set), commandBuilderFor(invocation)('backup')),
           };
           return (input, revisions) => planStatefulSet(input, pods, revisions);
         },

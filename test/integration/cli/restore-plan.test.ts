@@ -61,6 +61,14 @@ describe('restore --plan', () => {
     );
     const fromDisk = await runInProcess(['restore', '--from-data-dir', dataPath, '--plan'], { env: { ETCD_WARDEN_CONFIG: config } });
     expect(fromDisk.stdout).toContain(`    etcd-warden accept-cluster --config ${config}`);
+
+    // This plan opens no store, but its commands may run in another directory.
+    const relative = await runWarden(
+      ['restore', '--from-data-dir', dataPath, '--plan', '--from', 'own', '--endpoints', endpoint, '--json'],
+      { cwd: directory },
+    );
+    expect(relative.stdout).toContain(`etcd-warden backup --to ${own}`);
+    expect(relative.stdout).not.toMatch(/--(to|from) own/);
   });
 
   test('uses the configured members, and repeats the flags that select store and cluster', async () => {
