@@ -141,7 +141,8 @@ test('the timer takes a backup', async () => {
 });
 
 test('after a removal and a new installation, status says that the timer is stopped, and its command starts it', async () => {
-  expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
+  // Until its lease expires, status shows the daemon that the power cut has ended.
+  await untilSucceeds(host, "etcd-warden status | grep 'this host uses a timer instead'");
   await host.sh(`dpkg --remove etcd-warden; dpkg --install ${PACKAGE}`);
   expect(await host.property('etcd-warden-backup.timer', 'ActiveState')).toBe('inactive');
   const status = await host.sh('etcd-warden status');
