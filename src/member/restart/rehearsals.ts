@@ -8,6 +8,13 @@ import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletSockets } from '../../platform/start/kubelet.ts';
 import { gate, type MemberGate } from '../rules.ts';
 
+type Tls = NonNullable<ClusterAccess['tls']>;
+
+interface Launches {
+  readonly running: Launch;
+  readonly next: Launch;
+}
+
 /** Pulls a missing image, as the kubelet would after the stop. */
 export async function checkImages(
   { manifest }: Pick<EtcdInstance, 'manifest'>,
@@ -30,7 +37,7 @@ export async function checkImages(
  * @param own undefined if the cluster cannot be queried
  */
 export async function checkHandshake(
-  { running, next }: { readonly running: Launch; readonly next: Launch },
+  { running, next }: Launches,
   own: Member | undefined,
   { tls = {}, direct }: Pick<ClusterAccess, 'tls'> & { readonly direct: readonly ClusterAccess[] },
   signal: AbortSignal,
@@ -41,7 +48,7 @@ export async function checkHandshake(
   const isNewlyRequired = needsClientCertificate(next) && !needsClientCertificate(running);
   const isBinding = isTlsProven && !isNewlyRequired;
   try {
-    await rehearseHandshake(next, url, isBinding ? tls : completedTlsOf(tls, next, direct), signal);
+    await rehearseHandshake(next, url, isNewlyRequired ? completedTlsOf(tls, { running, next }, direct) : tls, signal);
     return [];
   } catch (error) {
     signal.throwIfAborted();
@@ -50,10 +57,13 @@ export async function checkHandshake(
 }
 
 /** A connection from before the change lacks the files that it did not need. That is no fault of the next settings. */
-function completedTlsOf(tls: ClusterAccess['tls'], next: Launch, direct: readonly ClusterAccess[]): NonNullable<ClusterAccess['tls']> {
+function completedTlsOf(tls: Tls, { running, next }: Launches, direct: readonly ClusterAccess[]): Tls {
   const accepted = direct.find((each) => each.tls?.certFile !== undefined)?.tls;
-  const { certFile, keyFile } = tls?.certFile === undefined ? { ...accepted } : tls;
-  return { ...tls, caFile: tls?.caFile ?? next.tlsFiles?.['trusted-ca-file'], certFile, keyFile };
+  const { certFile, keyFile } = tls.certFile === undefined ? { ...accepted } : tls;
+  // A connection that uses TLS without a CA file relies on the CAs of this host.
+  const usedTls = running.clientUrls.some((url) => url.startsWith('https:'));
+  const caFile = usedTls ? tls.caFile : (tls.caFile ?? next.tlsFiles?.['trusted-ca-file']);
+  return { ...tls, caFile, certFile, keyFile };
 }
 
 /** Returns the address at which the member is queried, unless it is a proxy or the edit gives it up. */
@@ -61,7 +71,9 @@ function lastingAddressOf(own: Member | undefined, running: Launch, next: Launch
   if (own?.askedAt === undefined || own.status?.balanced === true) return undefined;
   const { askedAt } = own;
   const isDropped = (before: readonly string[], after: readonly string[]): boolean => before.includes(askedAt) && !after.includes(askedAt);
-  const isGivenUp = isDropped(own.clientUrls, next.clientUrls) || isDropped(running.listenClientUrls, next.listenClientUrls);
+  // The list is empty if the URLs are computed at the start.
+  const stopsListening = next.listenClientUrls.length > 0 && isDropped(running.listenClientUrls, next.listenClientUrls);
+  const isGivenUp = isDropped(own.clientUrls, next.clientUrls) || stopsListening;
   return isGivenUp ? undefined : askedAt;
 }
 
