@@ -42,6 +42,15 @@ async function expectCaughtUp(result: ReturnType<typeof warden>): Promise<void> 
   expect(output).not.toContain(UNSURE);
 }
 
+test('a member that is the only endpoint and does not catch up is no success while the others have a quorum', async () => {
+  const rules = (action: string): string => ['sport', 'dport'].map((side) => `ip rule ${action} ${side} 2380 blackhole`).join('; ');
+  await a.write('/etc/systemd/system/etcd.service.d/type.conf', '[Service]\nType=simple\n');
+  await a.sh(`systemctl daemon-reload; systemctl stop etcd; ${rules('add')}`);
+  const result = await restart([], '--start-timeout', '1s');
+  await a.sh(`${rules('del')}; rm /etc/systemd/system/etcd.service.d/type.conf; systemctl daemon-reload; systemctl restart etcd`);
+  expect(result).toMatchObject({ code: 1, output: expect.stringContaining('restart no other member') });
+});
+
 test('turning on TLS with client certificates succeeds, and reminds of the daemon', async () => {
   const result = restart([...urls('https'), ...SERVER_FILES, ...CLIENT_AUTH]);
   await expectCaughtUp(result);
@@ -69,7 +78,7 @@ test('another port is checked without the password', async () => {
 test('a CA for which this host has no client certificate gets a warning, and no success', async () => {
   await a.write(`${ETCD_PKI}/other-ca.crt`, createCa('another CA').certificate);
   const settings = [...urls('https'), ...SERVER_FILES, `trusted-ca-file=${ETCD_PKI}/other-ca.crt`];
-  const { code, output } = await restart(settings, '--start-timeout', '15s');
+  const { code, output } = await restart(settings, '--start-timeout', '15s', '--json');
   expect({ code, output }).toMatchObject({ code: 1, output: expect.stringMatching(`${UNSURE}.*unknown whether it has caught up`) });
   expect(await a.read('/etc/default/etcd')).toContain('other-ca.crt');
   expect(await a.succeeds('systemctl is-active etcd')).toBe(true);

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { ERRORS, usageError } from '../../errors.ts';
 import { planRestart } from '../../member/restart/restart.ts';
-import { type MemberGate, refusedBy } from '../../member/rules.ts';
+import { refusedBy } from '../../member/rules.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
 import type { CommandResult } from '../command.ts';
 import type { MemberInvocation } from './flags.ts';
@@ -15,7 +15,7 @@ import { gatesJson, gatesText } from './members.ts';
 const CATCH_UP_TIMEOUT_MS = 30 * 60_000;
 
 export async function restart(invocation: MemberInvocation): Promise<CommandResult> {
-  const { arguments: args, options, loaded, context } = invocation;
+  const { arguments: args, options, loaded, context, output } = invocation;
   const cluster = chosenCluster(loaded);
   const { staticPod } = options;
   const request = {
@@ -27,7 +27,7 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
     timeoutMs: durationOption(invocation, 'startTimeout', 1) ?? CATCH_UP_TIMEOUT_MS,
   };
   const plan = await planRestart(request, context);
-  const { name, label, gates, edits } = plan;
+  const { name, label, gates, affectsClients, edits } = plan;
   const dryRun = options.dryRun === true;
   const json = (outcome: string): unknown => ({
     cluster,
@@ -46,7 +46,9 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
       json: json('planned'),
       text: [`this command would ${what}`, edits.map((path) => `it would change ${path}`), gatesText(gates, 'overridden', 'warned')],
     };
-  showWarnings(invocation, gates);
+  const warnings = gatesText(gates, 'warned');
+  // The operator must see them while etcd still runs, and also if the command cannot connect afterwards.
+  if (affectsClients) output.err(render(warnings, output.errWidth));
   const danger = gates.find(({ verdict }) => verdict === 'overridden')?.message;
   if (danger !== undefined) await confirm(invocation, `${what}; ${danger}`, `${what}? Danger: ${danger}.`);
   // A lost SSH connection must not leave etcd stopped.
@@ -55,17 +57,11 @@ export async function restart(invocation: MemberInvocation): Promise<CommandResu
   return {
     json: json(pending === undefined ? 'done' : 'started'),
     text: [
+      affectsClients ? [] : warnings,
       edits.map((path) => `changed ${path}; the original is next to it`),
       pending === undefined ? `${name} was restarted, and has caught up` : `${name} was restarted, but has not caught up: ${pending}`,
     ],
   };
-}
-
-/** The operator must see them while etcd still runs, and also if the restart fails. */
-function showWarnings({ output, json, context }: MemberInvocation, gates: readonly MemberGate[]): void {
-  const warnings = gates.filter(({ verdict }) => verdict === 'warned');
-  if (json) for (const { message, hint } of warnings) context.logger.warn({ hint }, message);
-  else if (warnings.length > 0) output.err(render(gatesText(warnings, 'warned'), output.errWidth));
 }
 
 const ignore = (): void => undefined;

@@ -23,6 +23,8 @@ export interface CatchUp {
   /** The cluster just before the stop. */
   readonly before: ClusterView | Error;
   readonly hadQuorum: boolean;
+  /** Queries the other members, which the configured connection may not reveal. */
+  readonly checkPeerQuorum: () => Promise<boolean>;
   readonly timeoutMs: number;
 }
 
@@ -52,7 +54,7 @@ export function hasQuorumWith(view: ClusterView | Error, identity: EtcdInstance[
  * @throws WardenError `timeout`, or `surprise` if etcd exits
  */
 export function waitForCatchUp(
-  { name, label, identity, access, direct, before, hadQuorum, timeoutMs }: CatchUp,
+  { name, label, identity, access, direct, before, hadQuorum, checkPeerQuorum, timeoutMs }: CatchUp,
   findFailure: StartWatch,
   { signal, progress }: Pick<JobContext, 'signal' | 'progress'>,
 ): Promise<string | undefined> {
@@ -71,7 +73,9 @@ export function waitForCatchUp(
 
     const message = other?.state === 'behind' ? other.message : configured.message;
     hasSeenQuorum ||= hasQuorumWith(view, identity) || other?.state === 'behind';
-    if (!hasSeenQuorum && elapsedMs() >= ELECTION_GRACE_MS) return message;
+    const isGraceOver = elapsedMs() >= ELECTION_GRACE_MS;
+    if (isGraceOver && view instanceof Error) hasSeenQuorum ||= await checkPeerQuorum();
+    if (isGraceOver && !hasSeenQuorum) return message;
     const isLockedOut = other?.state === 'rejected' && isRejecting(view, own);
     lockedOutSinceMs = isLockedOut ? Math.min(lockedOutSinceMs, elapsedMs()) : Infinity;
     const isHopeless = elapsedMs() - lockedOutSinceMs >= REJECTION_GRACE_MS;

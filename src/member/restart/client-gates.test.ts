@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { unknownLaunch } from '../../platform/instances/launch.ts';
 import { withChange } from '../../platform/service/edited-launch.ts';
+import { unknown } from '../../platform/statefulset/unknown-values.ts';
 import { clientGates } from './client-gates.ts';
 
 const PLAIN = { ...unknownLaunch('no directories'), complete: true };
@@ -12,6 +13,13 @@ const REMINDER = { verdict: 'warned', hint: expect.stringContaining("daemon's co
 test('a restart that leaves the client settings alone gets no warning', () => {
   const quota = { flag: 'quota-backend-bytes', value: '4294967296' };
   expect(clientGates({ ...FACTS, next: withChange(PLAIN, quota), changes: [quota], mayConnect: false })).toEqual([]);
+});
+
+test.each([
+  ['a value that is computed at the start', withChange(PLAIN, { ...NEW_PORT, value: `http://${unknown('the variable POD_IP')}:2479` })],
+  ['settings that cannot be read', unknownLaunch('a script starts etcd')],
+])('a difference from %s is no manual edit', (_what, next) => {
+  expect(clientGates({ ...FACTS, running: MOVED, next, changes: [], mayConnect: false })).toEqual([]);
 });
 
 test.each([

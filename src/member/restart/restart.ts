@@ -21,11 +21,12 @@ import { clusterOf } from '../../store/stores.ts';
 import { lastingAccessOf, otherEndpointsOf } from '../lasting-access.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
 import { hasQuorumWith, memberIn, probeOrError, waitForCatchUp } from './catch-up.ts';
-import { clientGates } from './client-gates.ts';
+import { changedClientFlags, clientGates } from './client-gates.ts';
 import { checkDirectly, findDirectAccesses } from './direct-check.ts';
 import { type RestartFacts, restartGates } from './gates.ts';
 import { findLocalEtcd, type LocalChoice } from './local-etcd.ts';
 import { readNextStart } from './next-start.ts';
+import { peersHaveQuorum } from './peer-quorum.ts';
 import { checkHandshake, checkImages } from './rehearsals.ts';
 import { startGates } from './start-gates.ts';
 
@@ -39,6 +40,8 @@ export interface RestartPlan {
   readonly name: string;
   readonly label: string;
   readonly gates: readonly MemberGate[];
+  /** Whether the restart changes how clients connect to the member. */
+  readonly affectsClients: boolean;
   /** The files that change. */
   readonly edits: readonly string[];
   /** @returns why the member has not caught up, if it had no quorum to catch up with */
@@ -61,6 +64,7 @@ export async function planRestart(request: RestartRequest, context: JobContext):
       name,
       label: instance.label,
       gates: [refusal],
+      affectsClients: false,
       edits: [],
       run: () => Promise.reject(new WardenError('refused', refusal.message)),
     };
@@ -104,6 +108,7 @@ export async function planRestart(request: RestartRequest, context: JobContext):
 
   const gates = await evaluate(first);
   const edits = refusedBy(gates).length > 0 ? [] : await tryEdits(service, request.changes, signal);
+  const clientFlags = changedClientFlags({ running: effective, next: await readNextLaunch(), changes: request.changes });
   async function runLocked(): Promise<string | undefined> {
     // The confirmation and the lock can take minutes.
     const view = await probeOrError(access, signal);
@@ -117,6 +122,7 @@ export async function planRestart(request: RestartRequest, context: JobContext):
       direct: await findDirectAccesses(instance, await readNextLaunch(), access, signal),
       before: view,
       hadQuorum: await hasQuorum(view),
+      checkPeerQuorum: () => peersHaveQuorum(instance, access, signal),
       timeoutMs: request.timeoutMs,
     };
     return restartWith(service, request.changes, context, (findFailure) => waitForCatchUp(catchUp, findFailure, context));
@@ -134,7 +140,7 @@ export async function planRestart(request: RestartRequest, context: JobContext):
       await coordination.close();
     }
   }
-  return { name, label: service.name, gates, edits, run };
+  return { name, label: service.name, gates, affectsClients: clientFlags.length > 0, edits, run };
 }
 
 /** Never leaves etcd stopped, nor with new settings that make it exit. */
