@@ -81,6 +81,9 @@ describe.runIf(canMount)("on etcd's disk", () => {
     const etcd = script(`exec unshare -rm sh -c '${mounted}' '${volume}' '${program('etcd', '3.6')}' "$@"`);
     cluster = await startCluster({ minor: '3.6', members: 1, programs: { etcd, etcdctl: program('etcdctl', '3.6') }, dataDir: volume });
     await cluster.fill({ keys: 400, valueBytes: 10_000, compressible: false });
+    // etcd writes its database after it has responded, which would take space that a test has left free.
+    const database = fromOutside(join(cluster.members[0]!.dataDir, 'member/snap/db'));
+    await until(() => statSync(database).blocks * 512 > 400 * 10_000, 'etcd has not written its database');
     enter = `nsenter -t ${cluster.members[0]!.pid} -U -m --preserve-credentials --`;
   });
   afterAll(() => cluster?.stop());
