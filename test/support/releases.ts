@@ -9,7 +9,10 @@ const ROOT = join(import.meta.dirname, '../..');
 export const FIRST_RELEASE = 'eb648394';
 /** Its `init` wrote harmful drop-ins, and its backups and journals lack what 1.7.0 has added. */
 export const RELEASE_1_6 = '7df86024';
-/** Its chart has no readiness probe, and its values lack `podDisruptionBudget`, `commonLabels` and others. */
+/**
+ * Its chart has no readiness probe, and its values lack `podDisruptionBudget`, `commonLabels` and others. The record of
+ * its timer's notifications names no receiver.
+ */
 export const RELEASE_1_8 = '9f2aa246';
 /** Its `init` tied the services to the mount of each store. */
 export const RELEASE_1_9 = '34fc6d1b';

@@ -15,12 +15,12 @@ import { startCluster } from '../../support/etcd/cluster.ts';
 import { type PlainEtcd, startEmptyLike, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { freePorts, until } from '../../support/processes.ts';
-import { buildCommit, LAST_RELEASE, RELEASE_1_6 } from '../../support/releases.ts';
+import { buildCommit, LAST_RELEASE, RELEASE_1_6, RELEASE_1_8 } from '../../support/releases.ts';
 import { runWarden, startWarden, WARDEN, type WardenResult } from '../../support/run-warden.ts';
 import { startGateway } from '../../support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-type Release = '1.6.0' | 'last' | 'today';
+type Release = '1.6.0' | '1.8.0' | 'last' | 'today';
 type Settings = Readonly<Record<string, unknown>>;
 
 interface Verdict {
@@ -44,12 +44,13 @@ interface Listed {
 
 const QUOTA = 16 * 2 ** 20;
 const root = temporaryDirectory('last-release');
-const executables: Record<Release, string> = { today: WARDEN, last: '', '1.6.0': '' };
+const executables: Record<Release, string> = { today: WARDEN, last: '', '1.8.0': '', '1.6.0': '' };
 let encryptedAndSigned: Settings;
 
 beforeAll(async () => {
   for (const [release, commit] of [
     ['last', LAST_RELEASE],
+    ['1.8.0', RELEASE_1_8],
     ['1.6.0', RELEASE_1_6],
   ] as const) {
     mkdirSync(join(root, release));
@@ -230,13 +231,18 @@ test.concurrent('the source of a signed drill outlasts a run of the last release
   context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
 });
 
-test.concurrent("the last release leaves a daemon's record of notifications alone, and the daemon ends its problems", async (context) => {
+test.concurrent.for([
+  { name: 'the last release', release: 'last', leftForTimer: 0 },
+  // Its timer's record does not identify the receiver, so only the timer ends that problem.
+  { name: '1.8.0', release: '1.8.0', leftForTimer: 1 },
+] as const)("$name leaves a daemon's record of notifications alone, and the daemon ends its problems", async (row, context) => {
+  const { release, leftForTimer } = row;
   const receiver = await startReceiver();
   context.onTestFinished(() => receiver.close());
   const host = new Host(context, { backup: { schedule: '*/5 * * * * *', retries: 0 } });
   const etcd = await host.startEtcd('original');
   const [port] = await freePorts(1);
-  const notify = { webhookUrlFile: writeSecret('webhook-daemon', receiver.url), after: '1s' };
+  const notify = { webhookUrlFile: writeSecret(`webhook-daemon-${release}`, receiver.url), after: '1s' };
   host.use(etcd.endpoint, { notify, http: { listen: `127.0.0.1:${port}` } });
   const countRecords = async (): Promise<number> =>
     (await etcd.etcdctl('get', '/etcd-warden/notified/', '--prefix')).split('backup-failed').length - 1;
@@ -250,12 +256,11 @@ test.concurrent("the last release leaves a daemon's record of notifications alon
 
   writeFileSync(host.store, 'not a directory');
   await runDaemonUntil(1);
-  await host.attempt('last', 'run', '--once');
+  await host.attempt(release, 'run', '--once');
   context.expect(await countRecords()).toBe(2);
   rmSync(host.store);
-  // The timer's record does not identify its receiver, so only the timer ends that problem.
-  await runDaemonUntil(1);
-  await host.run('last', 'run', '--once');
+  await runDaemonUntil(leftForTimer);
+  await host.run(release, 'run', '--once');
   context.expect(await countRecords()).toBe(0);
 });
 
