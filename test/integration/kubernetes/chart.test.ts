@@ -466,6 +466,7 @@ function testRules(testCase: object): Promise<string> {
   return runPromtool(['test', 'rules', file]);
 }
 
+// `npm run test:all` evaluates five times as often, and on two releases.
 test('the Job alerts fire when backups fail, do not start, are suspended or are deleted, also on OpenShift, and only warn about the other parts', async () => {
   const { manifests } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
   writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(manifests.find(({ kind }) => kind === 'PrometheusRule')!.spec));
@@ -521,7 +522,7 @@ test('the Job alerts fire when backups fail, do not start, are suspended or are 
     })),
   }));
   for (const each of tests) expect(await testRules(each)).toContain('SUCCESS');
-});
+}, 600_000);
 
 test('with the Job alerts, only a run whose backup succeeded fails by the pod failure policy', async () => {
   const { text } = await render({ config: { clusters, stores }, monitoring: { prometheusRule: { enabled: true } } });
