@@ -1,20 +1,17 @@
 /** Queries what a bucket does with deleted backups. This file loads the S3 client, so import it only when there is a bucket. */
-import {
-  GetBucketLifecycleConfigurationCommand,
-  GetBucketVersioningCommand,
-  GetObjectLockConfigurationCommand,
-  type LifecycleRule,
-} from '@aws-sdk/client-s3';
+import { GetBucketVersioningCommand, GetObjectLockConfigurationCommand } from '@aws-sdk/client-s3';
 import type { BucketConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import { openBucket, type Bucket } from '../../store/s3/bucket.ts';
 import { CallFault } from '../../store/calls.ts';
 import type { Attempt } from '../../store/s3/calls.ts';
 import { fetchFateOfOldVersions } from '../../store/s3/google/settings.ts';
+import { lifecycleRequest } from '../../store/s3/lifecycle.ts';
+import { removesOldVersions } from '../../store/s3/lifecycle-rule.ts';
 import { hasInvalidBody } from '../../store/s3/query-setting.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { fetchGoogleBucketFacts } from './google-bucket.ts';
-import { removesOldVersions, type BucketFacts } from './old-versions.ts';
+import type { BucketFacts } from './old-versions.ts';
 
 /** `none` means that there is no such configuration, and `unsupported` that the server does not implement the request. */
 type QueryResult<T> = T | 'none' | 'unsupported' | 'denied' | { readonly failed: string };
@@ -77,19 +74,20 @@ async function fetchBucketFacts(bucket: Bucket, gaps: string[], signal: AbortSig
     return { ...facts, versions: 'unknown' };
   }
   const lifecycle = valueOrGap(
-    await query(bucket, (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })), signal),
+    await query(bucket, lifecycleRequest(bucket), signal),
     'the lifecycle rules of the bucket',
     's3:GetLifecycleConfiguration',
   );
   if (lifecycle === undefined) return { ...facts, versions: 'unknown' };
   if (lifecycle === 'unsupported') return { ...facts, versions: 'kept', rules: undefined };
-  const rules: readonly LifecycleRule[] = lifecycle === 'none' ? [] : (lifecycle.Rules ?? []);
+  const { rules, movesSmallObjects } = lifecycle === 'none' ? { rules: [], movesSmallObjects: false } : lifecycle;
   // S3 requires a status in each rule. A rule without one is in the format of a different service.
   if (rules.some(({ Status }) => Status === undefined)) {
     gaps.push(`${location}: the lifecycle rules of the bucket are not in S3 format; check that a rule removes old versions`);
     return { ...facts, versions: 'unknown' };
   }
-  return rules.some((rule) => removesOldVersions(rule, prefix)) ? { ...facts, versions: 'removed' } : { ...facts, versions: 'kept', rules };
+  if (rules.some((rule) => removesOldVersions(rule, prefix))) return { ...facts, versions: 'removed' };
+  return { ...facts, versions: 'kept', rules, movesSmallObjects };
 }
 
 /** Makes a single attempt, because the stores were just listed or will be queried again soon. */

@@ -1,7 +1,8 @@
 /** Evaluates what a versioned bucket does with deleted backups. */
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
-import { oldVersionsRule } from '../../store/s3/google/lifecycle.ts';
+import { oldVersionsRule as googleRule } from '../../store/s3/google/lifecycle.ts';
+import { oldVersionsRule, type Rule } from '../../store/s3/lifecycle-rule.ts';
 import { optionalFlag, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import type { Finding } from '../types.ts';
@@ -13,31 +14,25 @@ export interface BucketFacts {
   /** With Object Lock, a test object could remain for years. */
   readonly lock: 'on' | 'off' | 'unknown';
   /** The existing lifecycle rules, if `versions` is `kept`. Undefined if the server does not support lifecycle rules. */
-  readonly rules?: readonly LifecycleRule[] | undefined;
+  readonly rules?: readonly Rule[] | undefined;
+  /** See `Lifecycle`. */
+  readonly movesSmallObjects?: boolean;
   /** Set for an S3 store at Google. */
   readonly hasGoogleRules?: true;
   readonly gaps: readonly string[];
 }
 
-const RULE_ID = 'etcd-warden-old-versions';
 /** A command with more rules is too long to read. */
 const MAX_RULES = 10;
 
-/** @param prefix `''`, or the store's prefix with a trailing slash */
-export function removesOldVersions({ Status, NoncurrentVersionExpiration, Filter, Prefix }: LifecycleRule, prefix: string): boolean {
-  // Backups have no tags. Otherwise only a rule with a size filter could miss them, and such rules are rare.
-  const tagged = Filter?.Tag !== undefined || (Filter?.And?.Tags?.length ?? 0) > 0;
-  const covered = Filter?.Prefix ?? Filter?.And?.Prefix ?? Prefix ?? '';
-  return Status === 'Enabled' && NoncurrentVersionExpiration !== undefined && !tagged && prefix.startsWith(covered);
-}
-
-export function evaluateVersioning(store: BucketConfig, { versions, rules, lock, hasGoogleRules }: BucketFacts): Finding[] {
+export function evaluateVersioning(store: BucketConfig, facts: BucketFacts): Finding[] {
+  const { versions, rules, lock, hasGoogleRules } = facts;
   if (versions !== 'kept') return [];
   const { name, bucket } = store;
   const found = { code: 'old-versions-stay', subject: name } as const;
   const lacksRule = { ...found, measured: `bucket ${bucket} has versioning, and no lifecycle rule that removes old versions` };
-  if (store.type === 'gs' || hasGoogleRules === true) return [{ ...lacksRule, steps: [addGoogleRule(store)] }];
-  if (rules !== undefined) return [{ ...lacksRule, steps: [addRule(store, rules)] }];
+  if (store.type === 'gs' || hasGoogleRules === true) return [{ ...lacksRule, steps: [addManually(googleRule(keyPrefixOf(store)))] }];
+  if (rules !== undefined) return [{ ...lacksRule, steps: [addRule(store, rules, facts)] }];
   const measured = `bucket ${bucket} has versioning, and its server does not support lifecycle rules`;
   if (lock !== 'off')
     return [
@@ -54,40 +49,37 @@ export function evaluateVersioning(store: BucketConfig, { versions, rules, lock,
   return [{ ...found, measured, remedy: 'Suspend versioning of this bucket, and delete its old versions.', steps: [suspend] }];
 }
 
-/** The API call replaces all rules, so the command includes the existing ones. */
-function addRule(store: S3StoreConfig, rules: readonly LifecycleRule[]): Step {
-  const rule: LifecycleRule = {
-    ID: RULE_ID,
-    Status: 'Enabled',
-    Filter: { Prefix: store.prefix === '' ? '' : `${store.prefix}/` },
-    NoncurrentVersionExpiration: { NoncurrentDays: 7 },
-    Expiration: { ExpiredObjectDeleteMarker: true },
-    AbortIncompleteMultipartUpload: { DaysAfterInitiation: 7 },
-  };
-  const others = rules.filter((each) => each.ID !== RULE_ID).map(withFilter);
-  if (others.length > MAX_RULES)
-    return { title: `add this rule to the ${others.length} existing rules of the bucket`, commands: [JSON.stringify(rule)] };
-  const title = others.length === 0 ? 'add a lifecycle rule' : 'add a lifecycle rule; the command keeps the existing rules';
-  const document = quote(JSON.stringify({ Rules: [...others, rule] }));
-  return { title, commands: [aws(store, 'put-bucket-lifecycle-configuration', `--lifecycle-configuration ${document}`)] };
+/** The API call replaces all rules, so there is a command only if it can repeat each existing rule unchanged. */
+function addRule(store: S3StoreConfig, rules: readonly Rule[], { movesSmallObjects }: BucketFacts): Step {
+  const rule = oldVersionsRule(keyPrefixOf(store), rules);
+  if (rules.length > MAX_RULES || !rules.every(survivesRewrite)) return addManually(JSON.stringify(rule));
+  const title = rules.length === 0 ? 'add a lifecycle rule' : 'add a lifecycle rule; the command keeps the existing rules';
+  const options = [`--lifecycle-configuration ${quote(JSON.stringify({ Rules: [...rules.map(inCurrentFormat), rule] }))}`];
+  if (movesSmallObjects === true) options.push('--transition-default-minimum-object-size varies_by_storage_class');
+  return { title, commands: [aws(store, 'put-bucket-lifecycle-configuration', options.join(' '))] };
 }
 
-/** An update replaces all rules, so there is no single command that is safe. */
-function addGoogleRule({ bucket, prefix }: BucketConfig): Step {
-  const rule = oldVersionsRule(prefix === '' ? '' : `${prefix}/`);
+function addManually(rule: string): Step {
   return {
-    title: `add ${rule} to the list \`rule\` in a file with the existing rules, and apply that file`,
-    commands: [
-      `gcloud storage buckets describe gs://${bucket} --format='json(lifecycle_config)'`,
-      `gcloud storage buckets update gs://${bucket} --lifecycle-file=FILE`,
-    ],
+    title: "add this rule to the existing lifecycle rules, in the console of the bucket's service",
+    commands: [rule],
     decision: true,
   };
 }
 
+function survivesRewrite({ isIncomplete, Prefix = '', Filter }: Rule): boolean {
+  // MinIO returns both. S3's format has no place for a legacy prefix beside a filter.
+  const hasPrefixAndFilter = Prefix !== '' && Filter !== undefined;
+  return isIncomplete !== true && !hasPrefixAndFilter;
+}
+
 /** S3 rejects legacy rules, which have a prefix but no filter, when they are mixed with new ones. */
-function withFilter({ Prefix, ...rule }: LifecycleRule): LifecycleRule {
+function inCurrentFormat({ Prefix, excludedPrefixes: _excluded, needsTag: _tag, isIncomplete: _incomplete, ...rule }: Rule): LifecycleRule {
   return { ...rule, Filter: rule.Filter ?? { Prefix: Prefix ?? '' } };
+}
+
+function keyPrefixOf({ prefix }: BucketConfig): string {
+  return prefix === '' ? '' : `${prefix}/`;
 }
 
 function aws({ bucket, endpoint }: S3StoreConfig, command: string, options: string): string {

@@ -78,7 +78,7 @@ describe('old versions', () => {
       {
         code: 'old-versions-stay',
         message: expect.stringMatching(
-          /keeps old versions.*counts from the creation.*soft delete.*daysAfterCreationGreaterThan.*"backups\/etcd\/"/,
+          /keeps old versions.*counts from the creation.*soft delete.*rule: \{"enabled".*daysAfterCreationGreaterThan.*"backups\/etcd\/"/,
         ),
       },
     ]);

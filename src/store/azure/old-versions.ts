@@ -30,7 +30,7 @@ export function watchOldVersions(container: Container, containerName: string, lo
         if (stays === true)
           notes.push({
             code: 'old-versions-stay',
-            message: `${container.location}: the account keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them. It counts from the creation of a backup, so only soft delete lets you undo the deletion of an older one. The rule: ${lifecycleRule(`${containerName}/${container.prefix}`)}`,
+            message: `${container.location}: the account keeps old versions, so deleted backups still use space; add a rule that removes them to the existing lifecycle rules. It counts from the creation of a backup, so only soft delete lets you undo the deletion of an older one. The rule: ${lifecycleRule(`${containerName}/${container.prefix}`)}`,
           });
       } catch (error) {
         signal.throwIfAborted();
@@ -40,11 +40,11 @@ export function watchOldVersions(container: Container, containerName: string, lo
   };
 }
 
-/** Returns the policy for `az storage account management-policy create --policy`. */
+/** Returns one entry for the list `rules` of a management policy. A whole policy would replace the other rules of the account. */
 function lifecycleRule(prefix: string): string {
   const definition = {
     actions: { version: { delete: { daysAfterCreationGreaterThan: 7 } } },
     filters: { blobTypes: ['blockBlob'], prefixMatch: [prefix] },
   };
-  return JSON.stringify({ rules: [{ enabled: true, name: 'etcd-warden-old-versions', type: 'Lifecycle', definition }] });
+  return JSON.stringify({ enabled: true, name: 'etcd-warden-old-versions', type: 'Lifecycle', definition });
 }

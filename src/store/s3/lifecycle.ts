@@ -1,13 +1,19 @@
 /** Finds out when the lifecycle rules of a bucket remove our objects. */
-import { GetBucketLifecycleConfigurationCommand, type LifecycleRule } from '@aws-sdk/client-s3';
+import { GetBucketLifecycleConfigurationCommand } from '@aws-sdk/client-s3';
 import { DAY_MS } from '../../util/units.ts';
 import type { CallOptions, Expiry, SampleObject } from '../types.ts';
 import type { Bucket } from './bucket.ts';
+import type { Attempt } from './calls.ts';
 import { headObject } from './head.ts';
-import { watchExtensions, type RuleExtensions } from './lifecycle-extensions.ts';
+import { watchExtensions } from './lifecycle-extensions.ts';
+import { appliesTo, type Rule } from './lifecycle-rule.ts';
 import { querySetting } from './query-setting.ts';
 
-type Rule = LifecycleRule & RuleExtensions;
+export interface Lifecycle {
+  readonly rules: readonly Rule[];
+  /** Objects below 128 KB move to other storage classes too. Writing the rules resets this, unless the request says otherwise. */
+  readonly movesSmallObjects: boolean;
+}
 
 export function openLifecycle(bucket: Bucket): (samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry> {
   let rules: Awaited<ReturnType<typeof fetchRules>> | undefined;
@@ -30,14 +36,19 @@ export function openLifecycle(bucket: Bucket): (samples: readonly SampleObject[]
   };
 }
 
-async function fetchRules(bucket: Bucket, { signal }: CallOptions): Promise<readonly Rule[] | 'denied'> {
-  const command = new GetBucketLifecycleConfigurationCommand({ Bucket: bucket.Bucket });
-  const extensions = watchExtensions(command);
-  const response = await querySetting(bucket, 'lifecycle rules', (send) => send(command), signal);
+export function lifecycleRequest({ Bucket }: Bucket): Attempt<Lifecycle> {
+  return async (send) => {
+    const command = new GetBucketLifecycleConfigurationCommand({ Bucket });
+    const addExtensions = watchExtensions(command);
+    const { Rules = [], TransitionDefaultMinimumObjectSize } = await send(command);
+    return { rules: addExtensions(Rules), movesSmallObjects: TransitionDefaultMinimumObjectSize === 'varies_by_storage_class' };
+  };
+}
+
+export async function fetchRules(bucket: Bucket, { signal }: CallOptions): Promise<readonly Rule[] | 'denied'> {
+  const response = await querySetting(bucket, 'lifecycle rules', lifecycleRequest(bucket), signal);
   if (response === 'denied') return response;
-  if (response === 'absent') return [];
-  const ofRules = extensions();
-  return (response.Rules ?? []).map((rule, index) => ({ ...rule, ...ofRules[index] }));
+  return response === 'absent' ? [] : response.rules;
 }
 
 /** Whoever may read an object also gets its expiry date. */
@@ -56,14 +67,4 @@ export function expiryOf(rules: readonly Rule[], samples: readonly SampleObject[
   const ages = actions.flatMap(({ Days = 0 }) => (Days > 0 ? Days * DAY_MS : []));
   const dates = actions.flatMap((action) => action.Date?.getTime() ?? []);
   return { ...(ages.length > 0 && { afterMs: Math.min(...ages) }), ...(dates.length > 0 && { dateMs: Math.min(...dates) }) };
-}
-
-function appliesTo(rule: Rule, { key, size }: SampleObject): boolean {
-  const filter = { ...rule.Filter, ...rule.Filter?.And };
-  // Our objects have no tags.
-  const needsTag = rule.needsTag === true || filter.Tag !== undefined || (filter.Tags ?? []).length > 0;
-  if (rule.Status !== 'Enabled' || needsTag) return false;
-  if (!key.startsWith(filter.Prefix ?? rule.Prefix ?? '')) return false;
-  if (rule.excludedPrefixes?.some((prefix) => key.startsWith(prefix)) === true) return false;
-  return size === undefined || (size > (filter.ObjectSizeGreaterThan ?? 0) && size < (filter.ObjectSizeLessThan ?? Infinity));
 }

@@ -3,7 +3,6 @@
  * in a HEAD response. Without them, a deletion could hide a locked backup behind a delete marker.
  */
 import {
-  GetBucketLifecycleConfigurationCommand,
   GetBucketVersioningCommand,
   GetObjectLegalHoldCommand,
   GetObjectLockConfigurationCommand,
@@ -12,8 +11,10 @@ import {
 } from '@aws-sdk/client-s3';
 import type { ObjectInfo, Refusal, StoreNote } from '../types.ts';
 import type { Bucket } from './bucket.ts';
-import { oldVersionsRule } from './google/lifecycle.ts';
+import { oldVersionsRule as googleRule } from './google/lifecycle.ts';
 import { fetchFateOfOldVersions } from './google/settings.ts';
+import { fetchRules } from './lifecycle.ts';
+import { oldVersionsRule, removesOldVersions } from './lifecycle-rule.ts';
 import { ErrorPage, querySetting, querySettingOrPage } from './query-setting.ts';
 
 export interface Locks {
@@ -25,31 +26,17 @@ export interface Locks {
 const LOCK_PERMISSIONS = ['s3:GetObjectRetention', 's3:GetObjectLegalHold'];
 const PAGE_ADVICE = 'let the request and the errors of the store through (nginx: proxy_intercept_errors off)';
 
-/** Returns the rule for `aws s3api put-bucket-lifecycle-configuration --lifecycle-configuration`. */
-function lifecycleRule(prefix: string): string {
-  const rule = {
-    ID: 'etcd-warden-old-versions',
-    Status: 'Enabled',
-    Filter: { Prefix: prefix },
-    NoncurrentVersionExpiration: { NoncurrentDays: 7 },
-    Expiration: { ExpiredObjectDeleteMarker: true },
-    AbortIncompleteMultipartUpload: { DaysAfterInitiation: 7 },
-  };
-  return JSON.stringify({ Rules: [rule] });
-}
-
-/** Returns a lifecycle rule that removes old versions, in the format of the service, unless the bucket is known to have one. */
+/**
+ * Returns a lifecycle rule that removes old versions, in the format of the service, unless the bucket is known to have
+ * one. It is no whole configuration, because applying that would remove the other rules.
+ */
 async function findMissingRule(bucket: Bucket, signal: AbortSignal): Promise<string | undefined> {
-  const { Bucket, prefix } = bucket;
-  if (await bucket.isAtGoogle()) return (await fetchFateOfOldVersions(bucket, signal)) === 'removed' ? undefined : oldVersionsRule(prefix);
-  const rules = await querySetting(
-    bucket,
-    'lifecycle rules',
-    (send) => send(new GetBucketLifecycleConfigurationCommand({ Bucket })),
-    signal,
-  );
-  const hasRule = typeof rules === 'object' && rules.Rules?.some((rule) => rule.NoncurrentVersionExpiration !== undefined) === true;
-  return hasRule ? undefined : lifecycleRule(prefix);
+  const { prefix } = bucket;
+  if (await bucket.isAtGoogle()) return (await fetchFateOfOldVersions(bucket, signal)) === 'removed' ? undefined : googleRule(prefix);
+  const response = await fetchRules(bucket, { signal });
+  const rules = response === 'denied' ? [] : response;
+  const hasRule = rules.some((rule) => removesOldVersions(rule, prefix));
+  return hasRule ? undefined : JSON.stringify(oldVersionsRule(prefix, rules));
 }
 
 /** Returns 0 if the bucket has no default retention. VersityGW enforces one, but does not report it with the object. */
@@ -101,7 +88,7 @@ export function openLocks(bucket: Bucket): Locks {
     if (rule === undefined) return;
     addNote(
       'old-versions-stay',
-      `the bucket keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${rule}`,
+      `the bucket keeps old versions, so deleted backups still use space; add this rule to the existing lifecycle rules: ${rule}`,
     );
   }
 

@@ -399,6 +399,34 @@ test('if a proxy forbids the request for lifecycle rules, the announced expiry d
   expect(await open().readExpiry!([{ key: 'k', size: 1 }], { signal })).toEqual({ afterMs: 7 * 86_400_000 });
 });
 
+describe('a deletion in a versioned bucket', () => {
+  async function remarksWith(rule: string) {
+    done = true;
+    override = ({ url = '' }, response) => {
+      const expiry = '<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays></NoncurrentVersionExpiration>';
+      if (url.includes('?versioning')) response.end('<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>');
+      else if (url.includes('?lifecycle')) response.end(`<LifecycleConfiguration><Rule>${rule}${expiry}</Rule></LifecycleConfiguration>`);
+      else return false;
+      return true;
+    };
+    const store = open();
+    await store.delete('k', { signal });
+    return store.remarks;
+  }
+
+  test.each([
+    ['disabled', '<Status>Disabled</Status><Filter/>'],
+    ['for another prefix', '<Status>Enabled</Status><Filter><Prefix>logs/</Prefix></Filter>'],
+    ['for a tag', '<Status>Enabled</Status><Filter><Tag><Key>a</Key><Value>b</Value></Tag></Filter>'],
+  ])('names one rule to add, and no whole configuration, if the rule for old versions is %s', async (_, rule) => {
+    expect(await remarksWith(rule)).toEqual([{ code: 'old-versions-stay', message: expect.stringContaining('rules: {"ID":') }]);
+  });
+
+  test('has no remark if a rule removes the old versions', async () => {
+    expect(await remarksWith('<Status>Enabled</Status><Filter/>')).toEqual([]);
+  });
+});
+
 describe('a rejected deletion', () => {
   const denying = (status: number, code: string, message: string): void => {
     done = true;

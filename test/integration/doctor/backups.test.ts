@@ -3,6 +3,7 @@ import { PutBucketVersioningCommand } from '@aws-sdk/client-s3';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { runDoctor } from '../../../src/doctor/run-checks.ts';
+import { lineOf } from '../../../src/step.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { product, type Product } from '../../support/product.ts';
@@ -16,12 +17,17 @@ let cluster: Cluster;
 let gateway: Gateway;
 let proxy: S3FaultProxy;
 /** The proxy's response to a request for lifecycle rules, which VersityGW does not support. */
-let lifecycle: { status: number; code: string } | undefined;
+let lifecycle: { status: number; code: string; body?: string } | undefined;
+/** Likewise for the Object Lock configuration, in which VersityGW has no event hold. */
+let objectLock: typeof lifecycle;
 
 beforeAll(async () => {
   directory = temporaryDirectory('doctor-backups');
   [cluster, gateway] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGateway({ versioning: true })]);
-  proxy = await startS3FaultProxy(gateway.endpoint, ({ path }) => (/[?&]lifecycle/.test(path) ? lifecycle : undefined));
+  proxy = await startS3FaultProxy(gateway.endpoint, ({ path }) => {
+    if (/[?&]object-lock/.test(path)) return objectLock;
+    return /[?&]lifecycle/.test(path) ? lifecycle : undefined;
+  });
   await Promise.all(BUCKETS.map((bucket) => gateway.createBucket(bucket, { objectLock: bucket === 'locked' })));
   await gateway.client.send(new PutBucketVersioningCommand({ Bucket: 'versioned', VersioningConfiguration: { Status: 'Enabled' } }));
   await storedIn('plain').backup();
@@ -30,6 +36,7 @@ beforeAll(async () => {
 
 beforeEach(() => {
   lifecycle = undefined;
+  objectLock = undefined;
   proxy.clear();
 });
 
@@ -96,6 +103,49 @@ describe('the doctor and an S3 bucket', () => {
     expect(report.findings[0]!.steps![0]!.commands[0]).toMatch(
       /^aws s3api put-bucket-lifecycle-configuration --bucket versioned --endpoint-url http:\S+ --lifecycle-configuration '\{"Rules":\[\{"ID":"etcd-warden-old-versions",/,
     );
+  });
+
+  const EXPIRY = '<Expiration><Days>30</Days></Expiration>';
+
+  async function adviceBeside(elements: string) {
+    const body = `<LifecycleConfiguration><Rule><ID>own</ID><Status>Enabled</Status>${elements}</Rule></LifecycleConfiguration>`;
+    lifecycle = { status: 200, code: '', body };
+    const { report } = await runCheck(storedIn('versioned'));
+    return report.findings[0]!.steps![0]!.commands;
+  }
+
+  test.for([
+    ['a prefix beside an empty filter', `<Filter></Filter><Prefix>logs/</Prefix>${EXPIRY}`],
+    ['PrefixNotEquals', `<Filter><And><Prefix></Prefix><PrefixNotEquals>main/</PrefixNotEquals></And></Filter>${EXPIRY}`],
+    ['Not', `<Prefix></Prefix><Filter><Not><Prefix>main/</Prefix></Not></Filter>${EXPIRY}`],
+    ['a tag outside the filter', `<Prefix></Prefix><Tag><Key>scratch</Key><Value>yes</Value></Tag>${EXPIRY}`],
+    ['an unknown action', '<Filter/><DelMarkerExpiration><Days>3</Days></DelMarkerExpiration>'],
+    ['an unknown empty element', `<Filter><OnlyLatest/></Filter>${EXPIRY}`],
+  ])('beside a rule with %s, the advice is only the new rule', async ([, elements]) => {
+    expect(await adviceBeside(elements!)).toEqual([expect.stringMatching(/^\{"ID":"etcd-warden-old-versions",/)]);
+  });
+
+  test("the command repeats a rule in S3's format with all its elements", async () => {
+    const [command] = await adviceBeside(
+      '<Filter><And><Prefix>a &amp; b/</Prefix><Tag><Key>k</Key><Value>1</Value></Tag><Tag><Key>l</Key><Value/></Tag></And></Filter>' +
+        '<Transition><Days>30</Days><StorageClass>GLACIER</StorageClass></Transition>' +
+        '<Expiration><Date>2030-01-01T00:00:00Z</Date></Expiration>',
+    );
+    expect(JSON.parse(/'(\{.*\})'$/.exec(lineOf(command!))![1]!).Rules[0]).toEqual({
+      ID: 'own',
+      Status: 'Enabled',
+      Filter: {
+        And: {
+          Prefix: 'a & b/',
+          Tags: [
+            { Key: 'k', Value: '1' },
+            { Key: 'l', Value: '' },
+          ],
+        },
+      },
+      Transitions: [{ Days: 30, StorageClass: 'GLACIER' }],
+      Expiration: { Date: '2030-01-01T00:00:00.000Z' },
+    });
   });
 
   test('a versioned bucket whose server does not support lifecycle rules is a finding', async () => {

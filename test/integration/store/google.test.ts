@@ -416,7 +416,8 @@ describe('the settings of a bucket', () => {
       const findings = evaluateVersioning(hmacConfig('old'), await queryBucket(hmacConfig('old'), { logger: silentLogger, signal }));
       return [...store.remarks!, ...findings].map((each) => JSON.stringify(each));
     }
-    expect(await advice()).toEqual([expect.stringContaining('daysSinceNoncurrentTime'), expect.stringContaining('gcloud storage')]);
+    const newRule = expect.stringContaining('daysSinceNoncurrentTime');
+    expect(await advice()).toEqual([newRule, newRule]);
     state.lifecycle = rule('<DaysSinceNoncurrentTime>7</DaysSinceNoncurrentTime>');
     expect(await advice()).toEqual([]);
   });

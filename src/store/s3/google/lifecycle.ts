@@ -81,7 +81,7 @@ export function removesOldVersions(rule: DeleteRule, prefix: string): boolean {
   });
 }
 
-/** Returns a rule for `gcloud storage buckets update --lifecycle-file`. */
+/** Returns one entry for the list `rule` of a lifecycle configuration. */
 export function oldVersionsRule(prefix: string): string {
   const condition = { daysSinceNoncurrentTime: 7, ...(prefix === '' ? {} : { matchesPrefix: [prefix] }) };
   return JSON.stringify({ action: { type: 'Delete' }, condition });

@@ -93,7 +93,7 @@ function notesOf({ location, prefix }: Bucket, settings: GoogleSettings | 'denie
     return [{ code: 'object-lock-unknown', message }];
   }
   if (settings.versions !== 'kept') return [];
-  const message = `${location}: the bucket keeps old versions, so deleted backups still use space; add a lifecycle rule that removes them: ${oldVersionsRule(prefix)}`;
+  const message = `${location}: the bucket keeps old versions, so deleted backups still use space; add this rule to the existing lifecycle rules: ${oldVersionsRule(prefix)}`;
   return [{ code: 'old-versions-stay', message }];
 }
 
