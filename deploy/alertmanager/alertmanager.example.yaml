@@ -7,6 +7,12 @@
 #   global:
 #     external_labels: { prometheus: paris }
 #
+# With the Prometheus Operator, set both fields, because it ignores the first alone:
+#
+#   spec:
+#     externalLabels: { prometheus: paris }
+#     prometheusExternalLabelName: ""
+#
 # If another external label does that already, use it instead of `prometheus` below. It must not be `cluster`.
 route:
   receiver: tickets

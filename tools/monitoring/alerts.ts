@@ -83,7 +83,7 @@ Respond to a *critical* alert immediately, and to a *warning* on the same day. T
 
 One incident can fire ten alerts. Merge [alertmanager.example.yaml](../deploy/alertmanager/alertmanager.example.yaml) into your Alertmanager configuration, and add your integrations to its two receivers. It groups the alerts by cluster, and mutes those that only follow from a lost quorum. An incident then pages once, or twice if etcd is scraped too. A later critical alert updates the page of its group.
 
-**If several Prometheus servers share an Alertmanager, give each its own value of the external label \`prometheus\`.** Otherwise a cluster \`main\` of one server mutes the \`main\` of another. The Prometheus Operator sets this label to the namespace and name of the server, which are often the same in each Kubernetes cluster. Override it in \`spec.externalLabels\`, or use another label in the example.
+**If several Prometheus servers share an Alertmanager, give each its own value of the external label \`prometheus\`.** Otherwise a cluster \`main\` of one server mutes the \`main\` of another. The Prometheus Operator sets this label to the namespace and name of the server, which are often the same in each Kubernetes cluster. It ignores an entry \`prometheus\` in \`spec.externalLabels\`, unless you also set \`spec.prometheusExternalLabelName: ""\`. Set both, or use another label in the example.
 
 An \`AlertmanagerConfig\` gets only alerts with its \`namespace\`, which the chart [can add](kubernetes.md#labels-on-alerts).
 
