@@ -121,6 +121,7 @@ const HIDDEN_WITHOUT_DOCTOR = [
   'writes-left-behind',
   'backups-hidden',
   'old-versions-stay',
+  'default-event-hold',
   'shared-device',
 ];
 

@@ -65,7 +65,8 @@ async function fetchBucketFacts(bucket: Bucket, gaps: string[], signal: AbortSig
     's3:GetBucketObjectLockConfiguration',
   );
   const locked = typeof lock === 'object' && lock.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled';
-  const facts = { lock: lock === undefined ? 'unknown' : locked ? 'on' : 'off', gaps } as const;
+  const hasDefaultHold = locked && lock.ObjectLockConfiguration?.Rule?.DefaultRetention?.DefaultEventHold !== undefined;
+  const facts = { lock: lock === undefined ? 'unknown' : locked ? 'on' : 'off', hasDefaultHold, gaps } as const;
   if (versioning === undefined) return { ...facts, versions: 'unknown' };
   if (await bucket.isAtGoogle()) {
     const versions = await fetchFateOfOldVersions(bucket, signal);

@@ -13,5 +13,6 @@ export async function fetchGoogleBucketFacts(bucket: Bucket, signal: AbortSignal
   }
   const { versions, protection } = settings;
   if (protection instanceof WardenError) return { versions, lock: 'unknown', gaps: [protection.message] };
-  return { versions, lock: protection.retentionMs > 0 || protection.hasDefaultHold ? 'on' : 'off', gaps: [] };
+  const { retentionMs, hasDefaultHold } = protection;
+  return { versions, lock: retentionMs > 0 || hasDefaultHold ? 'on' : 'off', hasDefaultHold, gaps: [] };
 }

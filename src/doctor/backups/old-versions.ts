@@ -1,4 +1,4 @@
-/** Evaluates what a versioned bucket does with deleted backups. */
+/** Evaluates whether a bucket frees the space of pruned backups. */
 import type { LifecycleRule } from '@aws-sdk/client-s3';
 import type { BucketConfig, S3StoreConfig } from '../../config/types.ts';
 import { oldVersionsRule as googleRule } from '../../store/s3/google/lifecycle.ts';
@@ -13,6 +13,8 @@ export interface BucketFacts {
   readonly versions: 'not-kept' | 'removed' | 'kept' | 'unknown';
   /** With Object Lock, a test object could remain for years. */
   readonly lock: 'on' | 'off' | 'unknown';
+  /** Every new object gets an event hold, which lasts until it is released. */
+  readonly hasDefaultHold?: boolean;
   /** The existing lifecycle rules, if `versions` is `kept`. Undefined if the server does not support lifecycle rules. */
   readonly rules?: readonly Rule[] | undefined;
   /** See `Lifecycle`. */
@@ -24,6 +26,11 @@ export interface BucketFacts {
 
 /** A command with more rules is too long to read. */
 const MAX_RULES = 10;
+
+export function evaluateDefaultHold({ name, bucket }: BucketConfig, { hasDefaultHold }: BucketFacts): Finding[] {
+  if (hasDefaultHold !== true) return [];
+  return [{ code: 'default-event-hold', subject: name, measured: `bucket ${bucket} puts an event hold on every new object` }];
+}
 
 export function evaluateVersioning(store: BucketConfig, facts: BucketFacts): Finding[] {
   const { versions, rules, lock, hasGoogleRules } = facts;

@@ -6,7 +6,7 @@ import { hex } from '../../etcd/ids.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Finding, CheckContext } from '../types.ts';
 import { hiddenBackupsFinding } from './hidden-backups.ts';
-import { evaluateVersioning, type BucketFacts } from './old-versions.ts';
+import { evaluateDefaultHold, evaluateVersioning, type BucketFacts } from './old-versions.ts';
 import { findSharedDevices } from './shared-devices.ts';
 import { findEphemeralStores } from './ephemeral-stores.ts';
 
@@ -40,6 +40,7 @@ export async function inspectStoreSettings(
       // The old versions may be the only copies, so there is no advice to expire them.
       const problems =
         hidden.length > 0 ? hidden.map(hiddenBackupsFinding) : store.type === 'azure' ? [] : evaluateVersioning(store, facts!);
+      if (store.type !== 'azure') problems.push(...evaluateDefaultHold(store, facts!));
       return { problems, unchecked: facts?.versions === 'not-kept' ? [] : unchecked };
     }),
   );

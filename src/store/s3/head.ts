@@ -1,6 +1,6 @@
 /** Fetches the metadata of an object, and compares it with what was sent. */
 import { crc32 } from 'node:zlib';
-import { HeadObjectCommand } from '@aws-sdk/client-s3';
+import { HeadObjectCommand, type HeadObjectOutput } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { backoffMs } from '../../util/backoff.ts';
 import { alreadyExists } from '../object-errors.ts';
@@ -59,17 +59,20 @@ export async function headObject(
       crc32: isComposite ? undefined : checksum,
       composite: isComposite ? checksum : undefined,
       expiresMs: expiryDateOf(head.Expiration),
-      lock:
-        head.ObjectLockLegalHoldStatus === 'ON'
-          ? { until: undefined, reason: 'legal hold' }
-          : head.ObjectLockRetainUntilDate !== undefined && head.ObjectLockMode !== undefined
-            ? { until: head.ObjectLockRetainUntilDate, reason: `object lock (${head.ObjectLockMode})` }
-            : undefined,
+      lock: lockOf(head),
     };
   } catch (error) {
     if (error instanceof CallFault) return undefined;
     throw error;
   }
+}
+
+function lockOf(head: HeadObjectOutput): Head['lock'] {
+  if (head.ObjectLockLegalHoldStatus === 'ON') return { until: undefined, reason: 'legal hold' };
+  // Until the hold is released, S3 reports a date that moves on every day.
+  if (head.ObjectLockEventHold === 'ON') return { until: undefined, reason: 'event hold' };
+  const { ObjectLockRetainUntilDate: until, ObjectLockMode: mode } = head;
+  return until === undefined || mode === undefined ? undefined : { until, reason: `object lock (${mode})` };
 }
 
 /** Implements `find` for {@link createObject}. */

@@ -450,6 +450,19 @@ describe('a rejected deletion', () => {
     expect(seen.filter(({ call }) => call === 'Delete')).toHaveLength(1);
   });
 
+  test.each([
+    ['ON', { until: undefined, reason: 'event hold' }],
+    ['OFF', { until: new Date('2999-01-01'), reason: 'object lock (GOVERNANCE)' }],
+  ])('an object whose event hold is %s is kept, with a date only after the release', async (status, refusal) => {
+    override = (request, response) => {
+      if (callOf(request) !== 'Head') return false;
+      const retention = { 'x-amz-object-lock-mode': 'GOVERNANCE', 'x-amz-object-lock-retain-until-date': '2999-01-01T00:00:00Z' };
+      response.writeHead(200, { 'content-length': 1, ...retention, 'x-amz-object-lock-event-hold': status }).end();
+      return true;
+    };
+    expect(await open().delete('k', { signal })).toEqual({ outcome: 'kept', ...refusal });
+  });
+
   test('without the permissions to see locks, the object is kept', async () => {
     done = true;
     let hasPermissions = false;

@@ -406,6 +406,20 @@ export const BACKUP_FINDINGS = {
       alert: 'none-command-only',
     },
   },
+  'default-event-hold': {
+    verdict: 'warn',
+    title: 'a bucket holds every backup indefinitely',
+    why: 'The bucket puts an event hold on every new object. Such a hold lasts until it is released, and etcd-warden releases none. So `prune` removes nothing, and the storage costs keep growing.',
+    act: 'Give the bucket a fixed default retention period instead, and release the holds of old backups: docs/stores-reference.md.',
+    behavior: {
+      scope: 'backups',
+      foundBy: 'doctor',
+      needs: ['its-store'],
+      standby: false,
+      notify: 'if-lasting',
+      alert: 'none-command-only',
+    },
+  },
   'store-ephemeral': {
     verdict: 'warn',
     title: 'backups are on no persistent volume',

@@ -165,6 +165,15 @@ describe('the doctor and an S3 bucket', () => {
     });
   });
 
+  test('a default event hold is a warning', async () => {
+    const rule =
+      '<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><DefaultEventHold><Days>30</Days></DefaultEventHold></DefaultRetention></Rule>';
+    const body = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>${rule}</ObjectLockConfiguration>`;
+    objectLock = { status: 200, code: '', body };
+    const { report } = await runCheck(storedIn('versioned'));
+    expect(report.findings).toContainEqual(expect.objectContaining({ code: 'default-event-hold', subject: 's3' }));
+  });
+
   test('no test object is written to a bucket with Object Lock', async () => {
     lifecycle = { status: 404, code: 'NoSuchLifecycleConfiguration' };
     const { report, verbs } = await runCheck(storedIn('locked'));

@@ -379,11 +379,11 @@ describe('the settings of a bucket', () => {
     await store.put('one', BODY, { signal });
     expect(await store.delete('one', { signal })).toMatchObject({ outcome: 'kept', until: expect.any(Date) });
     expect(store.remarks).toEqual([{ code: 'old-versions-stay', message: expect.stringContaining('daysSinceNoncurrentTime') }]);
-    expect(await facts('retained')).toEqual({ versions: 'kept', lock: 'on', gaps: [] });
+    expect(await facts('retained')).toEqual({ versions: 'kept', lock: 'on', hasDefaultHold: false, gaps: [] });
 
     delete state.retentionSeconds;
     state.lifecycle = rule('<DaysSinceNoncurrentTime>7</DaysSinceNoncurrentTime>');
-    expect(await facts('retained')).toEqual({ versions: 'removed', lock: 'off', gaps: [] });
+    expect(await facts('retained')).toEqual({ versions: 'removed', lock: 'off', hasDefaultHold: false, gaps: [] });
     state.objectHeaders = { 'x-goog-object-lock-mode': 'COMPLIANCE', 'x-goog-object-lock-retain-until-date': '2999-04-12T23:20:50.52Z' };
     expect(await open('retained').delete('one', { signal })).toMatchObject({ until: new Date('2999-04-12T23:20:50.52Z') });
   });

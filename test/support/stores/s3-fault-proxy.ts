@@ -110,7 +110,7 @@ export type FaultAction =
  */
 export type Quirk = (
   request: Pick<S3Request, 'verb' | 'method' | 'path' | 'headers'>,
-) => { readonly status: number; readonly code: string; readonly message?: string } | Promise<void> | undefined;
+) => { readonly status: number; readonly code: string; readonly message?: string; readonly body?: string } | Promise<void> | undefined;
 
 type RecordedRequest = { -readonly [Field in keyof S3Request]: S3Request[Field] };
 
@@ -155,7 +155,7 @@ export async function startS3FaultProxy(target: string, quirk?: Quirk): Promise<
     await quirkResult;
     if (quirkResult !== undefined && 'status' in quirkResult) {
       await drain(request);
-      respond(response, quirkResult.status, errorDocument(quirkResult.code, quirkResult.message));
+      respond(response, quirkResult.status, quirkResult.body ?? errorDocument(quirkResult.code, quirkResult.message));
     } else if (fault === 'reset-before') {
       reset(request.socket);
     } else if (fault === 'stall') {
