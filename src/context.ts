@@ -17,7 +17,7 @@ export interface JobContext {
 }
 
 export interface ProgressEvent {
-  /** A short name such as `stream` or `defrag`. The API exposes step names, so never rename one. */
+  /** A short name such as `stream` or `defrag`. The API exposes step names. */
   readonly step: string;
   /** One human-readable sentence. */
   readonly message?: string;

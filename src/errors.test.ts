@@ -7,7 +7,7 @@ function renderDocument(): string {
   const lines = [
     '# Errors and exit codes',
     '',
-    'Error codes and exit codes are stable, so scripts and alerts can rely on them. This page is generated from `src/errors.ts` by `npm run generate`.',
+    'Scripts and alerts can [rely on](compatibility.md#programs-keep-working) error codes and exit codes. This page is generated from `src/errors.ts` by `npm run generate`.',
     '',
     '| exit code | meaning |',
     '|---|---|',

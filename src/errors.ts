@@ -1,4 +1,4 @@
-/** All error codes, with the exit code of a command that fails with them. Scripts and alerts match on the codes: never rename one. */
+/** All error codes, with the exit code of a command that fails with them. Scripts and alerts match on the codes. */
 import { Block, lineOf, type Note } from './step.ts';
 export const ERRORS = {
   failed: { exit: 1, meaning: 'unexpected error; the message names the cause' },

@@ -11,7 +11,6 @@ import { RUN_ALERTS } from '../../tools/monitoring/alerts-runs.ts';
 import { ALERT_GROUPS } from '../../tools/monitoring/alerts.ts';
 import { PANELS } from '../../tools/monitoring/dashboard.ts';
 import { loadableFrom, readSources } from './import-graph.ts';
-import { reservedAlertsIn } from './promises.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const ALERTS = ALERT_GROUPS.flatMap(({ alerts }) => alerts);
@@ -91,10 +90,4 @@ describe('a finding', () => {
   test('leaves the alert to its symptom only if it is a cause on a host', () => {
     expect(codesWhere(({ alert, scope }) => alert === 'none-symptom-alerts' && scope !== 'host')).toEqual([]);
   });
-});
-
-test('no alert takes a reserved name', () => {
-  const reserved = reservedAlertsIn(readFileSync(join(ROOT, 'docs/compatibility.md'), 'utf8'));
-  expect(reserved).toContain('EtcdDoctorStopping');
-  expect(ALERTS.filter(({ name }) => reserved.includes(name))).toEqual([]);
 });

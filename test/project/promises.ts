@@ -5,38 +5,65 @@
 import { parse } from 'yaml';
 import { documentedFields } from '../support/json-docs.ts';
 
+/** The text of a promise, and the name by which the changelog announces its end. */
+type Entry = readonly [text: string, name: string];
+type Promises = ReadonlyMap<string, string>;
+
+const CHART = 'deploy/helm/etcd-warden';
+const READERS: Readonly<Record<string, (page: string) => Entry[]>> = {
+  'docs/cli.md': commandLine,
+  'docs/errors.md': errors,
+  'docs/configuration.md': options,
+  'docs/findings.md': (page) => Array.from(page.matchAll(/^### (\S+)$/gm), ([, code]) => entry('finding ', code!)),
+  'docs/metrics.md': metrics,
+  'deploy/prometheus/etcd-warden.rules.yaml': alerts,
+  [`${CHART}/templates/_rules.tpl`]: alerts,
+  'docs/json.md': json,
+  'docs/api.md': api,
+  [`${CHART}/values.yaml`]: (page) => pathsOf(parse(page), '').map((path) => entry('chart value ', path)),
+};
+export const REFERENCE_PAGES = Object.keys(READERS);
+
 /** @param read returns a file of the repository */
-export function listPromises(read: (path: string) => string): string[] {
-  const chart = 'deploy/helm/etcd-warden';
+export function listPromises(read: (path: string) => string): Promises {
+  return new Map(Object.entries(READERS).flatMap(([path, list]) => list(read(path))));
+}
+
+/** Returns the promises that have ended without a word. One that ends with its whole, as a flag with its command, needs none. */
+export function findUnannounced(released: Promises, offered: Promises, changelog: string): string[] {
+  const ended = [...released].filter(([text]) => !offered.has(text));
+  const isPartOfEnded = (text: string): boolean =>
+    ended.some(([whole]) => text.startsWith(whole) && /^[:.[ ]/.test(text.slice(whole.length)));
+  return ended.filter(([text, name]) => !isPartOfEnded(text) && !isNamedIn(changelog, name)).map(([text]) => text);
+}
+
+/** A name must stand in backticks, as whole words. An exit code stands in prose. */
+function isNamedIn(changelog: string, name: string): boolean {
+  if (name.startsWith('exit code ')) return new RegExp(`${name}\\b`).test(changelog);
+  return codeIn(changelog).some((code) => ` ${code.replaceAll(/[:={]/g, ' ')} `.includes(` ${name} `));
+}
+
+function entry(prefix: string, name: string): Entry {
+  return [prefix + name, name];
+}
+
+function errors(page: string): Entry[] {
+  const codes = rowsOf(page).filter(([, exit = '']) => /^\d+$/.test(exit));
   return [
-    ...new Set([
-      ...commandLine(read('docs/cli.md')),
-      ...exitCodesIn(read('docs/errors.md')).map((exit) => `every command: ${exit}`),
-      ...options(read('docs/configuration.md')),
-      ...rowsOf(read('docs/errors.md')).flatMap(([code, exit = '']) =>
-        /^\d+$/.test(exit) ? `error ${codeIn(code)[0]} exits with ${exit}` : [],
-      ),
-      ...Array.from(read('docs/findings.md').matchAll(/^### (\S+)$/gm), ([, code]) => `finding ${code}`),
-      ...metrics(read('docs/metrics.md')),
-      ...alerts(read('deploy/prometheus/etcd-warden.rules.yaml')),
-      ...alerts(read(`${chart}/templates/_rules.tpl`)),
-      ...reservedAlertsIn(read('docs/compatibility.md')).map((name) => `alert ${name}`),
-      ...json(read('docs/json.md')),
-      ...api(read('docs/api.md')),
-      ...pathsOf(parse(read(`${chart}/values.yaml`)), '').map((path) => `chart value ${path}`),
-    ]),
+    ...exitCodesIn(page).map((exit) => entry('every command: ', exit)),
+    ...codes.map(([code, exit]): Entry => [`error ${codeIn(code)[0]} exits with ${exit}`, codeIn(code)[0]!]),
   ];
 }
 
-function commandLine(page: string): string[] {
+function commandLine(page: string): Entry[] {
   const [commands = '', shared = ''] = page.split('\n## Shared options\n');
   const sections = sectionsOf(commands);
   const groups = new Map(sectionsOf(shared, /^### /m).map(([title, text]) => [title.toLowerCase().replaceAll(' ', '-'), text]));
   groups.set('command-line', sections[0]![1]);
-  return sections.flatMap(([command, text]) => {
+  return sections.flatMap(([command, text]): Entry[] => {
     const name = command === '' ? 'every command' : `command ${command}`;
     const flags = [...optionsIn(text), ...linkedOptions(text, groups)].flat();
-    return [name, ...[...flags, ...exitCodesIn(text)].map((each) => `${name}: ${each}`)];
+    return [[name, command], ...[...flags, ...exitCodesIn(text)].map((each) => entry(`${name}: `, each))];
   });
 }
 
@@ -64,7 +91,7 @@ function linkedOptions(section: string, groups: ReadonlyMap<string, string>): st
   });
 }
 
-function options(page: string): string[] {
+function options(page: string): Entry[] {
   const [overrides] = /^A store can override .*/m.exec(page) ?? [];
   const tables = sectionsOf(page).filter(([, text]) => text.includes('| option | value |'));
   const allStoreTypes = tables.flatMap(([heading]) => storeTypesIn(heading));
@@ -73,7 +100,7 @@ function options(page: string): string[] {
     if (types.length === 0) return optionTable(text, codeIn(heading)[0] ?? 'top level');
     return types.flatMap((type) => optionTable(text, `stores.NAME type: ${type}`, `--${type}-`));
   });
-  return [...listed, ...codeIn(overrides).map((path) => `option stores.NAME: ${path}`)];
+  return [...listed, ...codeIn(overrides).map((path) => entry('option stores.NAME: ', path))];
 }
 
 function storeTypesIn(heading: string): string[] {
@@ -81,44 +108,45 @@ function storeTypesIn(heading: string): string[] {
 }
 
 /** @param flagPrefix selects the flag of one store type in a row that several types share */
-function optionTable(text: string, scope: string, flagPrefix = ''): string[] {
-  return rowsOf(text).flatMap(([option, values, , flags]) => {
-    const name = `option ${scope}: ${codeIn(option)[0]}`;
+function optionTable(text: string, scope: string, flagPrefix = ''): Entry[] {
+  return rowsOf(text).flatMap(([cell, values, , flags]) => {
+    const option = entry(`option ${scope}: `, codeIn(cell)[0]!);
     const ownFlags = codeIn(flags).filter((flag) => flag.startsWith(flagPrefix));
-    return [name, ...codeIn(values).map((value) => `${name} = ${value}`), ...ownFlags.map((flag) => `${name} as ${flag}`)];
+    return [
+      option,
+      ...codeIn(values).map((value) => entry(`${option[0]} = `, value)),
+      ...ownFlags.map((flag) => entry(`${option[0]} as `, flag)),
+    ];
   });
 }
 
-/** A new label changes the identity of a series, so the labels are recorded together. */
-function metrics(page: string): string[] {
-  return rowsOf(page).map(([name, type, labels]) => `metric ${codeIn(name)[0]}{${codeIn(labels).toSorted().join(',')}} ${type}`);
+/** A new label changes the identity of a series, so the labels are listed together. */
+function metrics(page: string): Entry[] {
+  return rowsOf(page).map(([cell, type, labels]) => {
+    const name = codeIn(cell)[0]!;
+    return [`metric ${name}{${codeIn(labels).toSorted().join(',')}} ${type}`, name];
+  });
 }
 
-function alerts(rules: string): string[] {
-  return Array.from(rules.matchAll(/- alert: (\w+)/g), ([, name]) => `alert ${name}`);
-}
-
-/** Returns the names of the removed alerts, which no other rule may take. */
-export function reservedAlertsIn(page: string): string[] {
-  const [, section = ''] = sectionsOf(page).find(([title]) => title === 'Reserved alert names') ?? [];
-  return rowsOf(section).flatMap(([name]) => codeIn(name));
+function alerts(rules: string): Entry[] {
+  return Array.from(rules.matchAll(/- alert: (\w+)/g), ([, name]) => entry('alert ', name!));
 }
 
 /** A field that was always present must not become optional either. */
-function json(page: string): string[] {
+function json(page: string): Entry[] {
   return [...documentedFields(page)].flatMap(([heading, fields]) =>
-    fields.flatMap(({ path, optional, within }) => {
-      const name = `json ${heading}: ${path}`;
-      return optional || within !== undefined ? [name] : [name, `${name} is always present`];
+    fields.flatMap(({ path, optional, within }): Entry[] => {
+      const field = entry(`json ${heading}: `, path);
+      return optional || within !== undefined ? [field] : [field, [`${field[0]} is always present`, path]];
     }),
   );
 }
 
-function api(page: string): string[] {
+function api(page: string): Entry[] {
   return rowsOf(page, /^\| /).flatMap(([subject = '', text]) => {
-    const name = `api ${subject.replaceAll('`', '')}`;
     // Names with a dot are options.
-    return codeIn(text).flatMap((field) => (/^[a-z][a-zA-Z-]*$/.test(field) ? `${name}: ${field}` : []));
+    const fields = codeIn(text).filter((field) => /^[a-z][a-zA-Z-]*$/.test(field));
+    return fields.map((field) => entry(`api ${subject.replaceAll('`', '')}: `, field));
   });
 }
 

@@ -16,8 +16,8 @@ export const RELEASE_1_6 = '7df86024';
 export const RELEASE_1_8 = '9f2aa246';
 /** Its `init` tied the services to the mount of each store. */
 export const RELEASE_1_9 = '34fc6d1b';
-/** 1.9.0. It must read what today's code writes, and the other way round. docs/development.md says when it changes. */
-export const LAST_RELEASE = '34fc6d1b';
+/** 1.10.0. Today's code keeps its promises, and opens what it has stored. docs/development.md says when it changes. */
+export const LAST_RELEASE = '1093f625';
 
 /** @param path relative to the root of the repository */
 export async function readFromCommit(commit: string, path: string): Promise<string> {

@@ -3,7 +3,7 @@ import { METRICS, type MetricDefinition } from '../../src/telemetry/metric-table
 
 const HEADER = `# Metrics
 
-\`GET /metrics\` on \`http.listen\` (127.0.0.1:9378) returns metrics in the Prometheus text format. Names and labels are stable within a major version. Ready-made [alerts](alerts.md) use these metrics.
+\`GET /metrics\` on \`http.listen\` (127.0.0.1:9378) returns metrics in the Prometheus text format. Dashboards can [rely on](compatibility.md#programs-keep-working) the names and labels. Ready-made [alerts](alerts.md) use these metrics.
 
 <!-- Generated from src/telemetry/metric-table.ts by \`npm run generate\`. -->
 

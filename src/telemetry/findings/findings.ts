@@ -1,4 +1,4 @@
-/** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes, so never rename a code. */
+/** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes. */
 import { BACKUP_FINDINGS } from './backups.ts';
 import type { Behavior, Need } from './behavior.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
