@@ -5,10 +5,11 @@
 import { asError } from '../errors.ts';
 import { codesWhere } from '../telemetry/findings/findings.ts';
 import { raceTimeout } from '../util/timeouts.ts';
+import type { WarningCode } from '../format/backup-warnings.ts';
 
 interface StepDefinition {
   /** The code of the warning about a failure. Manifests store it. */
-  readonly code: string;
+  readonly code: WarningCode;
   /** The start of that warning. The reason follows. */
   readonly failure: string;
   readonly timeoutMs: number;

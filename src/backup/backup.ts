@@ -11,6 +11,7 @@ import type { BackupHooks, BackupRequest, TakenBackup } from './take/backup-run.
 import { takeBackup } from './take/take-backup.ts';
 import type { BackupResult } from './take/manifest.ts';
 import type { Relatives } from './take/succession.ts';
+import type { BackupWarning } from '../format/backup-warnings.ts';
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -86,7 +87,7 @@ function combineOutcomes(main: TakenBackup | Error, others: readonly (TakenBacku
   return { result, backups: backupsOfCluster(catalog, backup?.manifest.clusterId) };
 }
 
-function otherBackupWarning(outcome: TakenBackup | Error): BackupResult['warnings'] {
+function otherBackupWarning(outcome: TakenBackup | Error): BackupWarning[] {
   const code = 'other-cluster';
   const other = 'the other cluster at the configured endpoints';
   if (outcome instanceof Error) return [{ code, message: `the backup of ${other} failed: ${outcome.message}` }];

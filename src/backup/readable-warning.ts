@@ -4,12 +4,15 @@ import { READABLE } from '../store/local/network-share.ts';
 import type { StoreNote } from '../store/types.ts';
 
 /** Drops the warning if all clusters that write to the store encrypt their backups. */
-export function notesFor(notes: readonly StoreNote[], writers: readonly Pick<ClusterConfig, 'encryption'>[]): readonly StoreNote[] {
+export function notesFor<Note extends StoreNote>(
+  notes: readonly Note[],
+  writers: readonly Pick<ClusterConfig, 'encryption'>[],
+): readonly Note[] {
   const hasPlainText = writers.some(({ encryption }) => encryption.recipients.length === 0);
   return hasPlainText ? notes : withoutReadableWarning(notes);
 }
 
-export function withoutReadableWarning(notes: readonly StoreNote[]): readonly StoreNote[] {
+export function withoutReadableWarning<Note extends StoreNote>(notes: readonly Note[]): readonly Note[] {
   return notes.filter(({ code }) => code !== READABLE);
 }
 

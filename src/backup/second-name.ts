@@ -5,7 +5,7 @@ import type { JobContext } from '../context.ts';
 import type { Store } from '../store/types.ts';
 import { listText } from '../util/plural.ts';
 import { raceTimeout } from '../util/timeouts.ts';
-import type { BackupResult } from './backup.ts';
+import type { BackupWarning } from '../format/backup-warnings.ts';
 
 const LISTING_TIMEOUT_MS = 10_000;
 const MAX_NAMES_SHOWN = 5;
@@ -15,7 +15,7 @@ export async function checkForOtherNames(
   stores: readonly Store[],
   cluster: string,
   { config, signal }: JobContext,
-): Promise<BackupResult['warnings']> {
+): Promise<BackupWarning[]> {
   const isUnnamed = cluster === UNNAMED_CLUSTER && config.file === undefined;
   if (!isUnnamed) return [];
   const listing = raceTimeout(LISTING_TIMEOUT_MS, signal, (limited) => listOtherNames(stores, cluster, config, limited));

@@ -13,6 +13,7 @@ import type { BackupHooks, BackupRequest } from './take/backup-run.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
 import { recordAttempt } from './failed-attempts.ts';
 import { checkForOtherNames } from './second-name.ts';
+import type { BackupWarning } from '../format/backup-warnings.ts';
 
 export interface BackupAndPruning {
   readonly result: BackupResult;
@@ -80,7 +81,7 @@ export async function backUpTo(
 }
 
 /** Only one backup gets this warning, because afterwards the new interval counts as the usual one. */
-function intervalWarnings(backups: readonly Backup[], maxAgeMs: number): BackupResult['warnings'] {
+function intervalWarnings(backups: readonly Backup[], maxAgeMs: number): BackupWarning[] {
   const slower = detectLongerInterval(backups);
   if (slower === undefined) return [];
   const [before, now, limit] = [slower.beforeMs, slower.nowMs, maxAgeMs].map(formatDurationShort);

@@ -41,7 +41,7 @@ import {
   type NeededKey,
   type Proof,
 } from './types.ts';
-import { NO_QUORUM_WARNING } from './no-quorum.ts';
+import { isShortfall } from './backup-warnings.ts';
 import { RESTORE_LOST_WARNING } from './restore-lost.ts';
 
 export const MANIFEST_MAX_BYTES = 8192;
@@ -272,8 +272,9 @@ function truncateWarnings(warnings: Manifest['warnings'], count: number): Manife
   const left = warnings.length - count;
   if (left <= 0) return warnings;
   const message = `the log of this backup has ${left} more ${plural(left, 'warning')}`;
-  // Retention and the choice of `latest` read these warnings, so they are dropped last.
-  const isMark = (code: string): boolean => code === NO_QUORUM_WARNING || code === RESTORE_LOST_WARNING;
-  const ranked = warnings.toSorted((a, b) => Number(isMark(b.code)) - Number(isMark(a.code)));
+  // Retention, `status` and the choice of `latest` read these codes, so the first warning of each is dropped last.
+  const marks = warnings.filter((warning) => isShortfall(warning) || warning.code === RESTORE_LOST_WARNING);
+  const firstMarks = marks.filter((mark) => mark === marks.find(({ code }) => code === mark.code));
+  const ranked = [...new Set([...firstMarks, ...warnings])];
   return [...ranked.slice(0, count), { code: 'more-warnings', message }];
 }

@@ -2,6 +2,7 @@
  * A store keeps objects under keys, and knows nothing about backups. Directories, S3 buckets and Azure containers pass
  * the same tests: test/integration/store/conformance.ts.
  */
+import type { BackupWarning } from '../format/backup-warnings.ts';
 
 export interface ObjectInfo {
   /** Relative to the prefix of the store: `/`-separated, without a leading slash. */
@@ -146,7 +147,7 @@ export interface Store {
   /** The store can publish a spool in this directory with a hard link instead of a copy. Undefined for object stores. */
   readonly spoolDirectory: string | undefined;
   /** Problems that do not prevent backups. */
-  readonly remarks?: readonly StoreNote[];
+  readonly remarks?: readonly BackupWarning[];
   /** Undefined for a directory. */
   readonly versions?: Versions | undefined;
   /** The configuration forbids deletions. */

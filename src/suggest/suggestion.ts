@@ -1,7 +1,7 @@
 /** Decides which of the available flags a suggested command lacks. */
 import { type Call, type CommandName, isCommandName, isSelfContained, traitsOf, usesEtcd, usesStores } from '../config/command-traits.ts';
 import { parseStoreAddress } from '../config/formats/store-address.ts';
-import { OBJECT_STORE_TYPES } from '../config/options/store.ts';
+import { flagOptions } from '../config/options/flags.ts';
 import type { FlagsFor } from './complete.ts';
 import { withQueryPlaceholders } from '../util/net/mask-query.ts';
 
@@ -16,6 +16,7 @@ export interface Suggestion extends Call {
 /** A flag, followed by its value if it has one. */
 type Flag = readonly [name: string, ...value: string[]];
 
+const STORE_TYPE_OF_FLAG: ReadonlyMap<string, string> = new Map(flagOptions('store').map(({ name, section }) => [`--${name}`, section]));
 const STORE_FLAGS: ReadonlySet<string> = new Set(['--from', '--to']);
 
 /** @param availableFor returns all flags with which the suggestion reaches the cluster and the stores */
@@ -73,7 +74,7 @@ function hasFlag({ flags, stores }: Suggestion, flag: string): boolean {
 function isUseful({ stores, ...suggestion }: Suggestion, flag: string): boolean {
   if (flag === '--cluster') return suggestion.usesEtcd || suggestion.usesStores;
   // A command refuses `--s3-region` without an S3 address.
-  const type = OBJECT_STORE_TYPES.find((each) => flag.startsWith(`--${each}-`));
+  const type = STORE_TYPE_OF_FLAG.get(flag);
   if (type === undefined || stores.length === 0) return true;
   return stores.some((address) => parseStoreAddress(address, '/').kind === type);
 }

@@ -19,6 +19,7 @@ import { verifyCopy } from '../../verify/verify.ts';
 import { askOwner, type CheckedClearance } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
+import type { Warn } from '../../format/backup-warnings.ts';
 
 export interface FreeSpaceRequest {
   /** All open stores of the cluster. */
@@ -29,7 +30,7 @@ export interface FreeSpaceRequest {
   readonly neededBytes: number | undefined;
   /** The backup that is being copied. Absent for a new backup. */
   readonly copyOf?: string;
-  readonly warn?: (code: string, message: string) => void;
+  readonly warn?: Warn;
   readonly context: JobContext;
 }
 

@@ -14,6 +14,7 @@ import { ControlPlaneFiles } from '../kubernetes/control-plane.ts';
 import { archiveFiles, type ArchivedFiles } from './archive.ts';
 import { type FileProblem, reasonWithAdvice } from './read.ts';
 import { selectFiles } from './selection.ts';
+import type { Warn } from '../../format/backup-warnings.ts';
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */
@@ -34,7 +35,7 @@ export class BackupFiles {
   readonly #cluster: ClusterConfig;
   readonly #id: string;
   readonly #context: JobContext;
-  readonly #warn: (code: string, message: string) => void;
+  readonly #warn: Warn;
   readonly #stop = new AbortController();
   readonly #archiving: Promise<ArchivedFiles | Error>;
   #object: ArchivedFiles['object'];
@@ -46,13 +47,7 @@ export class BackupFiles {
    * Starts reading the files while the member sends its snapshot.
    * @param urls the client URLs of the cluster
    */
-  constructor(
-    cluster: ClusterConfig,
-    id: string,
-    context: JobContext,
-    warn: (code: string, message: string) => void,
-    urls: readonly string[],
-  ) {
+  constructor(cluster: ClusterConfig, id: string, context: JobContext, warn: Warn, urls: readonly string[]) {
     this.#cluster = cluster;
     this.#id = id;
     this.#context = context;

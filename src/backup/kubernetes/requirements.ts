@@ -29,6 +29,7 @@ import { release } from '../../store/release-buffer.ts';
 import type { AttemptResult } from '../take/snapshot/attempt.ts';
 import { FilesReader } from '../files/read.ts';
 import type { ControlPlaneFiles } from './control-plane.ts';
+import type { Warn } from '../../format/backup-warnings.ts';
 
 export interface RequirementsOptions {
   readonly cluster: Pick<ClusterConfig, 'kubernetes' | 'encryption'>;
@@ -38,7 +39,7 @@ export interface RequirementsOptions {
   readonly files: ControlPlaneFiles | undefined;
   readonly scratchDirectory: string;
   readonly context: JobContext;
-  readonly warn: (code: string, message: string) => void;
+  readonly warn: Warn;
 }
 
 interface FoundConfiguration {

@@ -14,6 +14,7 @@ import { Destinations } from './stores/destinations.ts';
 import type { HistoryRequest, GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import type { BackupResult } from './manifest.ts';
 import type { Relatives } from './succession.ts';
+import type { BackupWarning, Warn } from '../../format/backup-warnings.ts';
 
 export interface BackupRequest extends HistoryRequest {
   readonly label?: string | undefined;
@@ -81,9 +82,9 @@ export interface BackupRun {
   /** The deadline of the request, in Unix milliseconds. It limits slow stores and the key index, not the backup. */
   readonly deadlineMs: number | undefined;
   /** The manifest and the result share this list, so the result also gets warnings that come after publishing. */
-  readonly warnings: BackupResult['warnings'][number][];
+  readonly warnings: BackupWarning[];
   /** Logs a warning, and adds it to the list. A second attempt does not repeat a warning. */
-  readonly warn: (code: string, message: string) => void;
+  readonly warn: Warn;
 }
 
 /** A run that has decided to take a snapshot. The signal of its context also aborts if another process takes the lock. */

@@ -26,7 +26,8 @@ import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
 import { hasClientRecords } from './snapshot/client-records.ts';
 import { advise } from './advise.ts';
-import { findNoVolumeWarning } from '../../store/local/no-volume.ts';
+import { findStoresOnNoVolume } from '../../store/local/no-volume.ts';
+import { targetStoresOf } from '../../store/stores.ts';
 
 export interface RunningChecks {
   /** Compares the snapshot with earlier backups and the change log. */
@@ -123,11 +124,18 @@ async function warnOfSharedDevice({ cluster, view, warnings, context }: Snapshot
   context.logger.info({ code: 'shared-device' }, warning);
 }
 
-async function warnOfMissingVolumes({ destinations, warn }: SnapshotRun): Promise<void> {
-  for (const { name, location } of destinations.ready.filter(({ kind }) => kind === 'local')) {
-    const warning = await findNoVolumeWarning(name, location);
-    if (warning !== undefined) warn('store-ephemeral', `${warning}: mount a persistent volume there, or use a bucket`);
-  }
+async function warnOfMissingVolumes({ cluster, warn, context }: SnapshotRun): Promise<void> {
+  const targets = targetStoresOf(cluster).flatMap((name) => context.config.stores[name] ?? []);
+  const ephemeral = await findStoresOnNoVolume(targets);
+  const unintended = ephemeral.filter(({ isIntended }) => !isIntended);
+  for (const { message } of unintended) warn('store-ephemeral', `${message}: mount a persistent volume there, or use a bucket`);
+  if (unintended.length === 0 || ephemeral.length < targets.length) return;
+  const names = unintended.map(({ name }) => name).join(', ');
+  const option = context.config.file === undefined ? 'add --ephemeral-store' : `set \`ephemeral: true\` for ${names}`;
+  warn(
+    'no-lasting-store',
+    `no store outlasts this pod or container: mount a persistent volume for ${names}, or use a bucket; if something else copies the backups out, ${option}`,
+  );
 }
 
 async function warnOfV2Data({ access, view, warn }: SnapshotRun, signal: AbortSignal): Promise<void> {

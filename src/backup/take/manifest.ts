@@ -13,7 +13,8 @@ import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
 import type { BackupVerdict } from './snapshot/proof.ts';
 import type { StoreResult } from './stores/uploads.ts';
 
-export interface BackupResult extends BackupVerdict {
+export interface BackupResult extends Omit<BackupVerdict, 'warnings'> {
+  /** Says which stores have the backup. A `complete` one may still have a shortfall among its warnings. */
   readonly outcome: 'complete' | 'partial' | 'skipped';
   readonly id: string;
   readonly cluster: string;
@@ -25,6 +26,7 @@ export interface BackupResult extends BackupVerdict {
   readonly member: string;
   readonly role: string;
   readonly stores: readonly StoreResult[];
+  readonly warnings: Manifest['warnings'];
   readonly keyCount?: number;
   readonly kubernetes?: Manifest['kubernetes'];
   /** Absent without `backup.files`. */

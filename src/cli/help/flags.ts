@@ -16,7 +16,7 @@ export interface CommandFlag {
 
 /** The headings of configuration flags in their order, with the sections of the configuration or the flags that they cover. */
 const HEADINGS: Readonly<Record<string, string>> = {
-  'Store:': 'from to include-deleted s3 gs azure',
+  'Store:': 'from to include-deleted local s3 gs azure',
   'Encryption and signing:': 'encryption signing',
   'Connection to etcd:': 'etcd tls detect-etcd insecure-transport',
   'Backups:': 'backup index kubernetes proof verify member',

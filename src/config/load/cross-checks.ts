@@ -5,7 +5,7 @@ import { DEFAULT_FILE } from './default-file.ts';
 import type { FileAccess } from './file-access.ts';
 import { givenNames, INSECURE_TRANSPORT, type Environment, type Flags } from './given-values.ts';
 import { envName, envNameOfFlag, flagName, type Option, type Origin } from '../options/option.ts';
-import { OBJECT_STORE_TYPES } from '../options/store.ts';
+import { STORE_TYPES, type StoreType } from '../options/store.ts';
 import { OPTIONS } from '../options/table.ts';
 import { WATCHED } from '../options/watched.ts';
 import type { ConfigProblem } from './problems.ts';
@@ -72,9 +72,9 @@ export function checkWithFile(
     problems.push({ path: `--${name}`, origin: { kind: 'flag', name }, expected, suggestion });
   };
   const ignored: string[] = [];
-  // Object store flags apply to a store that --to or --from specifies by address.
+  // Store flags apply to a store that --to or --from specifies by address.
   const adHoc = Object.values(stores).filter((store) => !content.stores.has(store.name));
-  const scopes = OBJECT_STORE_TYPES.filter((type) => adHoc.every((store) => store.type !== type));
+  const scopes = STORE_TYPES.filter((type) => adHoc.every((store) => store.type !== type));
   const allowed = loading.overridableOptions.map(flagName);
   for (const scope of ['cluster', ...scopes] as const) {
     const names = givenNames(OPTIONS[scope], env, flags);
@@ -94,11 +94,18 @@ function repeatsFile(variable: string, env: Environment, clusters: readonly Clus
   return clusters.length > 0 && clusters.every((cluster) => protectionVariablesOf(cluster).get(variable) === env[variable]);
 }
 
-/** Reports object store flags that are given without such a store. */
+const EXAMPLE_ADDRESSES: Readonly<Record<StoreType, string>> = {
+  local: 'DIRECTORY',
+  s3: 's3://bucket/prefix',
+  gs: 'gs://bucket/prefix',
+  azure: 'azure://container/prefix',
+};
+
+/** Reports store flags that are given without such a store. */
 export function checkWithoutFile(loading: LoadContext, stores: Config['stores']): void {
-  for (const type of OBJECT_STORE_TYPES) {
+  for (const type of STORE_TYPES) {
     if (Object.values(stores).some((store) => store.type === type)) continue;
-    const expected = `--to ${type}://${type === 'azure' ? 'container' : 'bucket'}/prefix as well`;
+    const expected = `--to ${EXAMPLE_ADDRESSES[type]} as well`;
     for (const name of givenNames(OPTIONS[type], {}, loading.flags).flags)
       loading.problems.push({ path: `--${name}`, origin: { kind: 'flag', name }, expected, suggestion: sameFlagFor(stores, name) });
   }

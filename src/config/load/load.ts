@@ -353,7 +353,7 @@ function findOrAddStore(
   const { kind, ...location } = address;
   const file = new Map<string, GivenValue>(Object.entries({ type: kind, ...location }).map(([path, value]) => [path, { value, origin }]));
   if (kind === 'local') file.set('path', { value: text, origin });
-  const given = kind === 'local' ? file : mergeGiven(OPTIONS[kind], { file, env: loading.env, flags: loading.flags });
+  const given = mergeGiven(OPTIONS[kind], { file, env: loading.env, flags: loading.flags });
   stores[name] = loadStore(loading, name, kind, given, true);
   return name;
 }

@@ -1,7 +1,7 @@
 /** The command-line flags, in the form that commander expects. */
 import { STORE_ADDRESSES } from '../formats/store-address.ts';
 import { envName, envNameOfFlag, flagName, type FormatName, type Option, uncapitalized } from './option.ts';
-import { OBJECT_STORE_TYPES } from './store.ts';
+import { STORE_TYPES } from './store.ts';
 import { OPTIONS } from './table.ts';
 import { FORMATS } from '../formats/value-formats.ts';
 
@@ -47,7 +47,7 @@ export function flagOptions(scope: FlagScope): readonly FlagOption[] {
       env: argument === undefined ? undefined : envNameOfFlag(name),
     }));
   }
-  return (scope === 'store' ? OBJECT_STORE_TYPES : [scope]).flatMap((table) =>
+  return (scope === 'store' ? STORE_TYPES : [scope]).flatMap((table) =>
     OPTIONS[table].flatMap((option) => {
       const name = flagName(option);
       if (name === undefined) return [];

@@ -25,6 +25,13 @@ export const LOCAL_STORE_OPTIONS = [
     doc: 'Directory for the backups. etcd-warden creates it if it is missing.',
     example: '/var/backups/etcd',
   },
+  {
+    path: 'ephemeral',
+    format: 'boolean',
+    default: false,
+    doc: 'The directory is meant to end with its pod or container, because something else copies the backups out. Otherwise a backup that no other store keeps exits with code 3.',
+    flag: 'ephemeral-store',
+  },
 ] as const satisfies readonly Option[];
 
 /** Connection options that all object stores share. */

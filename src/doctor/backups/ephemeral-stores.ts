@@ -2,15 +2,11 @@
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { BackupLimit } from '../../backup/inventory/limits.ts';
 import type { StoreConfig } from '../../config/types.ts';
-import { findNoVolumeWarning } from '../../store/local/no-volume.ts';
+import { findStoresOnNoVolume } from '../../store/local/no-volume.ts';
 
 export async function findEphemeralStores(stores: readonly StoreConfig[]): Promise<BackupLimit[]> {
-  const limits: BackupLimit[] = [];
-  for (const store of stores) {
-    const message = store.type === 'local' ? await findNoVolumeWarning(store.name, store.path) : undefined;
-    if (message !== undefined) limits.push({ code: 'store-ephemeral', subject: store.name, message });
-  }
-  return limits;
+  const found = await findStoresOnNoVolume(stores);
+  return found.filter(({ isIntended }) => !isIntended).map(({ name, message }) => ({ code: 'store-ephemeral', subject: name, message }));
 }
 
 /**

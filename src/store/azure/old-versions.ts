@@ -1,17 +1,17 @@
 /** Checks once whether the account keeps deleted blobs as old versions, which still cost money. */
 import type { Logger } from '../../telemetry/logger.ts';
 import { asError } from '../../errors.ts';
-import type { StoreNote } from '../types.ts';
 import type { Container } from './container.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 
 export interface OldVersions {
-  readonly notes: readonly StoreNote[];
+  readonly notes: readonly BackupWarning[];
   /** @param name the name of a blob that was just deleted */
   check(name: string, signal: AbortSignal): Promise<void>;
 }
 
 export function watchOldVersions(container: Container, containerName: string, logger: Logger): OldVersions {
-  const notes: StoreNote[] = [];
+  const notes: BackupWarning[] = [];
   let checked = false;
   return {
     notes,

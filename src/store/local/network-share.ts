@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { isErrno } from '../../util/errno.ts';
 import { mountOf, readMounts } from '../../util/mounts.ts';
 import { temporaryName } from '../temporary-files.ts';
-import type { StoreNote } from '../types.ts';
 import { syncDirectory } from './directories.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 
 const REFUSED_CHMOD = ['EPERM', 'EACCES', 'ENOTSUP', 'ENOSYS', 'EINVAL'];
 
@@ -31,8 +31,8 @@ export const READABLE = 'readable-backups';
 
 interface Limitations {
   /** What the file system does not support. This does not change, so it is reported only once. */
-  readonly limits: StoreNote | undefined;
-  readonly warnings: readonly StoreNote[];
+  readonly limits: BackupWarning | undefined;
+  readonly warnings: readonly BackupWarning[];
 }
 
 /**
@@ -42,11 +42,14 @@ interface Limitations {
 export async function probeLimitations(directory: string, path: string): Promise<Limitations> {
   const [syncs, { acceptsChmod, isReadable }] = await Promise.all([syncDirectory(directory), probeModes(directory)]);
   const readable = `other users on this host can read the backups in ${path}: mount it with file_mode=0600,dir_mode=0700 (SMB, WebDAV) or umask=077 (FAT, FUSE), or encrypt the backups (--recipients)`;
-  const warnings = isReadable ? [{ code: READABLE, message: readable }] : [];
+  const warnings: BackupWarning[] = isReadable ? [{ code: READABLE, message: readable }] : [];
   const unsupported = [acceptsChmod ? [] : 'rejects chmod', syncs ? [] : 'cannot sync directories'].flat();
   if (unsupported.length === 0) return { limits: undefined, warnings };
   const lost = syncs ? '' : ', but the newest backup can be lost if the server loses power';
-  const limits = { code: 'limited-share', message: `the file system of ${path} ${unsupported.join(' and ')}: backups work${lost}` };
+  const limits: BackupWarning = {
+    code: 'limited-share',
+    message: `the file system of ${path} ${unsupported.join(' and ')}: backups work${lost}`,
+  };
   return { limits, warnings };
 }
 

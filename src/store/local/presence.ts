@@ -12,7 +12,6 @@ import { ignoreErrno } from '../../util/errno.ts';
 import { plural } from '../../util/plural.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
-import type { StoreNote } from '../types.ts';
 import { registerDisk, withDiskTimeout } from './disk-timeout.ts';
 import { waitForShare } from './first-contact.ts';
 import { createIdentityReader, type IdentityReader, isSameDisk } from './identity.ts';
@@ -28,6 +27,7 @@ import {
 } from './store-state.ts';
 import { resolveRoot } from './root.ts';
 import { command } from '../../util/quote.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 
 /** The maximum number of backups that a message lists. */
 const MAX_LISTED_BACKUPS = 5;
@@ -50,9 +50,9 @@ export interface Presence {
    */
   confirmDisk(root: string, key: string): Promise<void>;
   /** Reports the backups that a mount point hides, and how to read them. */
-  covered(root: string): Promise<readonly StoreNote[]>;
+  covered(root: string): Promise<readonly BackupWarning[]>;
   /** Reports the backups that are gone from an empty directory, until it gets new ones. Call it after `confirm`. */
-  lost(root: string): Promise<readonly StoreNote[]>;
+  lost(root: string): Promise<readonly BackupWarning[]>;
   /** Call these after writing, deleting or listing. `listed` needs all keys with that prefix. */
   added(root: string, key: string): Promise<void>;
   removed(key: string): Promise<void>;

@@ -10,7 +10,7 @@ import { validKey, validPrefix, TEMPORARY_DIRECTORY } from '../keys.ts';
 import { missing, tooLong } from '../object-errors.ts';
 import { withSpool } from '../spool-reader.ts';
 import { sweepTemporaryFiles } from '../temporary-files.ts';
-import type { DeleteResult, Range, StoreNote, Store, StoredObject } from '../types.ts';
+import type { DeleteResult, Range, Store, StoredObject } from '../types.ts';
 import { requireAccess } from '../../util/access.ts';
 import { isErrno } from '../../util/errno.ts';
 import { succeeds } from '../../util/waiting.ts';
@@ -30,6 +30,7 @@ import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
 import { identifyDirectory } from './identity.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 
 export interface LocalStoreTools extends DiskReaders {
   /** Holds the record of the store's backups: see store-state.ts. */
@@ -43,7 +44,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
   const presence = stateFile === undefined ? undefined : startPresence(path, stateFile, tools);
   const logCreation = (): void => tools?.logger?.info({ createdStore: path }, 'created the directory of a new store');
   const root = startRoot(path, async (at) => presence?.confirm(at), logCreation);
-  let notes: readonly StoreNote[] = [];
+  let notes: readonly BackupWarning[] = [];
   // The state directory may be inside the store, and must not wait for the store's calls.
   if (tools !== undefined) registerDisk(resolve(tools.stateDir));
   registerDisk(path, config.name);

@@ -9,18 +9,19 @@ import {
   GetObjectRetentionCommand,
   type ObjectLockConfiguration,
 } from '@aws-sdk/client-s3';
-import type { ObjectInfo, Refusal, StoreNote } from '../types.ts';
+import type { ObjectInfo, Refusal } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { oldVersionsRule as googleRule } from './google/lifecycle.ts';
 import { fetchFateOfOldVersions } from './google/settings.ts';
 import { fetchRules } from './lifecycle.ts';
 import { oldVersionsRule, removesOldVersions } from './lifecycle-rule.ts';
 import { ErrorPage, querySetting, querySettingOrPage } from './query-setting.ts';
+import type { BackupWarning, WarningCode } from '../../format/backup-warnings.ts';
 
 export interface Locks {
   /** Returns why an object may be locked although HEAD shows no lock, or undefined if it is not locked. */
   hidden(object: ObjectInfo, signal: AbortSignal): Promise<Refusal | undefined>;
-  readonly notes: readonly StoreNote[];
+  readonly notes: readonly BackupWarning[];
 }
 
 const LOCK_PERMISSIONS = ['s3:GetObjectRetention', 's3:GetObjectLegalHold'];
@@ -47,13 +48,13 @@ export function defaultRetentionMs(configuration: ObjectLockConfiguration | unde
 
 export function openLocks(bucket: Bucket): Locks {
   const { Bucket } = bucket;
-  const notes: StoreNote[] = [];
+  const notes: BackupWarning[] = [];
   let probed: Promise<void> | undefined;
   let hasObjectLock = false;
   let headShowsLocks = false;
   let defaultMs = 0;
 
-  function addNote(code: string, message: string): void {
+  function addNote(code: WarningCode, message: string): void {
     notes.push({ code, message: `${bucket.location}: ${message}` });
   }
 

@@ -13,6 +13,7 @@ import type { Manifest, Proof } from '../../format/types.ts';
 import { plural } from '../../util/plural.ts';
 import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './hash-requests.ts';
 import type { ProofPlan } from './policy.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 
 /** HashKV of the file at its own revision, for a member with this compact revision. */
 export interface LocalHash {
@@ -31,7 +32,7 @@ export interface Verdict {
   readonly disagreement?: NonNullable<Manifest['disagreement']>;
   /** Set if a majority of the voters, and at least two, have the same data as the file. */
   readonly matchesMajority?: true | undefined;
-  readonly warnings: readonly { readonly code: string; readonly message: string }[];
+  readonly warnings: readonly BackupWarning[];
 }
 
 export interface ProofSubject {
@@ -160,7 +161,7 @@ async function withProof(
   options: HashRequestOptions,
 ): Promise<Verdict> {
   const proof = proofOf(subject, agreeing);
-  const warnings = failures.map(({ prover, message }) => ({
+  const warnings = failures.map(({ prover, message }): BackupWarning => ({
     code: 'proof-member-failed',
     message: `${prover.label} was not compared: ${message}`,
   }));

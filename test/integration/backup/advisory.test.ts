@@ -28,7 +28,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 const ADVISING: Record<AdvisoryStep, () => MockInstance> = {
   leftovers: () => vi.spyOn(sweep, 'sweepListed'),
   'shared-device': () => vi.spyOn(sharedDevice, 'findSharedDeviceWarning'),
-  volumes: () => vi.spyOn(noVolume, 'findNoVolumeWarning'),
+  volumes: () => vi.spyOn(noVolume, 'findStoresOnNoVolume'),
   'v2-data': () => vi.spyOn(v2Data, 'findV2Data'),
   'host-files': () => vi.spyOn(completeness, 'findFilesGap'),
   'encryption-keys': () => vi.spyOn(requirements, 'findRequirements'),

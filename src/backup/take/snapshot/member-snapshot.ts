@@ -8,6 +8,7 @@ import { temporaryName } from '../../../store/temporary-files.ts';
 import { LOG_MESSAGES } from '../../../telemetry/log-messages.ts';
 import { receiveSnapshot, type AttemptResult, type SpooledSnapshot, type ReceiveOptions } from './attempt.ts';
 import { clusterText } from '../../../util/names.ts';
+import type { Warn } from '../../../format/backup-warnings.ts';
 
 /** What the member reports after its stream has ended. */
 interface StreamEnd {
@@ -29,7 +30,7 @@ export interface SnapshotTarget extends Pick<
   'key' | 'spoolDirectory' | 'stores' | 'recipients' | 'indexScratch' | 'maxRate' | 'requireSpace'
 > {
   readonly access: ClusterAccess;
-  readonly warn: (code: string, message: string) => void;
+  readonly warn: Warn;
 }
 
 /** @returns the snapshot, and `end`, which never rejects. Await `end` before closing the cluster client */

@@ -152,6 +152,6 @@ export class BackupProof {
 
 function withWarning(verdict: BackupVerdict): BackupVerdict {
   if (verdict.unproved === undefined) return verdict;
-  const warning = { code: 'unproved', message: `not compared with the cluster: ${verdict.unproved.reason}` };
+  const warning = { code: 'unproved', message: `not compared with the cluster: ${verdict.unproved.reason}` } as const;
   return { ...verdict, warnings: [...verdict.warnings, warning] };
 }

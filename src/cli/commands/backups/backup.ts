@@ -52,6 +52,7 @@ export const definition = defineCommand({
   options: FLAGS,
   shows: [
     'to',
+    'ephemeral-store',
     'member',
     'max-rate',
     'heartbeat-url-file',

@@ -1,7 +1,7 @@
 /** Provides the locks, the versions and the expiry of objects at Google, where the requests of S3 do not show them. */
 import { WardenError } from '../../../errors.ts';
 import { DAY_MS } from '../../../util/units.ts';
-import type { CallOptions, Expiry, ObjectVersion, SampleObject, StoreNote, Versions } from '../../types.ts';
+import type { CallOptions, Expiry, ObjectVersion, SampleObject, Versions } from '../../types.ts';
 import type { Bucket } from '../bucket.ts';
 import { headObject } from '../head.ts';
 import type { Locks } from '../locks.ts';
@@ -9,6 +9,7 @@ import { openVersions } from '../versions.ts';
 import { SETTINGS_PERMISSION } from './hints.ts';
 import { expiryOf, oldVersionsRule } from './lifecycle.ts';
 import { fetchDeleteRules, fetchSettings, type GoogleSettings } from './settings.ts';
+import type { BackupWarning } from '../../../format/backup-warnings.ts';
 
 export interface BucketProtection {
   readonly locks: Locks;
@@ -18,7 +19,7 @@ export interface BucketProtection {
 
 /** Needs a token, because only the JSON API shows the retention policy. */
 export function openGoogleProtection(bucket: Bucket): BucketProtection {
-  const notes: StoreNote[] = [];
+  const notes: BackupWarning[] = [];
   let settings: Promise<GoogleSettings | 'denied'> | undefined;
 
   function readSettings(signal: AbortSignal): Promise<GoogleSettings | 'denied'> {
@@ -87,7 +88,7 @@ function retainedUntil(settings: GoogleSettings | 'denied', created: Date): Date
   return protection.retentionMs > 0 && untilMs > Date.now() ? new Date(untilMs) : undefined;
 }
 
-function notesOf({ location, prefix }: Bucket, settings: GoogleSettings | 'denied'): StoreNote[] {
+function notesOf({ location, prefix }: Bucket, settings: GoogleSettings | 'denied'): BackupWarning[] {
   if (settings === 'denied') {
     const message = `${location}: etcd-warden has no permission to read the retention policy of the bucket, so with versioning a deletion may hide protected backups: allow ${SETTINGS_PERMISSION}`;
     return [{ code: 'object-lock-unknown', message }];
