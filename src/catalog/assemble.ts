@@ -25,6 +25,7 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
   const filesHolders = filesHoldersOf(scans);
   const ids = [...new Set(scans.flatMap(({ manifests }) => [...manifests.keys()]))].sort();
   const named = namedMembers(scans.flatMap((scan) => [...scan.manifests.values()].flatMap(({ manifest }) => manifest ?? [])));
+  const discreditedIds = new Set<string>();
   const found = ids.flatMap((id) => {
     const manifests = scans.flatMap((scan) => scan.manifests.get(id)?.manifest ?? []);
     const maxLaterFields = Math.max(...manifests.map(countLaterFields));
@@ -33,7 +34,13 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     const differing = scans.flatMap((scan) => differenceOf(scan, manifest));
     anomalies.push(...differing);
     const backupFacts = { facts: facts.get(id) ?? [], filesHolders, members: named.get(manifest.lineage)?.size ?? 0 };
-    return [assembleBackup(manifest, scans, { ...backupFacts, differs: differing.length > 0 }, unreachable)];
+    const assemble = (counted: readonly LocatedCheck[]): Omit<Backup, 'asOfMs'> =>
+      assembleBackup(manifest, scans, { ...backupFacts, facts: counted, differs: differing.length > 0 }, unreachable);
+    const backup = assemble(backupFacts.facts);
+    const trustedFacts = backupFacts.facts.filter(({ isUntrusted }) => isUntrusted !== true);
+    const hasUntrustedFacts = trustedFacts.length < backupFacts.facts.length;
+    if (hasUntrustedFacts && !isVerified(backup) && isVerified(assemble(trustedFacts))) discreditedIds.add(id);
+    return [backup];
   });
   const generationFacts = distinct(scans.flatMap(({ acceptances }) => acceptances)).map(decodeFact);
   return {
@@ -46,7 +53,12 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     leftovers: scans.flatMap(leftoversOf).filter(({ key }) => !lastingKeys.has(key)),
     unreachable,
     ...archivedIn(scans),
+    ...(discreditedIds.size > 0 && { discreditedIds }),
   };
+}
+
+function isVerified({ copies }: Pick<Backup, 'copies'>): boolean {
+  return copies.some(({ verified }) => verified);
 }
 
 function archivedIn(scans: readonly StoreScan[]): Pick<Catalog, 'archived'> {

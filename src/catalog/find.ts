@@ -7,6 +7,7 @@ import { command } from '../util/quote.ts';
 import { DAY_MS } from '../util/units.ts';
 import { shortList } from '../util/plural.ts';
 import { backupsFor, countsFor, newestFor } from './choice/selectors.ts';
+import { requireSignedMarks } from './signing/unsigned-marks.ts';
 import type { Backup, Catalog } from './types.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
 
@@ -25,19 +26,23 @@ const MAX_LISTED_CANDIDATES = 5;
  * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it includes a time zone: like `latest`, but
  *   limited to backups that started by the end of that day, minute or second. So `10:00` finds the backup that was
  *   scheduled for 10:00.
- * @throws WardenError `nothing-found`, `ambiguous`; `refused` if `latest` would be an emptied cluster
+ * @throws WardenError `nothing-found`, `ambiguous`; `refused` if `latest` would be an emptied cluster, or an unsigned mark decides
  */
 export function findBackup(catalog: Catalog, reference: string): Backup {
   const { cluster, backups } = catalog;
   if (reference === 'latest') {
     requireLatestWithData(catalog);
     const hasOwnBackup = backupsFor('own', backups).some((backup) => countsFor('intact', backup));
-    return requireFound(newestFor(hasOwnBackup ? 'read-latest' : 'read-by-time', backups), catalog, '');
+    const newest = requireFound(newestFor(hasOwnBackup ? 'read-latest' : 'read-by-time', backups), catalog, '');
+    requireSignedMarks(catalog, { id: newest.id });
+    return newest;
   }
   const untilMs = periodOf(reference)?.untilMs;
   if (untilMs !== undefined) {
-    const newest = newestFor('read-by-time', backups, (backup) => latestMs(backup) < untilMs);
-    return requireFound(newest, catalog, ` from ${reference} or earlier`);
+    const candidates = backups.filter((backup) => latestMs(backup) < untilMs);
+    const newest = requireFound(newestFor('read-by-time', candidates), catalog, ` from ${reference} or earlier`);
+    requireSignedMarks(catalog, { id: newest.id, candidates });
+    return newest;
   }
   const matches = reference === '' ? [] : backups.filter(({ id }) => id.startsWith(reference));
   const exact = matches.find(({ id }) => id === reference) ?? (matches.length === 1 ? matches[0] : undefined);

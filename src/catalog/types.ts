@@ -178,6 +178,8 @@ export interface Catalog {
   readonly trust?: Trust | undefined;
   /** Set with `trust`: the SHA-256 digests of signed objects other than manifests, such as key indexes. */
   readonly signedObjects?: ReadonlySet<string>;
+  /** The backups that have no verified copy only because of records without a trusted signature. Absent if there are none. */
+  readonly discreditedIds?: ReadonlySet<string>;
   /** Set with `trust`: all restore records, including those without a trusted signature. They are used for warnings. */
   readonly everyRestore?: readonly GenerationFact[];
 }

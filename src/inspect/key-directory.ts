@@ -16,7 +16,7 @@ import type { KeyDirectory, OpenedSnapshot, OpenSnapshotOptions } from './types.
 export async function openKeyDirectory(
   snapshot: OpenedSnapshot,
   options: Omit<OpenSnapshotOptions, 'catalog' | 'stores' | 'store'>,
-): Promise<{ readonly directory: KeyDirectory; readonly indexed: boolean; readonly isIndexUnsigned: boolean }> {
+): Promise<{ readonly directory: KeyDirectory; readonly indexed: boolean }> {
   const { identities, signal, note } = options;
   try {
     const directory = await openKeyIndex(snapshot, { identities, signal });
@@ -26,7 +26,7 @@ export async function openKeyDirectory(
         note?.(
           `the key index of ${snapshot.name} has no trusted signature, so keys may be missing from this result; \`${command('etcd-warden', 'verify', snapshot.name, '--repair-index')}\` rebuilds the index`,
         );
-      return { directory, indexed: true, isIndexUnsigned };
+      return { directory, indexed: true };
     }
   } catch (error) {
     // Without the private key, the snapshot itself is unreadable too.
@@ -40,7 +40,6 @@ export async function openKeyDirectory(
   return {
     directory: scanDirectory(snapshot, { scratch, identities, progress: options.progress }),
     indexed: false,
-    isIndexUnsigned: false,
   };
 }
 

@@ -1,6 +1,7 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
 import { join } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/eligible.ts';
+import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../util/mounts.ts';
@@ -107,11 +108,14 @@ function resolveNamedSource(given: Source, context: RecoverContext): Source {
 
 /** Tries the sources from the newest on. A disk is skipped if it is damaged, or turns out to be behind the stores. */
 async function openNewest(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<ChosenSource> {
+  const { catalog } = context.inputs;
   const { ranked, damage } = await rank(situation, request, context);
   const skipped = ranked.sources.filter(isUnreadable).map((disk) => `${describeSource(disk)} cannot be used: ${disk.doubts.join('; ')}`);
   let failure: ErrorCode = damage ?? 'nothing-found';
   for (const { candidate, source, label } of attemptsOf(ranked, situation, request.applier)) {
     refuseNewerElsewhere(candidate, situation);
+    if (catalog !== undefined && candidate.kind !== 'disk')
+      requireSignedMarks(catalog, { id: candidate.name, revision: candidate.revision });
     try {
       const opened = await openAndRead(source, situation, request, context);
       const reached = revisionReached(opened.prepared);

@@ -4,6 +4,7 @@ import { isAccepted } from '../catalog/generations/states.ts';
 import { isComplete } from '../catalog/copies.ts';
 import { defectOf, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
+import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
 import { clusterText } from '../util/names.ts';
@@ -50,6 +51,7 @@ export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Da
   if (asksForLatest(selector)) {
     requireLatestWithData(catalog);
     const chosen = explainChoice(catalog, newestGoodBackup(catalog), revision, catalog.backups);
+    requireSignedMarks(catalog, { id: chosen.backup.id });
     return { ...chosen, notes: [...newerUnsignedNotes(catalog, chosen.backup), ...chosen.notes] };
   }
   if (reference === undefined) return chooseByRevision(catalog, revision!);
@@ -141,6 +143,7 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
       },
     );
   const backup = newestEligible(catalog, before, `is as old as ${time}`);
+  requireSignedMarks(catalog, { id: backup.id, candidates: before });
   const gapMs = Math.max(0, requestedMs - backup.asOfMs);
   const requested = new Date(requestedMs).toISOString();
   const chosen = explainChoice(catalog, backup, revision, before);

@@ -13,6 +13,7 @@ import { readStoreIdentity } from '../checks/store-identity.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
 import { signObjects } from './sign-existing.ts';
+import { requireSignedMarks } from './unsigned-marks.ts';
 import { digestOf } from '../small-objects.ts';
 import type { Backup, Catalog, Trust } from '../types.ts';
 
@@ -108,6 +109,39 @@ describe('with trusted keys', () => {
     const drill = { kind: 'drill', id, store: 'a', outcome: 'ok', drill: { level: 'offline' } } as const;
     await writeCheck(stores, 'prod', drill, facts());
     expect((await found(id)).drills).toEqual([]);
+  });
+
+  describe.each(['suspect', 'verify'] as const)('a %s record against the newest backup', (kind) => {
+    async function discredit(signer: Signer | undefined, time?: string): Promise<void> {
+      const { id } = newest!;
+      for (const store of stores) {
+        const failure = { kind: 'verify', id, store: store.name, level: 'stored', outcome: 'failed' } as const;
+        await writeCheck([store], 'prod', kind === 'suspect' ? { kind, id, reason: 'x' } : failure, facts(signer, time));
+      }
+    }
+
+    test('refuses `latest` without a trusted signature, and names both backups', async () => {
+      await discredit(untrustedSigner);
+      for (const reference of ['latest', '2026-11-23'])
+        await expect(found(reference)).rejects.toThrow(`${newest!.id} is newer than ${old!.id}`);
+      expect((await found('2026-11-21')).id).toBe(old!.id);
+      expect(findBackup(await readCatalog(stores, 'prod', { signal }), 'latest').id).toBe(old!.id);
+    });
+
+    test('does not decide beside a signed record', async () => {
+      await discredit(undefined);
+      await discredit(trustedSigner, '2026-11-23T09:00:00.000Z');
+      expect((await found('latest')).id).toBe(old!.id);
+    });
+
+    test('does not decide if the change log or a later backup has its data', async () => {
+      await discredit(undefined);
+      const catalog = await read();
+      expect(() => requireSignedMarks(catalog, { id: old!.id, revision: '98' })).toThrow(newest!.id);
+      expect(() => requireSignedMarks(catalog, { id: old!.id, revision: '99' })).not.toThrow();
+      const later = backup('2026-11-24T10:00:00.000Z', trustedSigner, { revision: '100' });
+      expect((await found('latest')).id).toBe(later.id);
+    });
   });
 
   test.each([

@@ -2,8 +2,8 @@
  * Filters out everything that no trusted key has signed, before any other code uses the listing of a store. Otherwise
  * anyone with write access to the store could control what a restore uses and what retention removes.
  *
- * Facts that can only make a backup less trusted count without a signature. They never cause a different backup to be
- * chosen silently, because a restore reports the newer backups that it skips.
+ * Facts that can only make a backup less trusted count without a signature. They never cause an older backup to be
+ * chosen: see unsigned-marks.ts.
  */
 import { manifestKey, parseKey } from '../../format/object-keys.ts';
 import type { Acceptance, Manifest } from '../../format/types.ts';

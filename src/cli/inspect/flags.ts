@@ -42,7 +42,7 @@ export const GET_FLAGS = [
   ['--accept-cluster', 'with --put: allow a different cluster than the one in the backup'],
   [
     '--accept-unsigned',
-    'with --put: use the backup with this ID even though no trusted key has signed it; with --yaml or --raw: do not warn of unsigned data',
+    'with --put: use the backup with this ID even though no trusted key has signed it; with --yaml, --as-stored or --raw: print data without checking its signature',
   ],
 ] as const;
 

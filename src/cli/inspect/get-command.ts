@@ -49,7 +49,7 @@ export function applyCommand(invocation: GetInvocation, variant: GetVariant, enc
 
 /** Returns the command that writes the stored bytes of Kubernetes objects. */
 export function putCommand(invocation: GetInvocation, target: readonly string[], flag: '--put' | '--put-prefix'): string {
-  // Silencing the warning of --yaml does not allow a write.
+  // Accepting unsigned output does not allow a write.
   const accepted = isPut(invocation) ? givenSwitches(invocation, ['acceptCluster', 'acceptUnsigned']) : [];
   return getCommand(invocation, { target, action: [flag, '--kubernetes', ...accepted] });
 }
@@ -58,6 +58,11 @@ export function putCommand(invocation: GetInvocation, target: readonly string[],
 export function decryptCommand(invocation: GetInvocation, encryptionConfig = givenKeysOf(invocation)): string {
   const format = givenSwitches(invocation, ['yaml', 'asStored']);
   return getCommand(invocation, { action: [...format, '--show-secrets', ...optionalFlag('--encryption-config', encryptionConfig)] });
+}
+
+/** Returns the current command, with the flag that prints unsigned data. */
+export function unsignedCommand(invocation: GetInvocation): string {
+  return getCommand(invocation, { action: [...actionArgs(invocation), '--accept-unsigned'] });
 }
 
 /** Says what a suggested --put-prefix writes besides the deleted keys. */

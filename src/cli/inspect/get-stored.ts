@@ -6,7 +6,6 @@ import { displayKey } from '../../inspect/display/text.ts';
 import { DEFAULT_NAMESPACE } from '../../inspect/objects/selection.ts';
 import { chooseRevision, liveAt } from '../../inspect/revisions.ts';
 import type { KeyEntry } from '../../inspect/types.ts';
-import { describeUnsigned } from '../../inspect/unsigned.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
 import type { CommandResult } from '../command.ts';
 import { firstGiven, revisionOption } from '../options.ts';
@@ -17,10 +16,8 @@ import type { GetInvocation } from './flags.ts';
 import type { NamespaceName } from './namespace-hints.ts';
 import { notFound } from './not-found.ts';
 import { locate, type Located, missingObjectError, type Target } from './objects.ts';
-import { type InspectedSnapshot, snapshotJson, type Sources, warnsOfUnsigned } from './shared.ts';
+import { type InspectedSnapshot, snapshotJson, type Sources } from './shared.ts';
 import { showKey } from './show-key.ts';
-
-const FORGERY_ADVICE = 'this output may be forged. Review it before you apply it; --accept-unsigned silences this warning';
 
 interface StoredData extends ShownData {
   readonly opened: InspectedSnapshot;
@@ -44,8 +41,6 @@ export async function getStored(
   const { directory, snapshot, held } = opened;
   const { name, backup } = snapshot;
   const at = chooseRevision(revisionOption(invocation, 'revision'), held, name);
-  const unsigned = warnsOfUnsigned(invocation) ? describeUnsigned(sources.catalog, { ...opened, backupId: backup?.id }) : undefined;
-  if (unsigned !== undefined) printNote(invocation.output, `${unsigned}, so ${FORGERY_ADVICE}`, 'warning');
   const keyring = await loadKeyring(invocation, sources);
   const data = { name, backup, keyring, side: keyring.decrypting(snapshotSide(directory, at)), opened, sources, at };
   context.progress({ step: 'find', message: `searching for ${displayKey(Buffer.from(args.slice(1).join(' ')))}` });

@@ -11,7 +11,7 @@ import { chosenCluster } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import { decrypts, loadKeyring } from './encrypted.ts';
 import type { GetInvocation } from './flags.ts';
-import { putCommand, targetArgs as typedTarget } from './get-command.ts';
+import { putCommand, targetArgs as typedTarget, unsignedCommand } from './get-command.ts';
 import { getStored } from './get-stored.ts';
 import { inspect } from './recovery-point.ts';
 import { locate, missingObjectError, type Target, targetOf, selectionFlags } from './objects.ts';
@@ -27,7 +27,7 @@ export async function get(invocation: GetInvocation): Promise<CommandResult> {
   const misplaced = firstGiven(options, put ? SHOW_FLAGS : PUT_FLAGS);
   if (misplaced !== undefined) throw usageError(`${misplaced} ${put ? 'does not work with' : 'also needs'} --put`);
   if (options.acceptUnsigned === true && !put && !isForPipe(invocation))
-    throw usageError('--accept-unsigned also needs --put, --yaml or --raw');
+    throw usageError('--accept-unsigned also needs --put, --yaml, --as-stored or --raw');
   requireOneFormat(invocation);
   const targetArgs = args.slice(1);
   if (targetArgs.length === 0 && options.namespace === undefined && options.allNamespaces !== true)
@@ -53,7 +53,13 @@ export async function get(invocation: GetInvocation): Promise<CommandResult> {
     if (!put) return getLive(invocation, target);
     throw usageError('--put requires a backup, not the running cluster', 'etcd-warden get latest KEY --put');
   }
-  return inspect(invocation, (opened, sources) => getStored(invocation, target, opened, sources));
+  try {
+    return await inspect(invocation, (opened, sources) => getStored(invocation, target, opened, sources));
+  } catch (cause) {
+    if (put || !(cause instanceof WardenError) || cause.code !== 'not-signed') throw cause;
+    const hint = `this data may be forged. To print it anyway, and review it before you use it: \`${unsignedCommand(invocation)}\``;
+    throw new WardenError(cause.code, cause.message, { hint, cause });
+  }
 }
 
 /** @throws WardenError `usage` */

@@ -2,13 +2,12 @@
 import { findBackup, periodOf } from '../../catalog/find.ts';
 import { laterInMinuteNote } from '../../catalog/later-in-minute.ts';
 import { isFileReference } from '../../inspect/open.ts';
-import type { RecoveryPoint } from '../../restore/changes/types.ts';
 import { command } from '../../util/quote.ts';
 import { revisionOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { selectorFor, type RecoveryPointSelector } from '../restore/recovery-point-selector.ts';
 import type { CommandResult } from '../command.ts';
-import { isPut, type InspectedSnapshot, type Sources, warnsOfUnsigned, withSnapshot, withSources } from './shared.ts';
+import { checksSignatures, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
 import type { GetInvocation, KeyInvocation } from './flags.ts';
 
 /** Opens the snapshot named by the first argument, or the point in time given by `--at` or `--revision`. */
@@ -36,8 +35,8 @@ export async function withRecoveryPoint<Result>(
   const isTime = catalog !== undefined && periodOf(reference) !== undefined;
   const late = isTime ? laterInMinuteNote(reference, findBackup(catalog, reference)) : undefined;
   if (late !== undefined) printNote(invocation.output, late);
-  // A part of a backup has no checksum of its own, so data that is written to a cluster must come from a backup that was read in full.
-  const trust = isPut(invocation) && !isFileReference(reference) ? catalog?.trust : undefined;
+  // A part of a backup has no checksum of its own, so a signature covers only a backup that was read in full.
+  const trust = checksSignatures(invocation) && !isFileReference(reference) ? catalog?.trust : undefined;
   if ((selector === undefined && trust === undefined) || catalog === undefined || cluster === undefined)
     return withSnapshot(invocation, sources, reference, work);
   const { context, output } = invocation;
@@ -59,16 +58,11 @@ export async function withRecoveryPoint<Result>(
       work(revision === undefined ? opened : { ...opened, held: { ...opened.held, last: revision } }),
     );
   const inputs = { stores, changeStores: readOptions.stores, identities, store, note };
-  const checkedTrust = warnsOfUnsigned(invocation) ? catalog.trust : undefined;
-  const { areTrusted } = await import('../../changes/segments/read-segments.ts');
-  const { segments, others = [] }: RecoveryPoint = point;
-  const isChangeLogUnsigned = !(await areTrusted([...segments, ...others], { ...readOptions, trust: checkedTrust }));
-  // If each segment has a signed copy, no other copy may be read.
-  const opened = await openRecoveryPoint(isChangeLogUnsigned ? point : { ...point, trust: checkedTrust ?? point.trust }, inputs, context);
+  const opened = await openRecoveryPoint(point, inputs, context);
   try {
     const compacted = BigInt(point.backup.manifest.compactRevision);
     const held = { first: compacted > 1n ? compacted : 1n, last: revision ?? point.revision };
-    return await work({ ...opened, indexed: false, held, isChangeLogUnsigned });
+    return await work({ ...opened, indexed: false, held });
   } finally {
     await opened.close();
   }

@@ -36,9 +36,6 @@ export interface InspectedSnapshot {
   readonly directory: KeyDirectory;
   readonly indexed: boolean;
   readonly held: RevisionRange;
-  readonly isIndexUnsigned?: boolean;
-  /** Checked only if {@link warnsOfUnsigned}. */
-  readonly isChangeLogUnsigned?: boolean;
 }
 
 /** Whether the command writes keys from the backup to the cluster. */
@@ -48,11 +45,12 @@ export function isPut({ options }: Pick<KeyInvocation, 'options'>): boolean {
 
 /** Whether the output is made for a pipe into another command, such as kubectl. */
 export function isForPipe({ options }: Pick<KeyInvocation, 'options'>): boolean {
-  return options.yaml === true || options.raw === true;
+  return options.yaml === true || options.asStored === true || options.raw === true;
 }
 
-export function warnsOfUnsigned(invocation: Pick<KeyInvocation, 'options'>): boolean {
-  return isForPipe(invocation) && invocation.options.acceptUnsigned !== true;
+/** Whether the data may reach a cluster, so that `signing.trusted` applies to all of it. */
+export function checksSignatures(invocation: Pick<KeyInvocation, 'options'>): boolean {
+  return isPut(invocation) || (isForPipe(invocation) && invocation.options.acceptUnsigned !== true);
 }
 
 /** Files require neither a store nor a configuration. */
@@ -85,7 +83,7 @@ export async function withSources(
         work({ cluster, catalog, stores, changeStores, identities: await loadIdentities(settings) }),
       );
     },
-    { signed: isPut(invocation), notesUnreachable: true },
+    { signed: checksSignatures(invocation), hidden: isPut(invocation), notesUnreachable: true },
   );
 }
 

@@ -10,6 +10,7 @@ import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
+import { requireSignedMarks } from '../../catalog/signing/unsigned-marks.ts';
 import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
 
 export interface SearchOptions {
@@ -46,6 +47,8 @@ export async function chooseData(
   const survivor = best !== undefined && isSurvivor(best) ? best : undefined;
   if (asksForNewest(options) && inputs.catalog !== undefined) requireLatestWithData(inputs.catalog, survivor);
   if (ranked === undefined || best === undefined || best.kind === 'backup') return { kind: 'requested', ranked, options };
+  if (best.kind === 'changes' && inputs.catalog !== undefined)
+    requireSignedMarks(inputs.catalog, { id: best.name, revision: best.revision });
   if (best.kind === 'changes')
     return { kind: 'newer', ranked, options: { ...options, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } } };
   const { disk } = best;

@@ -1,11 +1,13 @@
 // @programs etcd-3.6 openssh
 /** Tests signed backups end to end, with real etcd. */
 import { execFileSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { writeCheck } from '../../../src/catalog/facts.ts';
 import { listSegments, type Segment } from '../../../src/changes/segments/segments.ts';
 import { readSignedDigest } from '../../../src/changes/segments/signature.ts';
 import { runCli } from '../../support/run-cli.ts';
@@ -111,11 +113,10 @@ test('a backup of a different cluster with an edited manifest is reported, and i
   const kept = await warden('prune', '--keep-last', '1', '--json', ...trustOurs);
   expect(kept.json<{ lines: { id: string; outcome: string }[] }>()).toMatchObject({ lines: [{ id: good, outcome: 'kept' }] });
 
-  const raw = await warden('get', foreign, 'name', '--raw', ...trustOurs);
-  expect(raw).toMatchObject({
-    code: 0,
-    text: expect.stringMatching(`warning: the backup ${foreign} has no trusted signature.*--accept-unsigned`),
-  });
+  for (const format of ['--raw', '--yaml', '--as-stored']) {
+    const refused = await warden('get', foreign, 'name', format, ...trustOurs);
+    expect(refused).toMatchObject({ code: 14, text: expect.stringContaining(`get ${foreign} name ${format} --accept-unsigned`) });
+  }
   for (const args of [
     [foreign, 'name', '--raw', '--accept-unsigned', ...trustOurs],
     [foreign, 'name', '--raw', '--from', store],
@@ -138,7 +139,8 @@ test('older backups count after `sign`, and keys are rotated without a gap', asy
   expect(await warden('sign', '--yes', ...trustOurs, '--signing-key-file', oldKey)).toMatchObject({ code: 0 });
   expect(await newest()).toBe(old);
   expect((await warden('get', old, 'name', ...trustOurs)).text).toContain('the key index of');
-  expect((await warden('get', old, 'name', '--raw', ...trustOurs)).text).toContain(`warning: the key index of ${old} has no trusted`);
+  // An unsigned index could hide keys, so output for a pipe does without it.
+  expect(await warden('get', old, 'name', '--raw', ...trustOurs)).toMatchObject({ code: 0, text: expect.not.stringContaining('index') });
 
   const both = from(trustedSigner.publicKey, untrustedSigner.publicKey);
   const next = await backup(newKey);
@@ -182,6 +184,67 @@ test('a copied and an imported backup are signed too, and `get --put` reads the 
   expect(await cluster.etcdctl(['get', 'name', '--print-value-only'])).toContain('production');
 });
 
+test('`get --raw` prints no value that was replaced behind a signed manifest', async () => {
+  const own = temporaryDirectory('replaced');
+  const trusting = ['--from', own, ...trustOurs.slice(2)];
+  await cluster.etcdctl(['put', 'swapped', 'genuine']);
+  const id = await backup(oldKey, cluster, '--to', own);
+  expect(await warden('get', 'latest', 'swapped', '--raw', ...trusting)).toMatchObject({
+    code: 0,
+    text: expect.stringContaining('genuine'),
+  });
+
+  const path = join(own, 'prod', `${id}.db.zst`);
+  writeFileSync(path, withReplacedText(readFileSync(path), 'genuine', 'changed'));
+  for (const reference of ['latest', id]) {
+    const result = await warden('get', reference, 'swapped', '--raw', ...trusting);
+    expect(result).toMatchObject({ code: 13, text: expect.not.stringMatching(/^changed$/m) });
+  }
+  // Without the check, the replacement is read.
+  for (const flags of [
+    ['--from', own],
+    [...trusting, '--accept-unsigned'],
+  ])
+    expect(await warden('get', 'latest', 'swapped', '--raw', ...flags)).toMatchObject({
+      code: 0,
+      text: expect.stringMatching(/^changed$/m),
+    });
+});
+
+/** Returns an archive of one frame with other content, but with the same size and seek table. */
+function withReplacedText(archive: Buffer, text: string, replacement: string): Buffer {
+  const tableAt = archive.lastIndexOf(Buffer.from('5e2a4d18', 'hex'));
+  const plain = zstdDecompressSync(archive.subarray(0, tableAt)).toString('latin1');
+  const data = Buffer.from(plain.replaceAll(text, replacement), 'latin1');
+  // Zeros instead of the final SHA-256 make room for a skippable frame, which fills the gap.
+  data.fill(0, data.length - 32);
+  const params = { [constants.ZSTD_c_compressionLevel]: 19, [constants.ZSTD_c_checksumFlag]: 1 };
+  const frame = zstdCompressSync(data, { params });
+  const padding = Buffer.alloc(tableAt - frame.length);
+  padding.writeUInt32LE(0x18_4d_2a_50);
+  padding.writeUInt32LE(padding.length - 8, 4);
+  return Buffer.concat([frame, padding, archive.subarray(tableAt)]);
+}
+
+test('an unsigned suspect mark sends no restore to an older backup, and both ways on work', async () => {
+  const own = temporaryDirectory('marked');
+  const trusting = ['--from', own, ...trustOurs.slice(2)];
+  const older = await backup(oldKey, cluster, '--to', own);
+  await cluster.etcdctl(['put', 'marked', 'x']);
+  const id = await backup(oldKey, cluster, '--to', own);
+  const local = openLocalStore({ type: 'local', name: 'local', path: own }, { stateDir: directory });
+  const context = { tool: 'other', now: new Date(), random: randomBytes, signal: new AbortController().signal };
+  await writeCheck([local], 'prod', { kind: 'suspect', id, reason: 'forged' }, context);
+
+  const refusal = { code: 14, text: expect.stringContaining(`${id} is newer than ${older}`) };
+  expect(await runRestore('--latest', ...trusting)).toMatchObject(refusal);
+  expect(await runRestore('--at', new Date().toISOString(), ...trusting)).toMatchObject(refusal);
+  expect(await warden('export', 'latest', join(own, 'x.db'), ...trusting)).toMatchObject(refusal);
+  expect(await warden('get', 'latest', 'name', '--raw', ...trusting)).toMatchObject(refusal);
+  expect((await runRestore(older, ...trusting)).json()).toMatchObject({ source: { name: older } });
+  expect((await runRestore(id, '--accept-suspect', ...trusting)).json()).toMatchObject({ source: { name: id } });
+});
+
 test('unsigned changes are not added to a signed backup', async () => {
   const id = await backup(oldKey);
   const { revision, lineage } = JSON.parse(readFileSync(pathOf(id), 'utf8')) as Manifest;
@@ -200,7 +263,7 @@ test('unsigned changes are not added to a signed backup', async () => {
   expect(await runRestore(...wanted, ...trustOurs)).toMatchObject({ code: 14, text: expect.stringContaining('not-signed') });
   expect((await runRestore(...wanted, '--accept-unsigned', ...trustOurs)).code).toBe(0);
   const getLater = (...args: string[]) => warden('get', 'latest', 'later', ...wanted.slice(1), '--raw', ...args, ...trustOurs);
-  expect(await getLater()).toMatchObject({ code: 0, text: expect.stringContaining(`warning: the change log after ${id} has no trusted`) });
+  expect(await getLater()).toMatchObject({ code: 14, text: expect.stringContaining('--raw --accept-unsigned') });
   expect(await getLater('--accept-unsigned')).toMatchObject({ code: 0, text: expect.not.stringContaining('warning') });
   rmSync(path);
   put(await record(trustedSigner));
