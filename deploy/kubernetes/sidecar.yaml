@@ -5,10 +5,63 @@
 #   kubectl create secret generic etcd-warden --from-file=s3-access-key-id --from-file=s3-secret-access-key
 # If etcd has a password, add --from-file=etcd-password to the Secret etcd-warden, and `user: root` to clusters.main.
 #
+# Only pods in this namespace with the label `etcd-client: 'true'` can connect to etcd. IF THIS ETCD ALREADY RUNS, LABEL ITS CLIENTS FIRST,
+# or leave out the NetworkPolicy. If your network plugin ignores policies, as Flannel does, etcd is open to every pod: use the chart with
+# client certificates (docs/kubernetes.md#who-can-connect).
+#
 # Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 #
 # Rendered from the chart in deploy/helm, for installations without Helm.
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: etcd-warden
+  labels:
+    app.kubernetes.io/instance: etcd-warden
+    app.kubernetes.io/name: etcd
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+      app.kubernetes.io/instance: etcd-warden
+  policyTypes: [Ingress, Egress]
+  ingress:
+    # This rule is for metrics. Kubelet probes need no rule.
+    - ports: [{ protocol: TCP, port: 9378 }]
+    - ports: [{ protocol: TCP, port: 2381 }]
+    - ports: [{ protocol: TCP, port: 2379 }]
+      from:
+        - podSelector:
+            matchLabels:
+              etcd-client: "true"
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/instance: etcd-warden
+              app.kubernetes.io/name: etcd
+        - podSelector:
+            matchLabels:
+              etcd-warden/restore: etcd
+    # The daemons query each other about their volumes.
+    - ports: [{ protocol: TCP, port: 2380 }, { protocol: TCP, port: 9378 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
+              app.kubernetes.io/instance: etcd-warden
+  egress:
+    - ports:
+        # DNS
+        - { protocol: UDP, port: 53 }
+        - { protocol: TCP, port: 53 }
+        # etcd
+        - { protocol: TCP, port: 2379 }
+        - { protocol: TCP, port: 2380 }
+        - { protocol: TCP, port: 9378 }
+        # Stores
+        - { protocol: TCP, port: 443 }
+    - {}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -16,6 +16,10 @@ import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 
 const MESSAGE = '/dev/termination-log';
 const stores = { disk: { type: 'local', path: '/backups' } };
+const STORE_VOLUME = {
+  volumes: [{ name: 'backups', persistentVolumeClaim: { claimName: 'backups' } }],
+  volumeMounts: [{ name: 'backups', mountPath: '/backups' }],
+};
 
 let cluster: Cluster;
 let image: Image;
@@ -42,7 +46,7 @@ function provide(path: string, text: string): void {
 
 /** Provides the configuration that the chart renders from these values. */
 async function install(values: object): Promise<{ container: Container; config: string; pod: PodTemplate['spec'] }> {
-  const { manifests } = await render(values);
+  const { manifests } = await render({ ...STORE_VOLUME, ...values });
   const config = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
   provide('/etc/etcd-warden/config.yaml', config);
   provide(MESSAGE, '');
@@ -211,6 +215,7 @@ test('as a sidecar, the container keeps running while the daemon cannot start, a
   const [port] = await freePorts(1);
   const values = {
     mode: 'sidecar',
+    sidecar: { open: true },
     config: { clusters: { main: { endpoints: cluster.endpoints } }, stores, http: { listen: `0.0.0.0:${port}` } },
   };
   const { container, config } = await install(values);

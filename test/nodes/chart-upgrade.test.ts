@@ -46,7 +46,7 @@ async function installLast(mode: Mode, flags: string): Promise<void> {
   await cluster.paste(`helm install etcd-warden ${last.chart} -n etcd-warden ${values} --set-string=image.tag=${last.tag} ${flags}`);
 }
 
-const upgrade = (): Promise<string> => cluster.paste(`cd; ${UPGRADE}`);
+const upgrade = (flags = ''): Promise<string> => cluster.paste(`cd; ${UPGRADE} ${flags}`);
 const storeOf = (mode: Mode): string => `--from s3://${S3.bucket}/${mode}`;
 
 async function listBackups(mode: Mode): Promise<string[]> {
@@ -128,7 +128,7 @@ test('in sidecar mode, etcd keeps its quorum and data, a new daemon takes a back
 
   const watch = `exec timeout 10m ${kubectl} get statefulset etcd --watch -o 'jsonpath={.status.readyReplicas},'`;
   await cluster.workstation.start(['bash', '-c', watch], '/run/upgrade-ready-replicas');
-  await upgrade();
+  await upgrade('--set sidecar.open=true');
   await waitForRollout('statefulset/etcd', CURRENT);
   expect(await cluster.workstation.read('/run/upgrade-ready-replicas')).toMatch(/^3,(?:[23],)+$/);
   for (const pod of ['etcd-0', 'etcd-1', 'etcd-2']) expect(await cluster.paste(etcdctl(pod, 'get key'))).toBe('key\nvalue\n');

@@ -6,7 +6,7 @@ import { useCluster } from '../support/nodes/shared.ts';
 import { type SidecarRelease, sidecarRelease } from '../support/nodes/sidecar-release.ts';
 import { RELEASE_1_8 } from '../support/releases.ts';
 
-const UPGRADE = `helm upgrade etcd-warden ${CURRENT.chart} -n drain --reuse-values`;
+const UPGRADE = `helm upgrade etcd-warden ${CURRENT.chart} -n drain --reuse-values --set sidecar.open=true`;
 const UNCORDON = 'kubectl uncordon n1 n2 n3';
 
 let cluster: Cluster;

@@ -28,7 +28,8 @@ clusterDefaults:
 existingSecret: ''
 
 etcdTls:
-  # Secret with ca.crt, tls.crt and tls.key, for clusters without `tls` in the configuration.
+  # Secret with ca.crt, tls.crt and tls.key, for clusters without `tls` in the configuration. In `sidecar` mode, etcd serves this
+  # certificate, and requires one from its clients. That cannot be turned on or off later.
   existingSecret: ''
 
 image:
@@ -68,6 +69,8 @@ deployment:
 sidecar:
   # Name of the StatefulSet and of its Service.
   name: etcd
+  # Lets every pod read and write etcd. Without it, the chart needs `etcdTls.existingSecret` or `networkPolicy.etcdFrom`.
+  open: false
   # Number of etcd members. It cannot be changed later.
   replicas: 3
   # The etcd image. Its probes need /livez and /readyz: etcd 3.4.29, 3.5.11 or newer.
@@ -146,7 +149,8 @@ networkPolicy:
   enabled: false
   # Peers that may scrape the metrics, as `from` in a NetworkPolicy. Default: all pods.
   metricsFrom: []
-  # Peers that may connect to etcd in `sidecar` mode. Default: all pods.
+  # Peers that may connect to etcd in `sidecar` mode, besides its own pods and those of a restore. Without this list, the policy admits all
+  # pods.
   etcdFrom: []
   # Additional `egress` rules, for example for webhooks or a proxy.
   egress: []
@@ -169,7 +173,8 @@ tolerations: []
 affinity: {}
 # PriorityClass, which determines which pods are evicted first when a node is full.
 priorityClassName: ''
-# Environment variables for etcd-warden, as in a container spec: `[{ name: HTTPS_PROXY, value: 'http://proxy:3128' }]`.
+# Environment variables for etcd-warden, as in a container spec: `[{ name: HTTPS_PROXY, value: 'http://proxy:3128' }]`. A URL with
+# a password belongs in `envFrom`.
 env: []
 # Secrets and ConfigMaps whose entries become environment variables, as in a container spec: `[{ secretRef: { name: proxy } }]`.
 envFrom: []

@@ -6,6 +6,7 @@ import { podTemplateOf } from '../../support/kubernetes/kube-chart.ts';
 import { install, MAIN, ofKind, readNotes, type Values } from './chart-settings.ts';
 
 const OFFSITE = 'config.stores.offsite';
+const SIDECAR = { mode: 'sidecar', 'sidecar.open': true };
 
 describe('durations and sizes', () => {
   test.each(
@@ -70,6 +71,97 @@ test('secrets can be references', async () => {
   expect(config).toMatchObject({ stores: { offsite: keys } });
 });
 
+describe('the etcd of sidecar mode', () => {
+  const clients = { 'networkPolicy.etcdFrom': [{ podSelector: { matchLabels: { app: 'shop' } } }] };
+
+  test.each([{}, clients, { 'networkPolicy.enabled': true }])('is refused while every pod could read it: %j', async (settings) => {
+    await expect(install({ mode: 'sidecar', ...settings })).rejects.toThrow(/networkPolicy\.etcdFrom[^]*etcdTls[^]*sidecar\.open=true/);
+  });
+
+  test('requires certificates, or admits only the listed clients, if the values say so', async () => {
+    const withTls = await install({ mode: 'sidecar', 'etcdTls.existingSecret': 'tls' });
+    const [etcd] = podTemplateOf(ofKind(withTls.manifests, 'StatefulSet')!)!.spec.containers;
+    expect(etcd!.args).toEqual(expect.arrayContaining(['--client-cert-auth', '--peer-client-cert-auth']));
+    const withPolicy = await install({ mode: 'sidecar', 'networkPolicy.enabled': true, ...clients });
+    const rules = ofKind(withPolicy.manifests, 'NetworkPolicy')!.spec!['ingress'] as { ports: { port: number }[]; from?: object[] }[];
+    const openPorts = rules.filter(({ from }) => from === undefined).flatMap(({ ports }) => ports.map(({ port }) => port));
+    expect(openPorts).toEqual([9378, 2381]);
+  });
+
+  test('stays reachable as before with sidecar.open', async () => {
+    const { manifests } = await install(SIDECAR);
+    expect(ofKind(manifests, 'NetworkPolicy')).toBeUndefined();
+    const [etcd] = podTemplateOf(ofKind(manifests, 'StatefulSet')!)!.spec.containers;
+    expect(etcd!.args).toContain('--listen-client-urls=http://0.0.0.0:2379');
+  });
+});
+
+describe('a URL', () => {
+  test.each<[string, unknown]>([
+    [`${OFFSITE}.proxy`, 'http://user:hunter2@proxy:3128'],
+    [`${OFFSITE}.proxy`, 'user:hunter2@proxy:3128'],
+    [`${OFFSITE}.proxy`, 'HTTP://user:a/hunter2@proxy:3128'],
+    [`${OFFSITE}.endpoint`, 'https://a.blob.core.windows.net/?sv=1&sig=hunter2'],
+    [`${MAIN}.endpoints`, ['https://a:2379', 'https://hunter2@b:2379']],
+    ['clusterDefaults.maintenance.metricsUrl', 'http://{host}:2381/metrics?Access_Token=hunter2'],
+    ['env', [{ name: 'https_proxy', value: 'http://user:hunter2@proxy:3128' }]],
+  ])('with a secret is refused, and not shown: %s=%j', async (path, value) => {
+    const message = await install({ [path]: value }).then(() => 'installed', String);
+    expect(message).toMatch(new RegExp(`${path}.* has a user, password or token in a URL`));
+    expect(message).not.toContain('hunter2');
+  });
+
+  test('without a secret is accepted', async () => {
+    const { config } = await install({
+      [`${OFFSITE}.proxy`]: 'http://[::1]:3128',
+      [`${MAIN}.maintenance.metricsUrl`]: 'http://{host}:2381/metrics?format=text',
+      [`${MAIN}.signing.trusted`]: ['ssh-ed25519 AAAA backups@host'],
+      'monitoring.prometheusRule.runbookUrl': 'https://docs:8443/warden@2/docs',
+      env: [{ name: 'HTTPS_PROXY', value: 'http://user:$(PASSWORD)@proxy:3128' }],
+    });
+    expect(config).toHaveProperty('stores.offsite.proxy', 'http://[::1]:3128');
+  });
+});
+
+describe('a store that ends with its pod', () => {
+  const disk = { type: 'local', path: '/var/lib/etcd-warden/backups' };
+
+  test.each<Values>([
+    { 'config.stores': { disk } },
+    { 'config.stores': { disk, meant: { type: 'local', path: '/tmp/a', ephemeral: true } }, mode: 'deployment' },
+    { 'config.stores.disk': disk, [`${MAIN}.backup.stores`]: ['disk'] },
+  ])('is refused if a cluster has no other: %j', async (settings) => {
+    await expect(install(settings)).rejects.toThrow(/emptyDir volume state.*--set config\.stores\.disk\.ephemeral=true/);
+  });
+
+  test.each<Values>([{ 'config.stores.disk.ephemeral': true }, { [`${MAIN}.backup.enabled`]: false }])(
+    'is accepted with %j',
+    async (settings) => {
+      const { config } = await install({ 'config.stores': { disk }, ...settings });
+      expect(config).toMatchObject({ stores: { disk } });
+    },
+  );
+});
+
+describe('a CronJob', () => {
+  test.each([
+    ['7', 'MON,07', '0', 'MON,0'],
+    ['5-7', 'Sat-SUN', '5,6,0', '6,0'],
+    ['1-7/2', 'sun-tue,2-7/2', '1,3,5,0', 'sun-tue,2,4,6'],
+  ])('gets Sunday as 0 for the weekdays %s and %s', async (backupDays, maintenanceDays, ...expected) => {
+    const { manifests } = await install({
+      [`${MAIN}.backup.schedule`]: `7 7 * 7 ${backupDays}`,
+      [`${MAIN}.maintenance.schedule`]: `7 7 * 7 ${maintenanceDays}`,
+    });
+    const schedules = manifests.filter(({ kind }) => kind === 'CronJob').map(({ spec }) => spec!['schedule']);
+    expect(schedules).toEqual(expected.map((days) => `7 7 * 7 ${days}`));
+  });
+
+  test.each(['europe/berlin', 'EUROPE/BERLIN'])('refuses the time zone %s, which Kubernetes does not know', async (timeZone) => {
+    await expect(install({ [`${MAIN}.backup.timeZone`]: timeZone })).rejects.toThrow('such as Europe/Berlin');
+  });
+});
+
 describe('the notes', () => {
   test('name each local store that no persistent volume covers', async () => {
     const paths = {
@@ -82,8 +174,9 @@ describe('the notes', () => {
       member: '/var/lib/etcd-volume/backups',
     };
     const notes = await readNotes({
-      mode: 'sidecar',
+      ...SIDECAR,
       'config.stores': Object.fromEntries(Object.entries(paths).map(([name, path]) => [name, { type: 'local', path }])),
+      'config.stores.meant': { type: 'local', path: '/tmp/meant', ephemeral: true },
       volumes: [{ name: 'pvc', persistentVolumeClaim: { claimName: 'a' } }, { name: 'untyped' }, { name: 'generic', ephemeral: {} }],
       volumeMounts: [
         { name: 'pvc', mountPath: '/var/lib/etcd-warden/pvc' },
@@ -96,7 +189,7 @@ describe('the notes', () => {
   });
 
   test('warn of drains, compaction and a lost keepWithin, until their flags are set', async () => {
-    const settings = { mode: 'sidecar', 'clusterDefaults.retention.keepMonthly': 24 };
+    const settings = { ...SIDECAR, 'clusterDefaults.retention.keepMonthly': 24 };
     const flags = (await readNotes(settings)).match(/(?<=--set )\S+/g);
     expect(flags).toEqual(['podDisruptionBudget.enabled=true', `${MAIN}.maintenance.enabled=false`, `${MAIN}.retention.keepWithin=2d`]);
     const followed = { 'podDisruptionBudget.enabled': true, [`${MAIN}.maintenance.enabled`]: true, [`${MAIN}.retention.keepWithin`]: 0 };
@@ -115,7 +208,7 @@ describe('the notes', () => {
     variants<Values>(
       [{ mode: 'deployment' }],
       [
-        { mode: 'sidecar', 'sidecar.replicas': 1 },
+        { ...SIDECAR, 'sidecar.replicas': 1 },
         { 'clusterDefaults.retention.keepMonthly': 24, [`${OFFSITE}.retention.keepLast`]: 5 },
         { 'clusterDefaults.retention.maxRemovals': 5 },
       ],
@@ -130,7 +223,7 @@ describe('the usual values of a chart', () => {
 
   test('reach every object and pod, but no selector', async () => {
     const { manifests } = await install({
-      mode: 'sidecar',
+      ...SIDECAR,
       commonLabels: { team: 'storage', 'app.kubernetes.io/name': 'other' },
       podSecurityContext: { runAsUser: null, fsGroup: 0 },
       image: { tag: '1.8.0@sha256:00', digest },

@@ -94,7 +94,7 @@ describe('values without an effect', () => {
   test.each(['cronjob', 'deployment', 'sidecar', 'control-plane'])(
     'in %s mode, every chart value changes the manifests, is reported, or is refused',
     async (mode) => {
-      const base = { mode, 'image.tag': 'pinned' };
+      const base = { mode, 'image.tag': 'pinned', ...(mode === 'sidecar' && { 'etcdTls.existingSecret': 'tls' }) };
       const usual = await install(base);
       expect(usual.unused).toEqual([]);
       for (const { path, default: value } of chartValues) {
@@ -115,7 +115,7 @@ describe('values without an effect', () => {
     [{ 'serviceAccount.name': 'own' }, { 'serviceAccount.annotations.role': 'backups' }],
     [{ mode: 'control-plane' }, { 'clusterDefaults.member': 'follower', 'etcdTls.existingSecret': 'tls', [`${MAIN}.drill.sample`]: 5 }],
     [{ mode: 'deployment', 'drill.image': 'etcd', 'drill.space': '4Gi', 'resources.limits.cpu': 1 }, { 'drill.memory': '8Gi' }],
-    [{ mode: 'sidecar', 'config.watch': true, 'clusterDefaults.changes.keep': '7d' }, {}],
+    [{ mode: 'sidecar', 'sidecar.open': true, 'config.watch': true, 'clusterDefaults.changes.keep': '7d' }, {}],
     [{ 'clusterDefaults.maintenance.keep': '2h', 'config.clusters.second': { endpoints: 'a:1', maintenance: { enabled: true } } }, {}],
   ])('with %j, exactly %j is reported', async (used, ignored) => {
     const { unused } = await install({ ...used, ...ignored });

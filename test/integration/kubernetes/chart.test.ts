@@ -176,7 +176,7 @@ describe('the API server', () => {
         const install = ['install', 'backups', join(ROOT, 'test/fixtures/release-0.1.0/chart'), '--create-namespace', '--set', given];
         await run(program(before), [...install, namespace], { env: server.env });
         const { uid } = (await read()).metadata;
-        const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6';
+        const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6,sidecar.open=true';
         await run(program(after), ['upgrade', 'backups', CHART, '--reuse-values', '--set', set, namespace], { env: server.env });
         const upgraded = await read();
         expect(upgraded.metadata.uid).toBe(uid);
@@ -365,6 +365,7 @@ describe('the chart', () => {
       const credentials = { name: 'CREDENTIALS_DIRECTORY', value: '/own' };
       const { manifests } = await render({
         mode,
+        sidecar: { open: true },
         env: [...env, credentials],
         envFrom,
         existingSecret: 'keys',

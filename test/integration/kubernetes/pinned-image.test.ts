@@ -35,7 +35,7 @@ const INSTALLATIONS: readonly (readonly [string, object])[] = [
     'deployment with everything',
     { mode: 'deployment', ...secrets, ...daemon, deployment: { changesClaim: 'log' }, config: { stores, clusters } },
   ],
-  ['sidecar', { mode: 'sidecar', config: { stores } }],
+  ['sidecar', { mode: 'sidecar', networkPolicy: { enabled: true, etcdFrom: [{ podSelector: {} }] }, config: { stores } }],
   ['sidecar with everything', { mode: 'sidecar', ...secrets, ...daemon, config: { stores } }],
   ['kubeadm', { mode: 'control-plane', config: { stores } }],
   ['kubeadm with everything', { mode: 'control-plane', existingSecret: 'keys', ...daemon, controlPlane, config: { stores } }],
@@ -134,7 +134,7 @@ describe('release 0.1.0', () => {
 });
 
 describe('in sidecar mode', () => {
-  const sidecar = { mode: 'sidecar', config: { stores } };
+  const sidecar = { mode: 'sidecar', sidecar: { open: true }, config: { stores } };
 
   test.each(['0.1.0', 'v0.1.0-1@sha256:00'])(
     'etcd creates the cluster itself, because the image %s cannot prepare a volume',

@@ -18,6 +18,25 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
 {{- if eq (len (regexFindAll "\\S+" (toString .) -1)) 5 }}true{{ end -}}
 {{- end -}}
 
+{{- /* Takes a schedule of five fields. Kubernetes knows Sunday only as the first day of the week, so `5-7` becomes `5,6,0`. */ -}}
+{{- define "etcd-warden.jobSchedule" -}}
+{{- $fields := regexFindAll "\\S+" . -1 -}}
+{{- $numbers := dict "sun" 0 "mon" 1 "tue" 2 "wed" 3 "thu" 4 "fri" 5 "sat" 6 -}}
+{{- $days := list -}}
+{{- range $item := splitList "," (last $fields) -}}
+  {{- if regexMatch "^0?7$" $item -}}
+    {{- $days = append $days 0 -}}
+  {{- else if regexMatch "^(0?[0-7]|mon|tue|wed|thu|fri|sat)-(0?7|sun)(/0?[1-7])?$" (lower $item) -}}
+    {{- $first := splitList "-" $item | first | lower -}}
+    {{- $step := regexFind "/.+" $item | trimPrefix "/" | default "1" | atoi -}}
+    {{- range untilStep (get $numbers $first | default (atoi $first)) 8 $step }}{{ $days = append $days (mod . 7) }}{{ end -}}
+  {{- else -}}
+    {{- $days = append $days $item -}}
+  {{- end -}}
+{{- end -}}
+{{- append (initial $fields) (join "," $days) | join " " -}}
+{{- end -}}
+
 {{- /* Is not empty if the image has `run --once`. A pinned tag that shows no version may be an old image, whose backups must continue. */ -}}
 {{- define "etcd-warden.runsOnce" -}}
 {{- $tag := .Values.image.tag | default "" | toString -}}
@@ -51,7 +70,12 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
   {{- $args := $isBackup | ternary (list "backup" "--prune") (list "maintain") -}}
   {{- if and $runsOnce (or $isBackup $.Values.config.notify) }}{{ $args = list "run" "--once" }}{{ end -}}
   {{- $suffix := gt (len $clusters) 1 | ternary $cluster "" -}}
-  {{- $shared := dict "cluster" $cluster "timeZone" (($options.backup).timeZone | default "UTC") -}}
+  {{- $timeZone := ($options.backup).timeZone | default "UTC" | toString -}}
+  {{- /* etcd-warden ignores the case of a time zone, but Kubernetes does not. */ -}}
+  {{- if regexMatch "(^|/)[a-z]|^[A-Z]{3,}/|^Utc$" $timeZone -}}
+  {{- fail (printf "config.clusters.%s.backup.timeZone is %q: a CronJob needs the exact spelling, such as Europe/Berlin or UTC" $cluster $timeZone) -}}
+  {{- end -}}
+  {{- $shared := dict "cluster" $cluster "timeZone" $timeZone -}}
   {{- $name := include "etcd-warden.jobName" (list $release $suffix) -}}
   {{- $jobs = append $jobs (merge (dict "name" $name "work" $work "schedule" $schedule "args" $args) $shared) -}}
 

@@ -54,6 +54,9 @@ networkPolicy.metricsFrom: Jobs serve no metrics
 {{- end }}
 {{- if eq $mode "sidecar" }}
 stateSize: at a size limit, Kubernetes would evict the etcd pod
+{{- if include "etcd-warden.isEtcdClosed" . }}
+sidecar.open: etcdTls or networkPolicy.etcdFrom limits the clients
+{{- end }}
 {{- end }}
 {{- if and (include "etcd-warden.isOnNode" .) (not (contains "/etc/etcd-tls/" (include "etcd-warden.config" .))) }}
 etcdTls: the pods use the certificate of their node, unless config.clusters.NAME.tls names the files in /etc/etcd-tls

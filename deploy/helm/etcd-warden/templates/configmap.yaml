@@ -1,4 +1,5 @@
 {{- include "etcd-warden.checkConfig" . -}}
+{{- include "etcd-warden.refuseUnsafeValues" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

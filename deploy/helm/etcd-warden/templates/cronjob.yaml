@@ -6,7 +6,7 @@ kind: CronJob
 metadata:
   {{- include "etcd-warden.metadata" (list $ $job.name) | nindent 2 }}
 spec:
-  schedule: {{ $job.schedule | quote }}
+  schedule: {{ include "etcd-warden.jobSchedule" $job.schedule | quote }}
   timeZone: {{ $job.timeZone }}
   {{- /* Without the field, an upgrade does not resume a CronJob that was suspended with kubectl. */}}
   {{- if $.Values.cronjob.suspend }}
