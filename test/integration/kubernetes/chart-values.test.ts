@@ -67,6 +67,7 @@ describe('maintenance in cronjob mode', () => {
     [{ tag: 'stable', hasRunOnce: true }, 'run --once'],
     [{ tag: 'v1.2.0@sha256:00' }, 'run --once'],
     [{ tag: '1.10.1' }, 'run --once'],
+    [{ tag: '2.0.0' }, 'run --once'],
   ])('never breaks the backups of the pinned image %j', async (image, command) => {
     const { manifests, unused } = await install({ image, [`${MAIN}.maintenance.enabled`]: true });
     expect(jobsOf(manifests)).toEqual([`etcd-warden, 0 * * * *, ${command}`]);

@@ -40,7 +40,7 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
 {{- /* Is not empty if the image has `run --once`. A pinned tag that shows no version may be an old image, whose backups must continue. */ -}}
 {{- define "etcd-warden.runsOnce" -}}
 {{- $tag := .Values.image.tag | default "" | toString -}}
-{{- $isRecent := or (eq $tag "") (regexMatch "^v?1\\.([2-9]|[1-9][0-9])([^0-9]|$)" $tag) -}}
+{{- $isRecent := or (eq $tag "") (regexMatch "^v?(1\\.([2-9]|[1-9][0-9])|2\\.[0-9]+)([^0-9]|$)" $tag) -}}
 {{- if or $isRecent .Values.image.hasRunOnce }}true{{ end -}}
 {{- end -}}
 
