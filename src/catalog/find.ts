@@ -10,6 +10,7 @@ import { backupsFor, countsFor, newestFor } from './choice/selectors.ts';
 import { requireSignedMarks } from './signing/unsigned-marks.ts';
 import type { Backup, Catalog } from './types.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
+import { requireAcceptedCluster } from './generations/unaccepted.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
 const TIME =
@@ -57,6 +58,17 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
   throw new WardenError('ambiguous', `${matches.length} backup IDs of ${clusterText(cluster)} start with ${JSON.stringify(reference)}`, {
     hint: `specify one of ${shortList(ids, MAX_LISTED_CANDIDATES)}`,
   });
+}
+
+/**
+ * Like {@link findBackup}, for a backup that other tools will restore.
+ * @throws WardenError also `refused` if `latest` or a time selects a cluster that nobody has accepted
+ */
+export function findBackupToExport(catalog: Catalog, reference: string): Backup {
+  const backup = findBackup(catalog, reference);
+  const isNamedById = backup.id.startsWith(reference);
+  if (!isNamedById) requireAcceptedCluster(catalog, backup);
+  return backup;
 }
 
 /** A shorter text is part of too many IDs. */

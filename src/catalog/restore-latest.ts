@@ -2,6 +2,7 @@
 import { newestFor } from './choice/selectors.ts';
 import { defectOf } from './eligible.ts';
 import { dataLossOf } from './generations/emptied.ts';
+import { acceptedAlternativeTo } from './generations/unaccepted.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface OtherRestoreChoice {
@@ -11,7 +12,10 @@ export interface OtherRestoreChoice {
 }
 
 /** @returns undefined if `restore --latest` takes this backup */
-export function otherRestoreChoiceOf(catalog: Pick<Catalog, 'backups' | 'cluster'>, backup: Backup): OtherRestoreChoice | undefined {
+export function otherRestoreChoiceOf(
+  catalog: Pick<Catalog, 'backups' | 'cluster' | 'generations'>,
+  backup: Backup,
+): OtherRestoreChoice | undefined {
   const loss = dataLossOf(catalog, newestFor('data-loss', catalog.backups));
   if (loss !== undefined) {
     const message = `\`restore --latest\` would refuse, because ${loss.emptied.id} is emptied: it lacks the data of ${loss.lastWithData.id}`;
@@ -19,6 +23,11 @@ export function otherRestoreChoiceOf(catalog: Pick<Catalog, 'backups' | 'cluster
   }
 
   const chosen = newestFor('restore', catalog.backups);
+  const accepted = chosen && acceptedAlternativeTo(chosen, catalog);
+  if (chosen !== undefined && accepted !== undefined) {
+    const message = `\`restore --latest\` would refuse, because ${chosen.id} may be of a different cluster than ${accepted.id}`;
+    return { id: undefined, message };
+  }
   if (chosen?.id === backup.id) return undefined;
   const reason = defectOf(backup) ?? 'it is older';
   if (chosen === undefined)

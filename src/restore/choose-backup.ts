@@ -1,8 +1,8 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
 import { backupsFor, countsFor, newestFor } from '../catalog/choice/selectors.ts';
-import { isAccepted } from '../catalog/generations/states.ts';
+import { acceptedAlternativeTo } from '../catalog/generations/unaccepted.ts';
 import { isComplete } from '../catalog/copies.ts';
-import { defectOf, isEligible, newestAcceptedBackup } from '../catalog/eligible.ts';
+import { defectOf, isEligible } from '../catalog/eligible.ts';
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
 import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
@@ -66,6 +66,11 @@ export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Da
 /** `--latest` and the argument `latest` mean the same. */
 export function asksForLatest({ latest, reference }: BackupSelector): boolean {
   return latest === true || reference === 'latest';
+}
+
+/** Whether the operator has chosen the backup, and not only described it. */
+export function namesBackupId(selector: BackupSelector): boolean {
+  return selector.reference !== undefined && !asksForLatest(selector) && timeIn(selector) === undefined;
 }
 
 /** Returns the time from `--at`, or from an argument that is a time. */
@@ -283,11 +288,10 @@ export function explainChoice(
   };
 }
 
-/** After a cluster rebuild, the newest backup is the right choice. But it may also have been copied to this store by mistake. */
-function otherClusterNotes({ backups, generations }: Catalog, { id, generationId, manifest }: Backup): string[] {
-  const generation = generations.find((each) => each.id === generationId);
-  if (generation === undefined || isAccepted(generation)) return [];
-  const before = newestAcceptedBackup({ backups, generations });
+/** A restore or an export gets such a backup only by its ID. */
+function otherClusterNotes(catalog: Catalog, backup: Backup): string[] {
+  const { id, manifest } = backup;
+  const before = acceptedAlternativeTo(backup, catalog);
   if (before === undefined) return [];
   return [
     `${id} MAY BE FROM A DIFFERENT CLUSTER (${manifest.clusterId}): only an operator can determine whether that cluster replaced cluster ${before.manifest.clusterId}, whose newest backup is ${before.id}`,

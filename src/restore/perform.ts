@@ -20,6 +20,8 @@ export interface PerformedRestore {
   readonly loss: LossAccount | null;
   /** Names of the stores that have the restore record. */
   readonly announced: readonly string[];
+  /** The source is a file or a data directory, so no store was opened for the restore record. */
+  readonly isUnrecorded: boolean;
   readonly warnings: readonly string[];
   /** Those of the warnings that were true of the old cluster too. Only JSON has them. */
   readonly unchangedWarnings: readonly string[];
@@ -44,6 +46,8 @@ export async function performRestore(
     throw withFallbackHint(error, prepared.chosen?.older ?? [], prepared.chosen?.substitute);
   });
   const { announced, warnings } = await announce(built, stores, context);
+  // `recover` records its succession in the stores.
+  const isUnrecorded = built.record.source.backup === undefined && !isRecovery;
   const { source, cluster } = prepared.request;
   const peerUrlWarnings = localPeerUrlWarnings(cluster, isRecovery);
   const wasLocal = prepared.summary?.members.every(({ peerUrls }) => areLocal(peerUrls)) === true;
@@ -52,6 +56,7 @@ export async function performRestore(
     loss,
     announced,
     warnings: [...buildWarnings(built, source.name), ...built.warnings, ...warnings, ...peerUrlWarnings],
+    isUnrecorded,
     unchangedWarnings: wasLocal ? peerUrlWarnings : [],
   };
 }

@@ -4,6 +4,8 @@ import { join, resolve } from 'node:path';
 import { loadIdentities } from '../../archive/age/identity.ts';
 import { type ExportResult, exportBackup, type ExportSink } from '../../restore/export/backup.ts';
 import { exportPointInTime } from '../../restore/export/point-in-time.ts';
+import { requireAcceptedCluster } from '../../catalog/generations/unaccepted.ts';
+import { namesBackupId } from '../../restore/choose-backup.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { asDataDir, isMemberDirectory } from '../../data-dir/member-directory.ts';
 import { command } from '../../util/quote.ts';
@@ -42,6 +44,8 @@ export async function exportRecoveryPoint(
       now: context.now(),
       command: commandFor,
     });
+    if (!namesBackupId({ reference }))
+      requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());
     for (const each of chosen.notes) note(each);
     const { backup, revision } = chosen;
     const point = chosen.recoveryPoint ?? (revision === undefined ? undefined : { backup, segments: [], revision, trust: undefined });

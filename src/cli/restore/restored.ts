@@ -18,6 +18,8 @@ import { indented, labelled, type Text, verbatim } from '../output/text.ts';
 import { narrow } from './plan-text.ts';
 import { rollbackText } from './rollback-text.ts';
 
+const UNRECORDED = 'if a store has backups of the old cluster, accept the new one once it runs: `etcd-warden accept-cluster`';
+
 export function restoredText(finished: FinishedRestore, stores: readonly Store[], now: Date): Text {
   const { prepared, performed, plan } = finished;
   const { database, targets } = performed.built;
@@ -29,6 +31,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
     targets.map(oldDataText),
+    performed.isUnrecorded && UNRECORDED,
     rollbackText(finished),
   ];
   return [
@@ -146,7 +149,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
     leftOutKeys: database.leftOutKeys ?? 0,
     targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null, ...rollbackJson(rollbacks.get(target.member)) })),
     announced,
-    notes: prepared.notes,
+    notes: performed.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,
     warnings: notReplaced === undefined ? warnings : [...warnings, `${notReplaced.reason}. To replace it, run \`${notReplaced.command}\``],
     steps: remainingSteps(
       plan,

@@ -1,4 +1,5 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
+import { requireAcceptedCluster } from '../../catalog/generations/unaccepted.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
@@ -10,7 +11,7 @@ import { command } from '../../util/quote.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseRecoveryPoint, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
-import type { BackupSelector } from '../choose-backup.ts';
+import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { downloadEarly } from './early-download.ts';
 import { openMember } from './open-member.ts';
 import { isPlan } from './purpose.ts';
@@ -103,6 +104,7 @@ async function openBackup(
   }).catch((error: unknown) => {
     throw withUnlistedHint(error, inputs);
   });
+  if (!namesBackupId(selector)) requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());
   const passedOver = passedOverNotes(catalog, chosen);
   notes.push(...passedOver);
 

@@ -1,5 +1,6 @@
 // @programs etcd-3.7
 /** Without a configuration file, every cluster is named `default`, so one copy to the wrong directory mixes two clusters. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { runCli } from '../../support/run-cli.ts';
@@ -42,7 +43,24 @@ test('a backup copied next to those of a different cluster is reported, and back
   await warden('copy', third, '--from', theirs, '--to', ours);
   const [site] = await newSites(1, join(directory, 'sites'));
   const target = ['--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!])];
-  const plan = await warden('restore', '--latest', '--plan', '--from', ours, ...target);
+  const exported = join(directory, 'exported.db');
+  const now = new Date().toISOString();
+  for (const args of [
+    ['restore', '--latest', ...target],
+    ['restore', '--latest', '--plan', ...target],
+    ['restore', '--at', now, ...target],
+    ['export', 'latest', exported],
+    ['export', now, exported],
+    ['export', 'latest', exported, '--at', now],
+  ]) {
+    const { code, stderr } = await warden(...args, '--from', ours);
+    expect({ args, code, stderr }).toEqual({ args, code: 14, stderr: expect.stringMatching(`${third}[^]*${second}`) as string });
+  }
+  expect([existsSync(site!.dataDir), existsSync(exported)]).toEqual([false, false]);
+  expect(await warden('export', second, exported, '--from', ours)).toMatchObject({ code: 0 });
+  const verified = await warden('verify', 'latest', '--from', ours);
+  expect([verified.code, `${verified.stdout}${verified.stderr}`]).toEqual([0, expect.stringContaining('would refuse')]);
+  const plan = await warden('restore', third, '--plan', '--from', ours, ...target);
   expect(`${plan.stdout}${plan.stderr}`).toMatch(new RegExp(`${third} MAY BE FROM A DIFFERENT CLUSTER[^]*${second}`));
 
   const accepted = await warden('accept-cluster', '--from', ours, '--endpoints', a);

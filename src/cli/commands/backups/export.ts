@@ -2,7 +2,7 @@ import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
 import type { ExportFile } from '../../../restore/export/file.ts';
 import { possibleSourcesOf } from '../../../catalog/copies.ts';
-import { findBackup } from '../../../catalog/find.ts';
+import { findBackupToExport } from '../../../catalog/find.ts';
 import { laterInMinuteNote } from '../../../catalog/later-in-minute.ts';
 import { count, shortList } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
@@ -99,7 +99,7 @@ export const definition = defineCommand({
             save(invocation, path, { bytes, suspect: undefined }, work),
           );
         }
-        const backup = findBackup(catalog, reference);
+        const backup = findBackupToExport(catalog, reference);
         const late = laterInMinuteNote(reference, backup);
         if (late !== undefined) printNote(output, late);
         const { id, suspect, manifest } = backup;
@@ -205,7 +205,7 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
   return withCatalog(
     invocation,
     async ({ stores, settings, catalog }) => {
-      const backup = findBackup(catalog, reference);
+      const backup = findBackupToExport(catalog, reference);
       const archive = await openFiles(backup, stores, await loadIdentities(settings), context);
       if (directory === STDOUT) {
         for await (const block of archive.stream()) await output.write(block);
