@@ -125,9 +125,12 @@ test('with etcd stopped, the plan ends with the command for the backup, whose pl
   await expectOneCluster('saved');
 });
 
-test('the check warns of omitted members that were not stopped, and the next plan reunites the cluster', async () => {
+test('the check fails beside omitted members that were not stopped, and the next plan reunites the cluster', async () => {
   const { steps } = await planOf(`${ofOneMember} --initial-cluster m1=${victim.etcd.peerUrl(a)}`);
-  const output = await follow({ steps: steps.filter(({ name }) => name !== 'stop-others') });
+  const checkAt = steps.findIndex(({ name }) => name === 'check');
+  await follow({ steps: steps.slice(0, checkAt).filter(({ name }) => name !== 'stop-others') });
+  const output = await a.sh(`${steps[checkAt]!.commands[0]} 2>&1; echo "exit code $?"`);
+  expect(output).toContain('exit code 14');
   for (const name of ['m2', 'm3']) expect(output).toContain(`warning: ${name} STILL SERVES`);
   await follow(await planOf(ofOneMember));
   await expectOneCluster('saved');

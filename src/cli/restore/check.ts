@@ -7,7 +7,7 @@ import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } fro
 import { RECORD_SUFFIX } from '../../platform/attempts/records.ts';
 import { checkRestored } from '../../restore/check/check.ts';
 import { findRestoreRecord } from '../../restore/check/find-record.ts';
-import { findServingOldMembers } from '../../restore/check/old-members.ts';
+import { findServingOldMembers, withOldMembers } from '../../restore/check/old-members.ts';
 import { checkQuotas } from '../../restore/check/quota.ts';
 import { findRecordFile } from '../../platform/attempts/records.ts';
 import { clusterOf } from '../../store/stores.ts';
@@ -23,7 +23,7 @@ import type { RestoredCheck, RestoredMember } from '../../restore/check/types.ts
 import type { RestoreInvocation } from './flags.ts';
 
 const CHECK_TIMEOUT_MS = 60_000;
-const EXIT_CODES = { restored: 0, agreed: 3, waiting: 1, inconclusive: 1, 'no-space': 1, differs: 13 } as const;
+const EXIT_CODES = { restored: 0, agreed: 3, waiting: 1, inconclusive: 1, 'no-space': 1, differs: 13, 'old-members': 14 } as const;
 
 export async function check(invocation: RestoreInvocation): Promise<CommandResult> {
   const { loaded, context } = invocation;
@@ -45,11 +45,12 @@ export async function check(invocation: RestoreInvocation): Promise<CommandResul
   const compared = await checkRestored({ compareRecord: record, access, signal, progress, timeoutMs: remainingMs });
   const dataDir = path?.endsWith(RECORD_SUFFIX) === true ? path.slice(0, -RECORD_SUFFIX.length) : invocation.options.dataDir;
   const configured = context.config.file === undefined ? [] : cluster.endpoints;
-  const [result, warnings] = await Promise.all([
+  const [result, oldMembers] = await Promise.all([
     checkQuotas(compared, access, cluster.maintenance.metrics, signal),
     findServingOldMembers({ record, access, configured, dataDir }, signal),
   ]);
-  return checkCommandResult(record, result, warnings);
+  const isAccepted = invocation.options.acceptOldMembers === true;
+  return checkCommandResult(record, isAccepted ? result : withOldMembers(result, oldMembers), oldMembers);
 }
 
 /** Loads the restore records from the file next to the data directory and from the stores. */
@@ -138,6 +139,8 @@ function checkCommandResult(record: RestoreRecord, result: RestoredCheck, warnin
       ],
       notes.map((note) => `  note: ${note}`),
       labelled('warning', warnings),
+      outcome === 'old-members' &&
+        'hint: stop those members, and run the check again. If this cluster is a clone, and the original must keep running, add --accept-old-members',
     ],
   };
 }
@@ -159,6 +162,8 @@ function headline({ clusterId, revision, source }: RestoreRecord, { outcome, mem
       return `${cluster}: the members agree with each other. The cluster has changed since the restore, so the restored data can no longer be compared`;
     case 'no-space':
       return `${cluster} is NOT READY: it has the restored data, but will reject every write`;
+    case 'old-members':
+      return `${cluster} is NOT READY: members of the old cluster still serve clients`;
     case 'waiting':
       return `${cluster} is NOT READY: some members have not responded yet`;
     case 'inconclusive':

@@ -19,6 +19,7 @@ export const RESTORE_FLAGS = [
   ['--full', 'with --preview: print all names'],
   ['--check [endpoints]', 'compare the running members with the restored data (default: the configured endpoints)'],
   ['--record <file>', 'with --check: the restore record, NAME.restore.json next to the data directory (default: found by cluster ID)'],
+  ['--accept-old-members', 'with --check: succeed although members of the old cluster still run, as they do beside a clone'],
   ['--timeout <duration>', 'timeout for the members with --check (default: 60s), or for the comparison (60s; 20s with --plan)'],
   ['--yes', 'do not ask for confirmation before replacing a directory'],
   'Which data:',

@@ -55,7 +55,7 @@ async function verifyMembers({ rebuild, record }: NewMembers, context: RoomConte
   // A client may have raised NOSPACE by now. That says nothing about the data.
   const options = { compareRecord: record, access: accessOf(cluster), signal, progress, timeoutMs: lateMs, ignoresNoSpace: true };
   return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: 0, signal }, async ({ isOverdue }) => {
-    const result = await checkRestored(options);
+    const result = await checkRestored({ ...options, mayHaveStaleDns: true });
     const responded = result.members.filter(({ endpoint }) => endpoint !== undefined);
     const isAnyLate = responded.length < result.members.length;
     const hasMajority = responded.length >= majorityOf(result.members.map(() => ({ learner: false })));

@@ -14,7 +14,7 @@ import { poll, AGAIN } from '../../util/polling.ts';
 import type { RestoreContext } from '../build/types.ts';
 import { readExpirations } from './expired-keys.ts';
 import { type ComparedMember, compareHash } from './hash.ts';
-import { probeRestoredCluster, type RestoredClusterProbe, type ObservedMember } from './probe.ts';
+import { probeRestoredCluster, requireWorkingTls, type RestoredClusterProbe, type ObservedMember } from './probe.ts';
 import { compareMembers, type Comparison, nameOf } from './members.ts';
 import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts';
 
@@ -30,6 +30,8 @@ export interface CheckOptions {
   readonly hashTimeoutMs?: number;
   /** By default, a NOSPACE alarm is a difference. */
   readonly ignoresNoSpace?: boolean;
+  /** The members are pods that have just restarted. The DNS name of one can briefly lead to another, whose certificate does not fit. */
+  readonly mayHaveStaleDns?: boolean;
 }
 
 const DEFAULT_WAIT_MS = 60_000;
@@ -37,7 +39,7 @@ const POLL_INTERVAL_MS = 500;
 
 /**
  * @throws WardenError an error that waiting cannot resolve: `login-failed`, `permission-denied` (HashKV needs the root
- *   role), `config-invalid`, `cluster-ids-disagree`, `separate-clusters`, `interrupted`
+ *   role), `tls-failed`, `config-invalid`, `cluster-ids-disagree`, `separate-clusters`, `interrupted`
  */
 export async function checkRestored(options: CheckOptions): Promise<RestoredCheck> {
   const { compareRecord, access, signal, progress } = options;
@@ -48,6 +50,7 @@ export async function checkRestored(options: CheckOptions): Promise<RestoredChec
     const state = { record: compareRecord, probe, comparison, hashed: [] };
     if (different.length > 0) return checkResult('differs', different, state);
     if (late.length === 0) return await checkHashes(options, state);
+    if (options.mayHaveStaleDns !== true) requireWorkingTls(probe);
     if (isOverdue()) return checkResult('waiting', late, state);
     progress({ step: 'members', message: `${present.size} of ${compareRecord.members.length} members respond; waiting: ${late[0]}` });
     return AGAIN;

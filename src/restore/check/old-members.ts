@@ -9,6 +9,7 @@ import { memberText } from '../../util/names.ts';
 import { distinctMembers, isListed } from '../membership/decide.ts';
 import { readFormerMemberLists } from '../membership/on-disk.ts';
 import { PROBE_TIMEOUT_MS } from '../running-members.ts';
+import type { RestoredCheck } from './types.ts';
 
 interface OldMemberSearch {
   readonly record: RestoreRecord;
@@ -20,7 +21,13 @@ interface OldMemberSearch {
   readonly dataDir: string | undefined;
 }
 
-/** @returns a warning for each old member that responds */
+/** Clients may return only if they cannot reach the old cluster. A failed check keeps its own outcome. */
+export function withOldMembers(check: RestoredCheck, serving: readonly string[]): RestoredCheck {
+  const admitsClients = check.outcome === 'restored' || check.outcome === 'agreed';
+  return admitsClients && serving.length > 0 ? { ...check, outcome: 'old-members' } : check;
+}
+
+/** @returns a sentence for each old member that responds */
 export async function findServingOldMembers(search: OldMemberSearch, signal: AbortSignal): Promise<string[]> {
   const { record, access, configured } = search;
   const isRestored = (member: MemberAddresses): boolean =>

@@ -26,6 +26,7 @@ export interface RestoredClusterProbe extends Pick<ClusterView, 'members' | 'lea
 const PERMANENT_ERROR_CODES: ReadonlySet<string> = new Set([
   'permission-denied',
   'login-failed',
+  'tls-failed',
   'config-invalid',
   'separate-clusters',
   'cluster-ids-disagree',
@@ -70,6 +71,12 @@ async function fetchMemberList(
     throwIfPermanent(thrown, signal);
     return { status, listed: undefined, failures: [...failures, asError(thrown).message] };
   }
+}
+
+/** @throws WardenError `tls-failed` if that is why a member is missing, although others respond */
+export function requireWorkingTls({ members }: RestoredClusterProbe): void {
+  const error = members.find((member) => member.status === undefined && member.error?.code === 'tls-failed')?.error;
+  if (error !== undefined) throw new WardenError(error.code, error.message, error);
 }
 
 /** Rethrows an error that a retry would not resolve. Returns if another probe may succeed. */

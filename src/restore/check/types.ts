@@ -7,8 +7,9 @@
  * `differs`: something does not match the restore record.
  * `inconclusive`: the data could not be compared.
  * `no-space`: the data is right, but exceeds the quota of a member.
+ * `old-members`: the data is right, but members of the replaced cluster still serve clients.
  */
-export type RestoredOutcome = 'restored' | 'agreed' | 'waiting' | 'differs' | 'inconclusive' | 'no-space';
+export type RestoredOutcome = 'restored' | 'agreed' | 'waiting' | 'differs' | 'inconclusive' | 'no-space' | 'old-members';
 
 /** A member in the restore record. Undefined fields are unknown. */
 export interface RestoredMember {

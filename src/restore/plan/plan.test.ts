@@ -604,6 +604,12 @@ describe('stopping and starting', () => {
     expect(titles(false)).toEqual(['stop everything that writes to this cluster', 'start the clients']);
   });
 
+  test.each([[['--cluster', 'prod']], [['--user', 'root']]])('does not take %j for certificates', (accessFlags) => {
+    const check = (platform: 'plain' | 'kubeadm') => stepOf(planOf(plannedInput({ platform, accessFlags })), 'check');
+    expect(check('plain').notes).toEqual([expect.stringContaining('add --cacert')]);
+    expect(check('kubeadm').commands[0]).toContain(`${accessFlags.join(' ')} --cacert /etc/kubernetes/pki/etcd/ca.crt`);
+  });
+
   test('runs the check with flags that reach the members, regardless of the configuration file on that host', () => {
     const plan = planOf(plannedInput({ platform: 'kubeadm', accessFlags: ['--cacert', '/ca'] }));
     expect(stepOf(plan, 'check').commands).toEqual([

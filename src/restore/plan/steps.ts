@@ -238,15 +238,20 @@ function usesConfigFile({ configured, accessFlags }: PlanInput): boolean {
   return configured === true || accessFlags.includes('--config');
 }
 
+/** The other access flags, such as --cluster and --user, provide no certificates. */
+function hasTlsFlags(flags: readonly string[]): boolean {
+  return ['--cacert', '--cert', '--insecure-skip-tls-verify'].some((flag) => flags.includes(flag));
+}
+
 /** Falls back to the certificates of the platform. */
 function accessFlagsOf(input: PlanInput): readonly string[] {
   const { certificates } = PLATFORM_TABLE[input.platform];
-  if (certificates === undefined || usesConfigFile(input) || input.accessFlags.length > 0) return input.accessFlags;
-  return ['--cacert', certificates.ca, '--cert', certificates.cert, '--key', certificates.key];
+  if (certificates === undefined || usesConfigFile(input) || hasTlsFlags(input.accessFlags)) return input.accessFlags;
+  return [...input.accessFlags, '--cacert', certificates.ca, '--cert', certificates.cert, '--key', certificates.key];
 }
 
 export function certificateNotes(input: PlanInput, members: readonly MemberPlan[]): string[] {
-  const hasCertificates = usesConfigFile(input) || accessFlagsOf(input).length > 0;
+  const hasCertificates = usesConfigFile(input) || hasTlsFlags(accessFlagsOf(input));
   const usesTls = members.some(({ clientUrls }) => includesHttps(clientUrls));
   return usesTls && !hasCertificates ? [ADD_CERTIFICATES_NOTE] : [];
 }

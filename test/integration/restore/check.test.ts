@@ -362,9 +362,10 @@ test('a cluster that requires client certificates can only be checked with one',
   const checkWith = (tls: ClusterAccess['tls'], timeoutMs: number): Promise<RestoredCheck> =>
     checkRestored({ compareRecord: record, access: cluster.access({ tls }), signal, progress: () => {}, timeoutMs });
   expect(await checkWith({ caFile, certFile, keyFile }, 30_000)).toMatchObject({ outcome: 'restored' });
-  const without = await checkWith({ caFile }, 500);
-  expect(without.outcome).toBe('waiting');
-  expect(without.reasons.join()).toMatch(/m1 \(\w+\) did not respond: .*TLS connection to .* failed: .* client certificate/);
+  // Waiting cannot help, so the check ends long before its timeout.
+  const failure = (flag: string) => ({ code: 'tls-failed', hint: expect.stringContaining(flag) as string });
+  await expect(checkWith({ caFile }, 3_600_000)).rejects.toMatchObject(failure('--cert'));
+  await expect(checkWith({ certFile, keyFile }, 3_600_000)).rejects.toMatchObject(failure('--cacert'));
 });
 
 async function fetchLeader(cluster: RestoredCluster): Promise<string> {

@@ -3,8 +3,8 @@ import { defineCommand } from '../../command.ts';
 import { firstGiven } from '../../options.ts';
 import { RESTORE_FLAGS } from '../../restore/flags.ts';
 
-/** `--check` restores nothing. Of the command's own flags, it reads only those that find the record, and the timeout. */
-const CHECK_FLAGS = new Set(['check', 'record', 'data-dir', 'timeout', 'yes']);
+/** `--check` restores nothing. Of the command's own flags, it reads only those that find the record, the timeout, and what it accepts. */
+const CHECK_FLAGS = new Set(['check', 'record', 'data-dir', 'timeout', 'accept-old-members', 'yes']);
 const NOT_FOR_CHECK = RESTORE_FLAGS.flatMap((flag) => (typeof flag === 'string' ? [] : (/--([\w-]+)/.exec(flag[0])?.[1] ?? []))).filter(
   (name) => !CHECK_FLAGS.has(name),
 );
@@ -19,7 +19,7 @@ export const definition = defineCommand({
     10: 'there is no such backup, or no verified one',
     12: 'the key for the encrypted backup is missing or wrong',
     13: 'no intact copy of the backup exists; with --check: there is a mismatch, so do not let clients connect',
-    14: 'refused, and nothing was changed: docs/restore-reference.md lists the reasons',
+    14: 'refused, and nothing was changed: docs/restore-reference.md lists the reasons; with --check: members of the old cluster still run',
   },
   examples: [
     ['etcd-warden restore --latest --plan --config /etc/etcd-warden/config.yaml', 'print what to do on every host'],
@@ -69,7 +69,7 @@ export const definition = defineCommand({
       throw usageError(`${podFlag} also needs ${options.plan === true ? '--manifest' : '--plan'}`);
     const previewFlag = firstGiven(options, ['limit', 'full']);
     if (previewFlag !== undefined && options.preview !== true) throw usageError(`${previewFlag} also needs --preview`);
-    const misplaced = firstGiven(options, compares ? ['record'] : ['record', 'timeout']);
+    const misplaced = firstGiven(options, compares ? ['record', 'acceptOldMembers'] : ['record', 'acceptOldMembers', 'timeout']);
     if (misplaced !== undefined) throw usageError(`${misplaced} also needs --check`, 'etcd-warden restore --check ENDPOINTS --record FILE');
     return (await import('../../restore/restore.ts')).restore(invocation);
   },
