@@ -14,7 +14,7 @@ test('init says how much history the service keeps, and when', () => {
 });
 
 test('init names the setting that also stops the compaction under NOSPACE', () => {
-  expect(textOf({})).toContain('can still remove all history, unless maintenance.enabled is false');
+  expect(textOf({})).toContain('can remove all history. To keep it, set maintenance.compaction to off');
 });
 
 test.each([{ compaction: 'off' }, { maintenance: false }])('with %j, it announces no compaction', (flags) => {

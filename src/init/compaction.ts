@@ -11,7 +11,6 @@ export function describeCompaction({ maintenance }: ClusterConfig): string[] {
   return [
     `The service compacts etcd's history to the last ${kept} (maintenance.keep)${condition}.`,
     'Near the quota it keeps less, whoever compacts. Older revisions can then be neither read nor watched.',
-    'To turn both off, set maintenance.compaction to off.',
-    'NOSPACE recovery can still remove all history, unless maintenance.enabled is false.',
+    'NOSPACE recovery can remove all history. To keep it, set maintenance.compaction to off.',
   ];
 }

@@ -12,14 +12,20 @@ test('the planner tests use the configuration defaults', () => {
 
 test('during NOSPACE recovery, the daemon obeys the configuration and its flags, and a command obeys only its own flags', () => {
   const configured = load({}, { ETCD_WARDEN_EMERGENCY_KEEP_REVISIONS: '10000', ETCD_WARDEN_SETTLE: '30s' });
-  expect(policyOf(configured, false).binding).toEqual({ emergencyKeep: true, allowSingleMember: false, settle: true, keep: false });
+  expect(policyOf(configured, false).binding).toEqual({ ...POLICY.binding, emergencyKeep: true, settle: true });
   expect(policyOf(configured, true).binding).toEqual(POLICY.binding);
   const flags = load({ emergencyKeep: '1h', settle: '5s' });
   for (const manual of [false, true])
     expect(policyOf(flags, manual)).toMatchObject({
       settleMs: 5_000,
-      binding: { emergencyKeep: true, allowSingleMember: false, settle: true, keep: false },
+      binding: { ...POLICY.binding, emergencyKeep: true, settle: true },
     });
+});
+
+test('compaction: off binds the daemon, and a command only as its own flag', () => {
+  const configured = load({}, { ETCD_WARDEN_COMPACTION: 'off' });
+  expect([false, true].map((manual) => policyOf(configured, manual).binding.compaction)).toEqual([true, false]);
+  expect(policyOf(load({ compaction: 'off' }), true).binding.compaction).toBe(true);
 });
 
 test('an option in the file counts as set, even if it has the default value', () => {

@@ -149,9 +149,10 @@ async function probeAndPlan(request: MaintainRequest, context: JobContext, { clu
  * @param manual an operator has confirmed the work, so only the flags of this command limit it
  */
 export function policyOf(config: MaintenanceConfig, manual: boolean): Policy {
-  const { emergencyKeep, allowSingleMember, settle, keep } = config.setBy;
+  const { compaction, emergencyKeep, allowSingleMember, settle, keep } = config.setBy;
   const binds = (setBy: typeof settle): boolean => setBy === 'flag' || (setBy === 'configuration' && !manual);
   const binding = {
+    compaction: binds(compaction),
     emergencyKeep: binds(emergencyKeep),
     allowSingleMember: binds(allowSingleMember),
     settle: binds(settle),

@@ -17,8 +17,9 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
   return {
     ...others,
     emergencyKeep: { revisions: emergencyKeepRevisions, ms: emergencyKeepMs },
-    /** The defaults of these options give way to NOSPACE, or to etcd's own retention. Undefined if the user has not set the option. */
+    /** These options give way to NOSPACE, or to etcd's own retention, unless they are set. Undefined if the user has not set the option. */
     setBy: {
+      compaction: maintenance.compaction === 'off' ? setBy(section, 'compaction') : undefined,
       emergencyKeep: setBy(section, 'emergencyKeep', 'emergencyKeepRevisions'),
       allowSingleMember: setBy(section, 'allowSingleMember'),
       settle: setBy(section, 'settle'),

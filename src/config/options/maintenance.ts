@@ -40,7 +40,7 @@ export const MAINTENANCE_OPTIONS = [
     format: 'choice',
     choices: ['auto', 'on', 'off'],
     default: 'auto',
-    doc: 'Compact the history regularly. `auto` compacts unless Kubernetes or etcd itself already does. Near the quota, the oldest history is cut whoever compacts, unless this is `off`.',
+    doc: 'Compact the history regularly. `auto` compacts unless Kubernetes or etcd itself already does. Near the quota, the oldest history is cut whoever compacts. `off` stops that too, and NOSPACE recovery then only defragments, unless `maintenance.emergencyKeep` or `maintenance.emergencyKeepRevisions` is set.',
     flag: 'compaction',
   },
   {

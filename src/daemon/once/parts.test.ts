@@ -51,3 +51,9 @@ test('a backup of another history fails the run until an operator accepts it', a
 test('the failed backup of one cluster outranks the failed maintenance of another', async () => {
   expect(exitCodeOf([...(await partsAfter({ maintain: crash })), ...(await partsAfter({ backup: partial }))])).toBe(3);
 });
+
+test('a refusal under NOSPACE says how to go on', async () => {
+  const refusals = [{ rule: 'compaction-off', message: 'the history is kept', hint: 'raise the quota' }];
+  const parts = await partsAfter({ maintain: { outcome: 'refused', actions: [], plan: { noSpace: true, refusals } } });
+  expect(parts.find(({ part }) => part === 'maintenance')?.messages).toEqual(['the history is kept (compaction-off); raise the quota']);
+});

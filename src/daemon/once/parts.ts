@@ -113,7 +113,12 @@ function roundsOf(jobs: JobResults): RoundResult[] {
 
 function describeObstacles({ outcome, plan }: RoundResult): string[] {
   if (outcome !== 'refused') return [];
-  return [...new Set(obstaclesOf(plan).map(({ rule, message }) => `${message} (${rule})`))];
+  const texts = obstaclesOf(plan).map(({ rule, message, hint }) => {
+    // Under NOSPACE, etcd rejects writes until an operator follows the hint.
+    const remedy = plan.noSpace && hint !== undefined ? `; ${hint}` : '';
+    return `${message} (${rule})${remedy}`;
+  });
+  return [...new Set(texts)];
 }
 
 function evaluateVerification(jobs: JobResults): Verdict {

@@ -10,7 +10,7 @@ import { compactTo, emergencyTargetOf, keepText } from './compaction-target.ts';
 import { compactorOf, kubernetesText, MIN_REVISIONS } from './compactor.ts';
 import { emergencyKeepText } from './limit-texts.ts';
 import { isTooFullInRecovery } from './thresholds.ts';
-import type { Action, Keep } from './types.ts';
+import type { Action, Keep, Policy } from './types.ts';
 import { isCompacted, type View } from './view.ts';
 
 const MIN_FRACTION_DIVISOR = 10n;
@@ -60,9 +60,10 @@ export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decis
  * Compacts for NOSPACE recovery. This applies to Kubernetes too, because its own compaction starts with a write, which
  * etcd now rejects. The first compaction of a round keeps some history. If that frees too little, all history is
  * removed.
- * @returns undefined if nothing is left to compact
+ * @returns undefined if nothing is left to compact, or compaction is off
  */
 export function emergencyCompaction(view: View): Decision | undefined {
+  if (keepsAllHistory(view.policy)) return undefined;
   const { emergencyKeep, binding } = view.policy;
   const { revisions, ms } = emergencyKeep;
   if (!isCompacted(view)) {
@@ -73,6 +74,11 @@ export function emergencyCompaction(view: View): Decision | undefined {
     }
   }
   return binding.emergencyKeep ? undefined : fullCompaction(view);
+}
+
+/** Whoever sets `emergencyKeep` beside `compaction: off` has said how much history the recovery may remove. */
+function keepsAllHistory({ compaction, binding }: Policy): boolean {
+  return compaction === 'off' && binding.compaction && !binding.emergencyKeep;
 }
 
 /** Compacts to the latest revision, at most once per round and only if a member would otherwise remain too full. */
@@ -98,10 +104,20 @@ function needsFullCompaction(view: View): boolean {
   return hasHistory && !isFullyCompacted && up.some((member) => isTooFullInRecovery(member.dbSizeInUse, member, view));
 }
 
+/** Returns the option that keeps the history which fills a member. */
 export function configuredHistory(view: View): readonly RuleCheck[] {
   const { state, policy } = view;
-  if (!policy.binding.emergencyKeep || !needsFullCompaction(view)) return [];
-  const message = `${emergencyKeepText(policy)} are set, so revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
+  if (!needsFullCompaction(view)) return [];
+  const kept = `revisions ${state.compactRevision ?? 0n} to ${state.revision} are kept`;
+  if (keepsAllHistory(policy))
+    return [
+      refusedCheck('compaction-off', `maintenance.compaction is off, so ${kept}`, {
+        hint: ({ all }) =>
+          `raise the quota, or set maintenance.emergencyKeep${all === undefined ? '' : `, or compact this once, which can remove all history: ${all}`}`,
+      }),
+    ];
+  if (!policy.binding.emergencyKeep) return [];
+  const message = `${emergencyKeepText(policy)} are set, so ${kept}`;
   return [
     refusedCheck('keeps-everything', message, {
       hint: ({ all }) => `lower these options${all === undefined ? '' : `, or remove all history this once: ${all}`}`,

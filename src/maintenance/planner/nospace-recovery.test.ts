@@ -16,6 +16,7 @@ import {
   verdictOf,
 } from '../../../test/support/maintenance/planner.ts';
 import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
+import { obstaclesOf } from '../obstacles.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberState, MaintenanceHistory } from './types.ts';
 
@@ -63,6 +64,8 @@ function afterTrial(state: ClusterState, trial: Trial): ClusterState {
   return withPast({ ...state, members }, { defrags: { '2a': defrag } });
 }
 
+const COMPACTION_OFF = { ...POLICY, compaction: 'off', binding: { ...POLICY.binding, compaction: true } } as const;
+
 describe('NOSPACE recovery', () => {
   const full = fullCluster(3, { revision: 50_000n, compactRevision: 100n });
 
@@ -75,8 +78,18 @@ describe('NOSPACE recovery', () => {
     }
   });
 
-  test('compacts even on Kubernetes, and even if routine compaction is off', () => {
-    expect(actionText(plan({ ...full, kubernetes: true }, { ...POLICY, compaction: 'off' }, ROUTINE))).toBe('compact 40000');
+  test('compacts even on Kubernetes', () => {
+    expect(actionText(plan({ ...full, kubernetes: true }, POLICY, ROUTINE))).toBe('compact 40000');
+  });
+
+  test('only defragments and disarms if compaction is off', () => {
+    const fragmented = fullCluster(3, { each: () => ({ dbSize: 2048 * MIB, dbSizeInUse: 500 * MIB }) });
+    expect(stepsOf(plan(fragmented, COMPACTION_OFF, ROUTINE))).toEqual(['defrag 2a', 'defrag 3a', 'move 1a>2a', 'defrag 1a', 'disarm 1a']);
+  });
+
+  test('compacts down to emergencyKeep if that is set, even if compaction is off', () => {
+    const policy = { ...COMPACTION_OFF, binding: { ...COMPACTION_OFF.binding, emergencyKeep: true } };
+    expect(actionText(plan(full, policy, ROUTINE))).toBe('compact 40000');
   });
 
   test('keeps the shorter of ten minutes and ten thousand revisions', () => {
@@ -338,6 +351,15 @@ describe('history that fills the members', () => {
     expect(result.refusals.find(({ rule }) => rule === 'keeps-everything')).toMatchObject({
       message: expect.stringMatching(/maintenance\.emergencyKeep \(10m\).*revisions 4900 to 5000 are kept/) as string,
       hint: expect.stringContaining('defrag --all --yes') as string,
+    });
+  });
+
+  test('is kept if compaction is off, and the refusal names the command that removes it', () => {
+    const result = plan(afterTrial(young, { afterBytes: 2040 * MIB }), COMPACTION_OFF, ROUTINE);
+    expect(result).toMatchObject({ action: undefined, complete: false });
+    expect(obstaclesOf(result).find(({ rule }) => rule === 'compaction-off')).toMatchObject({
+      message: 'maintenance.compaction is off, so revisions 4900 to 5000 are kept',
+      hint: expect.stringContaining('`etcd-warden defrag --all --yes --no-coordinate`') as string,
     });
   });
 

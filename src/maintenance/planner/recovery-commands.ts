@@ -152,7 +152,7 @@ export function refusalOf({ rule, member, message, hint }: RuleCheck, commands: 
 /** Plans as a new command would: it ignores configured limits and holds no lock. */
 function planManualWork(work: ManualWork, state: ClusterState, policy: Policy): ReturnType<typeof draftPlan> {
   const nowMs = state.nowMs + 1;
-  const binding = { emergencyKeep: false, allowSingleMember: false, settle: false, keep: false };
+  const binding = { compaction: false, emergencyKeep: false, allowSingleMember: false, settle: false, keep: false };
   const lock = { state: 'without', detail: undefined } as const;
   return draftPlan({ ...afterOrphanDisarm(state), nowMs, lock }, { ...policy, binding }, { ...work, since: nowMs });
 }

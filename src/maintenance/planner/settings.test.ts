@@ -116,7 +116,7 @@ describe('for generated settings', () => {
     minGain: sizes,
     cooldownMs: durations,
     restartQuietMs: fc.constantFrom(0, POLICY.restartQuietMs),
-    compaction: fc.constantFrom('auto', 'on', 'off'),
+    compaction: fc.constantFrom('auto', 'on'),
     keep: fc.constantFrom({ revisions: 1 }, { revisions: 1e9 }, { ms: 1000 * HOUR_MS }),
   });
   const underNoSpace = fc.oneof(
@@ -133,7 +133,7 @@ describe('for generated settings', () => {
     let disarms = 0;
     fc.assert(
       fc.property(underNoSpace, routineSettings, requests, fc.boolean(), (state, settings, request, isWindowSet) => {
-        const policy = { ...POLICY, ...settings, binding: { ...POLICY.binding, keep: true } };
+        const policy = { ...POLICY, ...settings, binding: { ...POLICY.binding, compaction: true, keep: true } };
         const closed = { ...state, window: { configured: isWindowSet, open: false, nextMs: undefined } };
         const expected = stepsOf(plan({ ...closed, window: { ...closed.window, configured: false } }, POLICY, request));
         if (expected.includes('disarm 1a')) disarms += 1;
@@ -158,7 +158,7 @@ describe('for generated settings', () => {
     [{ maxFreezeMs: 1 }, /maintenance\.maxFreeze is 1ms/],
     [{ restartQuietMs: 12 * HOUR_MS }, /maintenance\.restartQuiet is 12h/],
     [{ window }, /maintenance\.window is "0 3 \* \* \*" in Asia\/Shanghai/],
-    [{ compaction: 'off' }, /maintenance\.compaction is off/],
+    [{ compaction: 'off', binding: binding('compaction') }, /maintenance\.compaction is off/],
     [{ keep: { revisions: 900_000 }, binding: binding('keep') }, /maintenance\.keep is 900000/],
     [{ binding: binding('allowSingleMember') }, /maintenance\.allowSingleMember is set to false/],
     [

@@ -156,6 +156,7 @@ export const policies: fc.Arbitrary<Policy> = fc.record({
   keep: fc.constantFrom({ revisions: 1000 }, { revisions: 45_000 }, { ms: HOUR_MS }),
   emergencyKeep: fc.constantFrom(POLICY.emergencyKeep, { revisions: 1, ms: 0 }, { revisions: 1e6, ms: HOUR_MS }),
   binding: fc.record({
+    compaction: fc.boolean(),
     emergencyKeep: mostly(false, true),
     allowSingleMember: mostly(false, true),
     settle: fc.constant(false),

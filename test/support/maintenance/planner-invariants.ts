@@ -241,6 +241,8 @@ const BY_KIND: Record<Action['kind'], Record<string, Invariant>> = {
       if (revision <= (state.compactRevision ?? 0n)) return false;
       return action.newest === true ? isNoSpaceRecovery(testCase) && revision === state.revision : revision < state.revision;
     },
+    'with compaction off, only on request or down to emergencyKeep': ({ policy: { compaction, binding }, request }) =>
+      compaction !== 'off' || !binding.compaction || binding.emergencyKeep || request.kind === 'compact',
     'to the newest revision only if necessary, if all members have it, and if emergencyKeep is not configured': (testCase) => {
       const { state, policy, action } = testCase;
       if (action.kind !== 'compact' || action.newest !== true) return true;

@@ -11,7 +11,7 @@ export const POLICY: Policy = {
   compaction: 'auto',
   keep: { ms: HOUR_MS },
   emergencyKeep: { revisions: 10_000, ms: 10 * MINUTE_MS },
-  binding: { emergencyKeep: false, allowSingleMember: false, settle: false, keep: false },
+  binding: { compaction: false, emergencyKeep: false, allowSingleMember: false, settle: false, keep: false },
   quotaShare: 0.8,
   freeShare: 0.45,
   minFree: 100 * MIB,
