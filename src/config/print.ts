@@ -67,6 +67,8 @@ function printedValue(entry: Entry): unknown {
       origin.kind === 'file' || origin.kind === 'credential' ? /^(env|file|credential):.+$/s.test(value as string) : false;
     return isReference ? value : MASK;
   }
+  // Printing one reading would decide the question for whoever copies the output.
+  if (entry.ambiguity !== undefined) return entry.given;
   const printed = FORMATS[option.format].print?.(value) ?? value;
   return typeof printed === 'string' ? maskText(printed) : printed;
 }

@@ -163,3 +163,10 @@ describe('the proxy and the CAs', () => {
     expect(warnings).toEqual([expect.stringContaining('lacks HTTPS_PROXY')]);
   });
 });
+
+test('init refuses 6m, and writes 6min so that it stays unambiguous', () => {
+  const draftWith = (keepWithin: string): Draft =>
+    readDraft(join(directory, 'config.yaml'), { endpoints: '127.0.0.1:2379', to: directory, cluster: 'main', keepWithin }, {}).draft;
+  expect(() => draftWith('6m')).toThrow(/--keep-within.*write 6mo for months, or 6min for minutes/);
+  expect(draftWith('6min').render()).toContain('keepWithin: 6min');
+});

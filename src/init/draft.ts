@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { Document, isSeq, visit } from 'yaml';
 import { FILE_SETS } from '../config/formats/file-sets.ts';
 import { FORMATS } from '../config/formats/value-formats.ts';
+import { refuseAmbiguousPeriods } from '../config/load/build-retention.ts';
 import { realFiles, type FileAccess } from '../config/load/file-access.ts';
 import { mergeGiven, type Environment, type Flags } from '../config/load/given-values.ts';
 import { loadConfig, type LoadedConfig } from '../config/load/load.ts';
@@ -119,6 +120,7 @@ export function readDraft(path: string, flags: Flags, env: Environment): { reado
     files,
     createsStores: true,
   });
+  refuseAmbiguousPeriods(given.entries);
   const cluster = Object.values(given.config.clusters)[0]!;
   const draft = new Draft(path, cluster.name);
   draft.set(draft.option('endpoints'), cluster.endpoints);

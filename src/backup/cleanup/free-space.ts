@@ -88,6 +88,7 @@ export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSp
 }
 
 function whyNothingIsLeft(store: Store, clearance: CheckedClearance, { retention }: ClusterConfig): Obstacle {
+  if (retention.ambiguity !== undefined) return { reason: 'a retention period is ambiguous', hint: retention.ambiguity };
   if (clearance.unconfirmed !== undefined) return { reason: clearance.unconfirmed.message, hint: ENLARGE };
   const { owner, backups } = clearance.catalog;
   if (owner.kind === 'stranger') return { reason: `its backups belong to another cluster (${owner.reason})`, hint: ENLARGE };

@@ -12,7 +12,7 @@ import { type ChangesLine, removeSegments } from '../../changes/remove-segments.
 import type { RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { asError } from '../../errors.ts';
+import { asError, WardenError } from '../../errors.ts';
 import { applyRetention } from '../../retention/apply.ts';
 import { goesByDays } from '../../retention/rules.ts';
 import { expendableBackups, rulesByStore } from '../../retention/stores.ts';
@@ -66,7 +66,7 @@ export interface PruneOptions {
   readonly copying?: { readonly id: string; readonly to: readonly string[] } | undefined;
 }
 
-/** @throws WardenError `refused` if the backups evidently have another owner */
+/** @throws WardenError `refused` if the backups evidently have another owner; `config-invalid` for an ambiguous period */
 export async function pruneCluster(
   stores: readonly Store[],
   cluster: string,
@@ -74,6 +74,7 @@ export async function pruneCluster(
   { dryRun, cache, catalog: earlier, copying }: PruneOptions,
   context: JobContext,
 ): Promise<PruneResult> {
+  if (policy.ambiguity !== undefined) throw new WardenError('config-invalid', policy.ambiguity);
   const { now } = context;
   const listing = earlier ?? (await readTrustedCatalog(stores, cluster, context, { cache }));
   const clearance = await askOwner(listing, context);

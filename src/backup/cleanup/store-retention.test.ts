@@ -326,3 +326,16 @@ test('a backup stays during its copy to a slow store, although newer ones have d
   await pruneCluster([disk, bucket], 'prod', cluster.retention, { dryRun: false, copying }, context);
   expect(on(disk)).toEqual([0, 2]);
 });
+
+test('with an ambiguous period, neither a prune nor a full disk removes a backup, and a finding says why', async () => {
+  const setup = days(5);
+  const { disk, bucket, context } = setup;
+  const cluster = { ...setup.cluster, retention: { ...setup.cluster.retention, ambiguity: 'write 6mo or 6min' } };
+  setup.state.capacity = 5;
+  const request = { stores: [disk, bucket], catalog: await setup.read(), cluster, neededBytes: BACKUP_BYTES, context };
+  await expect(pruneCluster(request.stores, 'prod', cluster.retention, { dryRun: false }, context)).rejects.toThrow('write 6mo or 6min');
+  await expect(freeUpSpace(disk, new StoreFull('full', BACKUP_BYTES), request)).rejects.toMatchObject({ hint: 'write 6mo or 6min' });
+  expect(await restoreReserve(disk, BACKUP_BYTES, request)).toBe(false);
+  expect(setup.on(disk)).toEqual([0, 1, 2, 3, 4]);
+  expect(await findings({ ...setup, cluster })).toEqual(['retention-failed: old backups are not removed: write 6mo or 6min']);
+});

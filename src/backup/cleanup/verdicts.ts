@@ -25,8 +25,10 @@ export function retentionInputOn(
   const nowMs = now.getTime();
   const needed = changes === undefined ? [] : neededBackups(catalog, store, changes, nowMs, { forLaterWindows: true });
   const last = lastOfTheirKind(catalog, ({ copies }) => copies.filter((copy) => copy.store === store && copy.manifest === 'present'));
+  const undecided =
+    policy.ambiguity === undefined ? [] : catalog.backups.map(({ id }) => ({ id, reason: 'a retention period is ambiguous' }));
   return {
-    ...retentionView(catalog, store, [...last, ...needed, ...foreignBackups(catalog, nowMs)]),
+    ...retentionView(catalog, store, [...undecided, ...last, ...needed, ...foreignBackups(catalog, nowMs)]),
     policy: policyOn(policy, store),
     nowMs,
     waits: waitsOn(catalog, store, policy, nowMs, changes),

@@ -27,7 +27,7 @@ import { summarizeVerification, type VerificationPolicy, type VerificationSummar
 import { breakBefore, type ChangeLogBreak, newestChangeOf } from './change-log.ts';
 import type { StoreLoss } from './losses.ts';
 import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
-import { type BackupLimit, limitsOf } from './limits.ts';
+import { type BackupLimit, limitsOf, ambiguityLimitsOf } from './limits.ts';
 import { timelineOf, type TimelineDay } from './timeline.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
@@ -144,7 +144,16 @@ export async function reviewLimits(
   const keys = await runAdvisory('kept-keys', context, (signal) => reviewKeptKeys(backups, cluster, signal));
   const { limits, notes } = keys.kind === 'answered' ? keys.answer : { limits: [keys.warning], notes: [] };
   const dropped = await readDropped(cluster.name, backups, context);
-  return { limits: [...limitsOf(backups, cluster.proof.window !== undefined), ...limits, ...conflicts, ...dropped], notes };
+  return {
+    limits: [
+      ...limitsOf(backups, cluster.proof.window !== undefined),
+      ...limits,
+      ...conflicts,
+      ...dropped,
+      ...ambiguityLimitsOf(cluster.retention),
+    ],
+    notes,
+  };
 }
 
 export function verificationPolicy({ verify }: ClusterConfig, now: Date): VerificationPolicy | undefined {

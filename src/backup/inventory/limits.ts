@@ -2,6 +2,7 @@
 import { newestFor } from '../../catalog/choice/selectors.ts';
 import { hasLapse, isEncrypted, type Lapse, LAPSES } from '../../catalog/safeguards.ts';
 import { type Backup, isProved } from '../../catalog/types.ts';
+import type { RetentionConfig } from '../../config/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { newerSchema, type Versioned } from '../../mvcc/schema.ts';
 import { plural } from '../../util/plural.ts';
@@ -52,6 +53,10 @@ export function limitsOf(backups: readonly Backup[], hasProofWindow: boolean | u
       message: `the database is too large to prove ${id} or any later backup: ${manifest.unproved.reason}; set proof.window to a quiet time, or raise proof.maxStall`,
     });
   return limits;
+}
+
+export function ambiguityLimitsOf({ ambiguity }: RetentionConfig): BackupLimit[] {
+  return ambiguity === undefined ? [] : [{ code: 'retention-failed', message: `old backups are not removed: ${ambiguity}` }];
 }
 
 /** Returns the warnings of a backup that need an operator although the run has succeeded. Their codes are findings. */

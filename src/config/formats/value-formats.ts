@@ -61,8 +61,14 @@ export interface Format {
   check(value: unknown, option: Option, context: FormatContext): unknown;
   /** Converts the final value back for `config print`. */
   print?(value: unknown): unknown;
-  /** Describes both readings of a text that other tools read differently. */
-  ambiguity?(text: string, option: Option): string | undefined;
+  /** Describes the readings of a text that other tools read differently. */
+  readings?(text: string, option: Option): Readings | undefined;
+}
+
+interface Readings {
+  readonly message: string;
+  /** The option accepts both, so nobody can tell which one is meant. */
+  readonly isAmbiguous: boolean;
 }
 
 const MEMBERS = ['leader', 'follower', 'learner'];
@@ -121,14 +127,18 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
   },
   period: {
     ...unitFormat('a period such as 12h, 7d, 6mo or 1y', parsePeriod, suggestPeriod),
-    print: (value) => formatDuration(value as number),
-    ambiguity(text, option) {
+    print(value) {
+      const text = formatDuration(value as number);
+      return readingsOfPeriod(text)?.minutes ?? text;
+    },
+    readings(text, option) {
       const readings = readingsOfPeriod(text);
       if (readings === undefined) return undefined;
       const { count, minutes, months } = readings;
       const allowed = Object.entries({ months, minutes }).filter(([, spelling]) => isInRange(spelling, option, parsePeriod));
       const advice = allowed.length === 0 ? '' : `; write ${allowed.map(([unit, spelling]) => `${spelling} for ${unit}`).join(', or ')}`;
-      return `${count}m means ${count} ${plural(count, 'minute')}, not ${count} ${plural(count, 'month')} as in restic${advice}`;
+      const message = `${count}m can mean ${count} ${plural(count, 'minute')}, or ${count} ${plural(count, 'month')} as in restic${advice}`;
+      return { message, isAmbiguous: allowed.length > 1 };
     },
   },
   size: {

@@ -1,6 +1,6 @@
 /** Builds the configuration of a cluster. */
 import { buildMaintenance } from './build-maintenance.ts';
-import { checkRetention, type OwnRetention, withStoreRetention } from './build-retention.ts';
+import { ambiguityOf, checkRetention, type OwnRetention, withStoreRetention } from './build-retention.ts';
 import { buildSigning } from './build-signing.ts';
 import { runGaps } from '../formats/cron.ts';
 import { isLoopback } from '../formats/endpoint.ts';
@@ -48,7 +48,8 @@ export function buildCluster(
   section.checkPair('tls.certFile', 'tls.keyFile');
   checkAuthentication(name, section, endpoints);
   // Commands use all stores for a cluster that has none.
-  const retention = withStoreRetention(values.retention, stores.length > 0 ? [...stores, ...skipped] : Object.keys(all), all);
+  const rules = { ...values.retention, ...ambiguityOf(section) };
+  const retention = withStoreRetention(rules, stores.length > 0 ? [...stores, ...skipped] : Object.keys(all), all);
   const usedStores = Object.fromEntries(Object.entries(all).filter(([store]) => stores.includes(store)));
   if (isBackedUp) checkRetention(retention, usedStores, section);
   else checkWithoutBackups(section);

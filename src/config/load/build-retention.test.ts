@@ -49,7 +49,7 @@ test('only a store to which no rule applies causes a warning', () => {
 test('the rules of a store are checked like those of a cluster', () => {
   expect(() => load('', 'keepLast: many')).toThrow(/stores\.disk\.retention\.keepLast/);
   expect(() => load('', 'keepLats: 3')).toThrow(/keepLast/);
-  expect(load('', 'keepWithin: 6m', 'keepLast: 1').warnings).toEqual([expect.stringContaining('6m means 6 minutes')]);
+  expect(load('', 'keepWithin: 6m', 'keepLast: 1').config.clusters['main']!.retention.ambiguity).toContain('6m can mean 6 minutes');
 });
 
 test('a store that --from leaves out still counts, but not a store of another cluster', () => {

@@ -237,9 +237,8 @@ function scopeToPrefix(config: Config, prefix: string | undefined): Pick<LoadedC
 }
 
 function warningsOf({ warnings, entries, env }: LoadContext): string[] {
-  const ambiguities = entries.flatMap(({ ambiguity }) => ambiguity ?? []);
   const unexpanded = unexpandedValuesOf(entries, env).map(({ warning }) => warning);
-  return unique([...unexpanded, ...warnings, ...ambiguities, ...lookAlikeWarningsOf(entries), ...joinedStoresWarningsOf(entries)]);
+  return unique([...unexpanded, ...warnings, ...lookAlikeWarningsOf(entries), ...joinedStoresWarningsOf(entries)]);
 }
 
 function hasConnectionOptions({ env, flags, entries }: LoadContext): boolean {

@@ -70,9 +70,9 @@ export function resolveSection(
     if (option.required === true && from === undefined) {
       problems.push({ path, origin, expected: FORMATS[option.format].expected, suggestion: 'this option is required' });
     }
-    const readings = typeof from?.value === 'string' ? FORMATS[option.format].ambiguity?.(from.value, option) : undefined;
+    const readings = typeof from?.value === 'string' ? FORMATS[option.format].readings?.(from.value, option) : undefined;
     const name = origin.kind === 'environment' ? origin.name : describePath(path, origin);
-    const ambiguous = readings === undefined ? {} : { ambiguity: `${name}: ${readings}` };
+    const ambiguous = readings?.isAmbiguous === true ? { ambiguity: `${name}: ${readings.message}` } : {};
     const leaf: Leaf = {
       format: option.format,
       default: option.default ?? null,
@@ -99,7 +99,7 @@ export function resolveSection(
             value,
             origin,
             expected: error.expected,
-            suggestion: error.suggestion ?? readings,
+            suggestion: error.suggestion ?? readings?.message,
           });
           throw error;
         }

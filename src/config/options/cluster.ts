@@ -441,7 +441,7 @@ export const CLUSTER_OPTIONS = [
     format: 'period',
     default: '0s',
     max: '100y',
-    doc: 'Keep every backup that is newer than this, such as `3d`, `6mo` or `1y`. `6m` means minutes.',
+    doc: 'Keep every backup that is newer than this, such as `90min`, `3d`, `6mo` or `1y`. `6m` is ambiguous, and stops pruning.',
     example: '3d',
     flag: 'keep-within',
   },

@@ -77,7 +77,7 @@ Flags can come before or after the command, and \`--flag=true\` and \`--flag=fal
 |---|---|
 | one of several words | in any case: \`S3\` is \`s3\` |
 | duration | \`500ms\`, \`30s\`, \`5m\`, \`6h\`, \`1d12h\`, \`2w\`. Units are case-sensitive |
-| period | a duration that may start with years (366 days) and months (31 days): \`6mo\`, \`1y6mo\`, or as in restic \`2y5m7d3h\`. \`6m\` alone means minutes, unlike in restic, and causes a warning: write \`6mo\` or \`6min\` |
+| period | a duration that may start with years (366 days) and months (31 days): \`6mo\`, \`1y6mo\`, or as in restic \`2y5m7d3h\`. \`6m\` alone is ambiguous: write \`6mo\` or \`6min\`. Until then, backups go on, pruning fails, and \`config check\` and \`init\` refuse it |
 | size | \`8GiB\` (powers of 1024), \`500MB\` (powers of 1000), or a number of bytes |
 | rate | a size per second: \`10MB/s\` or \`10MB\`; or in bits: \`80Mbit/s\`, \`80Mb/s\` or \`80Mbps\` |
 | cron | \`30 2 * * *\`: minute, hour, day of month, month, weekday; or \`off\`. Specify a day of month or a weekday, not both. \`@daily\`, \`@hourly\` and \`@every 6h\` work too, but not \`L\`, \`W\`, \`#\` and \`?\`. With six fields, the first is seconds, which is meant for tests |

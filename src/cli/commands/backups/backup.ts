@@ -17,7 +17,7 @@ import { indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
-import { confirmPeriods, pruneText } from './prune.ts';
+import { pruneText } from './prune.ts';
 
 const FLAGS = [
   ['--label <text>', 'text to store with the backup'],
@@ -74,7 +74,6 @@ export const definition = defineCommand({
   async run(invocation) {
     const { loaded, context, output } = invocation;
     const cluster = await selectCluster(invocation);
-    if (invocation.options.prune === true) await confirmPeriods(invocation, cluster.name);
     const { metricsFile } = invocation.options;
     // Metrics, notifications and the heartbeat only report on the backup, so their failure does not fail the backup.
     const writeMetrics = async (outcome: BackupAndPruning | Error): Promise<void> => {

@@ -5,43 +5,62 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { recordedOutput } from '../../../../test/support/recorded-output.ts';
 import { runCli } from '../../../../test/support/run-cli.ts';
 
-const READINGS = '6m means 6 minutes, not 6 months as in restic; write 6mo for months, or 6min for minutes';
+const READINGS = '6m can mean 6 minutes, or 6 months as in restic; write 6mo for months, or 6min for minutes';
 
 let directory = '';
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'periods-'))));
 afterEach(() => rmSync(directory, { recursive: true }));
 
-/** At a terminal, the user declines every question. */
-async function run(args: readonly string[], { env = {}, terminal = true } = {}) {
-  const [output, questions] = [recordedOutput(), [] as string[]];
-  const prompt = async (question: string): Promise<boolean> => (questions.push(question), false);
-  const code = await runCli(args, { env: { STATE_DIRECTORY: directory, ...env }, output, ...(terminal ? { prompt } : {}) });
-  return { code, questions, stderr: output.errLines.join(' ').replaceAll(/\s+/g, ' ') };
+async function run(args: readonly string[], env = {}) {
+  const output = recordedOutput();
+  const code = await runCli(args, { env: { STATE_DIRECTORY: directory, ...env }, output });
+  return { code, stdout: output.printed.join('\n'), stderr: output.errLines.join(' ').replaceAll(/\s+/g, ' ') };
 }
 
 const prune = (...flags: readonly string[]): string[] => ['prune', '--from', directory, '--cluster', 'prod', ...flags];
 
-test('prune asks at a terminal whether 6m means minutes', async () => {
-  expect(await run(prune('--keep-within', '6m'))).toMatchObject({ code: 14, questions: [expect.stringContaining(READINGS)] });
-  for (const flags of [['6m', '--yes'], ['6m', '--dry-run'], ['6min'], ['6mo'], ['1y6m']])
-    expect(await run(prune('--keep-within', ...flags))).toMatchObject({ code: 0, questions: [] });
-});
-
-test('scripts keep working with 6m, and get a warning that names its source', async () => {
-  const { code, stderr } = await run(prune(), { env: { ETCD_WARDEN_KEEP_WITHIN: '6m' }, terminal: false });
-  expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining(`ETCD_WARDEN_KEEP_WITHIN: ${READINGS}`) });
-});
-
-test('both readings are named for the file, and for a period that is too short as minutes', async () => {
+function writeConfig(cluster: object, store: object = {}): string {
   const file = join(directory, 'config.yaml');
-  const clusters = { prod: { endpoints: ['etcd.invalid:2379'], retention: { keepWithin: '6m' }, changes: { keep: '1y' } } };
-  writeFileSync(file, JSON.stringify({ clusters, stores: { disk: { type: 'local', path: directory } } }));
-  expect((await run(['config', 'check', '--config', file])).stderr).toContain(`clusters.prod.retention.keepWithin: ${READINGS}`);
-  expect((await run(prune('--changes-keep', '6m'))).stderr).toMatch(/not 6 months as in restic; write 6mo for months\shint/);
+  const clusters = { prod: { endpoints: ['etcd.invalid:2379'], ...cluster } };
+  writeFileSync(file, JSON.stringify({ clusters, stores: { disk: { type: 'local', path: directory, ...store } } }));
+  return file;
+}
+
+test.each([[[]], [['--yes']], [['--dry-run']]])('prune %j fails for 6m, and names both spellings', async (flags) => {
+  expect(await run(prune('--keep-within', '6m', ...flags))).toMatchObject({ code: 2, stderr: expect.stringContaining(READINGS) });
 });
 
-test('with --json, the warning is also in the document', async () => {
-  const output = recordedOutput();
-  await runCli(prune('--keep-within', '6m', '--json'), { env: { STATE_DIRECTORY: directory }, output });
-  expect(JSON.parse(output.printed.join(''))).toMatchObject({ warnings: [expect.stringContaining(READINGS)] });
+test.each([
+  ['--keep-within', '6min'],
+  ['--keep-within', '6mo'],
+  ['--keep-within', '1y6m'],
+  ['--keep-within', '1h30m'],
+  ['--keep-within', '1440m'],
+  ['--changes-keep', '90m'],
+])('%s %s has only one valid reading', async (...flags) => {
+  expect(await run(prune(...flags))).toMatchObject({ code: 0, stderr: expect.not.stringContaining('restic') });
+});
+
+test('the error names the environment variable', async () => {
+  const { stderr } = await run(prune(), { ETCD_WARDEN_KEEP_WITHIN: '6m' });
+  expect(stderr).toContain(`ETCD_WARDEN_KEEP_WITHIN: ${READINGS}`);
+});
+
+test.each([
+  ['clusters.prod.retention.keepWithin', { retention: { keepWithin: '6m' } }, {}],
+  ['stores.disk.retention.keepWithin', {}, { retention: { keepWithin: '6m' } }],
+  ['clusters.prod.changes.keep', { changes: { keep: '2d6m' } }, {}],
+])('an ambiguous %s fails config check and prune', async (path, cluster, store) => {
+  const file = writeConfig(cluster, store);
+  for (const args of [['config', 'check'], ['prune']])
+    expect(await run([...args, '--config', file])).toMatchObject({ code: 2, stderr: expect.stringContaining(`${path}: 6m can mean`) });
+});
+
+test('a period that is too short as minutes suggests only months', async () => {
+  expect((await run(prune('--changes-keep', '6m'))).stderr).toMatch(/or 6 months as in restic; write 6mo for months\shint/);
+});
+
+test.each(['6min', '6m'])('config print shows %s as it was written', async (keepWithin) => {
+  const { stdout } = await run(['config', 'print', '--config', writeConfig({ retention: { keepWithin } })]);
+  expect(stdout).toMatch(new RegExp(`keepWithin: ${keepWithin}\\b`));
 });

@@ -2,22 +2,22 @@ import type { PruneLine, PruneResult } from '../../../backup/cleanup/prune.ts';
 import type { ChangesLine } from '../../../changes/remove-segments.ts';
 import { clusterText } from '../../../util/names.ts';
 import { count } from '../../../util/plural.ts';
-import { formatBytes, formatDuration } from '../../../util/units.ts';
+import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
-import { ETCD_FLAGS, RETENTION_FLAGS, YES } from '../../flags.ts';
+import { ETCD_FLAGS, RETENTION_FLAGS } from '../../flags.ts';
 import { withWarnings } from '../../output/json.ts';
-import { confirm } from '../../output/prompt.ts';
 import { type Column, table } from '../../output/table.ts';
 import type { Text } from '../../output/text.ts';
 import { withBackups } from '../../selection.ts';
-import { defineCommand, type Invocation } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
     'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed. A store with its own rules follows those.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots. A backup that another store lacks and would keep stays until space runs short.',
   exitCodes: {
     1: 'a backup could not be removed',
+    2: 'a period such as 6m is ambiguous, so nothing was removed',
     3: 'a store could not be listed, so only stores that are short of space were pruned',
     14: 'the backups belong to another cluster, so nothing was removed',
   },
@@ -25,7 +25,10 @@ export const definition = defineCommand({
     ['etcd-warden prune --dry-run', 'show the reasons without removing anything'],
     [`etcd-warden prune --from /srv/backups ${RECOMMENDED_FLAGS}`, 'without a configuration file'],
   ],
-  options: [['--dry-run', 'only show what would be removed'], YES],
+  options: [
+    ['--dry-run', 'only show what would be removed'],
+    ['--yes', 'has no effect, because prune does not prompt'],
+  ],
   shows: [...RETENTION_FLAGS, 'time-zone', 'changes-keep', ...ETCD_FLAGS],
   describes: {
     'time-zone': 'time zone in which the rules count days, weeks, months and years (default: UTC)',
@@ -43,7 +46,6 @@ export const definition = defineCommand({
       const { readTrustedCatalog } = await import('../../../catalog/load.ts');
       const { findUnmanagedData } = await import('../../../doctor/backups/unmanaged.ts');
       const dryRun = invocation.options.dryRun === true;
-      if (!dryRun) await confirmPeriods(invocation, settings.name);
       const catalog = await readTrustedCatalog(stores, cluster, invocation.context);
       const result = await pruneCluster(stores, cluster, settings.retention, { dryRun, catalog }, invocation.context);
       const notes = await findUnmanagedData(stores, catalog, invocation.context);
@@ -58,16 +60,6 @@ export const definition = defineCommand({
       };
     }),
 });
-
-/** At a terminal, asks before a period such as `6m` removes backups. Scripts get only the warning, so that they keep working. */
-export async function confirmPeriods(invocation: Invocation, cluster: string): Promise<void> {
-  const { loaded, prompt, json } = invocation;
-  if (prompt === undefined || json) return;
-  const isOwn = (path: string): boolean => !path.startsWith('clusters.') || path.startsWith(`clusters.${cluster}.`);
-  for (const { path, ambiguity, value } of loaded.entries)
-    if (ambiguity !== undefined && isOwn(path))
-      await confirm(invocation, 'prune', `${ambiguity}. Prune with a period of ${formatDuration(value as number)} (minutes, not months)?`);
-}
 
 const COLUMNS: readonly Column<PruneLine>[] = [
   { title: 'STORE', value: 'store' },

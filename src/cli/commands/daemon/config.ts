@@ -48,6 +48,8 @@ export const definition = defineCommand({
 });
 
 async function check({ loaded, context, options }: ConfigInvocation): Promise<CommandResult> {
+  const { refuseAmbiguousPeriods } = await import('../../../config/load/build-retention.ts');
+  refuseAmbiguousPeriods(loaded.entries);
   const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
   const { nextWindow, nextWindowText } = await import('../../output/next-window.ts');
   const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
