@@ -106,6 +106,7 @@ const COMMAND_FLAG_ADVICE: Readonly<Record<string, Readonly<Record<string, strin
   export: { rev: REVISION, o: 'use `etcd-warden export ID FILE`', output: 'use `etcd-warden export ID FILE`' },
   restore: {
     rev: REVISION,
+    survivor: '`restore` uses only the source that you name: to compare the disks of survivors, use `recover --plan --survivor`',
     prefix: 'use --only PREFIX, which drops all other keys; `etcd-warden get ID PREFIX --put-prefix` writes keys to a running cluster',
   },
   recover: { rev: REVISION },

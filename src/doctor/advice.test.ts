@@ -56,7 +56,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
       'start member m2 @ m2 (10.0.0.2)\n  systemctl start --no-block etcd',
       'start member m3 @ m3 (10.0.0.3)\n  systemctl start --no-block etcd',
       `! only if the members cannot be started: recover the cluster on one host @ m1 (10.0.0.1)\n  etcd-warden recover ${FLAGS}`,
-      `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden restore --latest --plan ${FLAGS}`,
+      `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden recover --plan ${FLAGS}`,
     ]);
     expect(advise([...evaluateMembers(view), ...others], { ...FACTS, view }).map(({ code }) => code)).not.toContain('no-compaction');
   });
@@ -69,7 +69,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
   test('the restore plan for etcd in pods reads their StatefulSet', () => {
     const host = { platform: 'statefulset', reason: '', unit: 'prod/etcd' } as const;
     expect(stepLines({ view, host }).at(-1)).toContain(
-      `\n  kubectl -n prod get statefulset etcd -o yaml | etcd-warden restore --latest --plan --manifest - ${FLAGS}`,
+      `\n  kubectl -n prod get statefulset etcd -o yaml | etcd-warden recover --plan --manifest - ${FLAGS}`,
     );
     // The image is unknown here.
     expect(nextSteps(advise(evaluateMembers(view), { ...FACTS, view, host })).at(-1)?.notes).toEqual([expect.stringContaining('--image')]);
@@ -77,8 +77,12 @@ describe('without quorum, only the steps that restore it are shown', () => {
 
   test.each(['rke2', 'k3s', 'docker'] as const)('%s keeps its plan', (platform) => {
     const lines = stepLines({ view, host: { platform, reason: '' } });
-    expect(lines.join()).not.toContain('recover');
-    expect(lines.at(-1)).toContain('restore --latest --plan');
+    expect(lines.join()).not.toMatch(/recover(?! --plan)/);
+    expect(lines.at(-1)).toContain('etcd-warden recover --plan');
+  });
+
+  test("the plan is named without a store too, because a survivor's disk is enough", () => {
+    expect(stepLines({ view, host: { platform: 'docker', reason: '' }, hasStore: false }).at(-1)).toContain('etcd-warden recover --plan');
   });
 
   test('the newest available data is named, and so are the members that must stay off', () => {
@@ -118,7 +122,7 @@ describe('without quorum, only the steps that restore it are shown', () => {
     expect(stepLines({ view: undefined, hasStore: false }, [{ code: 'no-quorum', measured: 'no member responds' }])).toEqual([
       '! start etcd @ the host of http://10.0.0.1:2379',
       `! only if the members cannot be started: recover the cluster on one host @ the host of one member\n  etcd-warden recover ${FLAGS}`,
-      '! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually',
+      `! only if a majority of the members is permanently lost, as an alternative: restore the cluster manually\n  etcd-warden recover --plan ${FLAGS}`,
     ]);
   });
 });

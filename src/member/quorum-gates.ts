@@ -48,7 +48,7 @@ export function quorumRecoveryHint({ cluster }: Pick<ClusterView, 'cluster'>): s
   return (
     'first start the stopped members, which loses no data. ' +
     `If they are lost, \`${command('etcd-warden', 'recover', '--cluster', cluster)}\` brings the cluster back from the newest data that remains. ` +
-    `Without kubeadm or systemd, \`${command('etcd-warden', 'restore', '--latest', '--plan', '--cluster', cluster)}\` prints every step`
+    `Without kubeadm or systemd, \`${command('etcd-warden', 'recover', '--plan', '--cluster', cluster)}\` prints every step`
   );
 }
 

@@ -9,6 +9,7 @@ import { scratchDirectory } from '../config/scratch-directory.ts';
 import { hasData } from '../data-dir/data-dir.ts';
 import { exists, writeEdit } from '../data-dir/files.ts';
 import { refused } from '../errors.ts';
+import { NeedsManualSteps } from '../platform/manual-steps.ts';
 import { runHostCommand } from '../platform/service/run-command.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import type { LocalConnection } from '../platform/instances/connection.ts';
@@ -187,8 +188,7 @@ export class ControlPlanePlanner {
       signal,
     );
     const [launch] = await readPodLaunches(manifests.etcd, '/');
-    if (launch?.dataDir === undefined)
-      throw refused('the manifest of etcd has no data directory on the host', 'follow `etcd-warden restore --latest --plan`');
+    if (launch?.dataDir === undefined) throw new NeedsManualSteps('the manifest of etcd has no data directory on the host');
     const { dataDir, walDir, peerUrls, clientUrls, listenClientUrls } = launch;
     const texts = files.flatMap((each): [string, string][] => ('content' in each ? [[each.path, each.content.toString()]] : []));
     const unchecked = await checkKubelet(Object.values(manifests), context, new Map(texts));

@@ -66,17 +66,18 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
  */
 export function endpointOf(host: string, member: LocalMember, members: readonly OldMember[]): string {
   const text = host.trim();
-  const isBare = isIPv6(text) || /^(?:\[[^\]]*\]|[^:/]*)$/.test(text);
   const named = members.find(({ name }) => name.toLowerCase() === text.toLowerCase());
-  const given = (): string => {
-    const { secure } = parseEndpoint(member.clientUrl, false);
-    if (!isBare) return parseEndpoint(text, secure).url;
-    return withHostOf(`http://${isIPv6(text) ? `[${text}]` : text}:1`, member.clientUrl);
-  };
-  const endpoint = named?.clientUrls[0] ?? given();
+  const endpoint = named?.clientUrls[0] ?? clientUrlAt(text, member.clientUrl);
   if (named?.state === 'self' || [member.clientUrl, member.localUrl].includes(endpoint))
     throw usageError(`--join ${text} is this host`, 'name the host on which `etcd-warden recover` runs');
   return endpoint;
+}
+
+/** A host without a scheme or a port gets those of this host's client URL. */
+export function clientUrlAt(host: string, ownUrl: string): string {
+  const isBare = isIPv6(host) || /^(?:\[[^\]]*\]|[^:/]*)$/.test(host);
+  if (!isBare) return parseEndpoint(host, parseEndpoint(ownUrl, false).secure).url;
+  return withHostOf(`http://${isIPv6(host) ? `[${host}]` : host}:1`, ownUrl);
 }
 
 async function readTarget(endpoint: string, member: LocalMember, known: readonly Succession[], context: RecoverContext): Promise<Target> {

@@ -230,7 +230,7 @@ describe('on the host', () => {
     await using project = new Project(host, 'quorum');
     await startWithBackup(project, three);
     await project.sh('docker compose kill second third');
-    const plan = await project.sh(PLAN);
+    const plan = await project.sh('etcd-warden recover --plan --from ./backups');
     expect(await project.follow(plan), plan).toEqual([]);
     expect(await project.etcdctl(GET)).toBe('mistake');
   });

@@ -47,7 +47,8 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
    */
   async function followPlan(newest?: 'member'): Promise<Map<KubeNode, string>> {
     const [first] = cluster.nodes;
-    const plan = await first.sh(`etcd-warden restore --latest --plan --json --from '${address}'`, { env });
+    const planner = newest === undefined ? 'restore --latest' : 'recover';
+    const plan = await first.sh(`etcd-warden ${planner} --plan --json --from '${address}'`, { env });
     expect((JSON.parse(plan) as { newest?: { sources: { kind: string }[] } }).newest?.sources[0]?.kind).toBe(newest);
     const screens = new Map<KubeNode, string>();
     for (const step of stepsOf(plan)) {

@@ -112,13 +112,15 @@ test("a clone's plan does not stop the original, even with its member name or on
   await staging.powerOff();
 });
 
-test('with etcd stopped, the plan ends with the command for the backup, whose plan names the further members', async () => {
+test('with etcd stopped, the plan of the latest backup names the disk that it gives up, and the further members', async () => {
   for (const host of victim.hosts) await host.sh('systemctl stop etcd');
-  const lines = (await a.sh('etcd-warden restore --latest --plan --owner etcd:etcd')).trimEnd().split('\n');
-  expect(lines.slice(-6).join(' ')).toMatch(/DOES NOT ROLL BACK.*disk of m1.*stay deleted/);
-  expect(lines.at(-1)).toBe(`    etcd-warden restore ${ofOneMember} --plan --owner etcd:etcd`);
+  const text = await a.sh('etcd-warden restore --latest --plan --owner etcd:etcd');
+  expect(text).toMatch(/^lost .* in \/var\/lib\/etcd/);
+  expect(text).toContain('\n    etcd-warden recover --plan --owner etcd:etcd\n');
+  expect(await a.sh('etcd-warden recover --plan --owner etcd:etcd')).toMatch(/newest data that was found: the disk of m1/);
 
-  const plan = JSON.parse(await a.sh(`${lines.at(-1)} --json`)) as PlanJson;
+  const plan = await planOf('--latest --owner etcd:etcd');
+  expect(plan.source.name).toBe(ofOneMember);
   expect(plan.members.map(({ name }) => name)).toEqual(['m1']);
   const [, flag] = /m2, m3 .*STAY STOPPED.*`(.*)`/.exec(plan.warnings.join('\n'))!;
   await follow(await planOf(`${ofOneMember} ${flag}`));

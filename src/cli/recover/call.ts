@@ -38,12 +38,16 @@ export function asRestore(invocation: RecoverInvocation): RestoreInvocation {
 }
 
 /** Returns the source as the operator named it, or an empty string. */
-export function namedSourceOf({ arguments: args, options }: RecoverInvocation): string {
+export function namedSourceOf(invocation: RecoverInvocation): string {
+  return command(...sourceArgsOf(invocation));
+}
+
+export function sourceArgsOf({ arguments: args, options }: RecoverInvocation): string[] {
   const flags = SOURCE_OPTIONS.flatMap((name) => {
     const value = options[name];
     return value === undefined ? [] : [`--${flagOf(name)}`, ...(typeof value === 'string' ? [value] : [])];
   });
-  return command(...args.slice(0, 1).filter(Boolean), ...flags);
+  return [...args.slice(0, 1).filter(Boolean), ...flags];
 }
 
 /** Returns the flags that a command on another host needs to reach the members. */

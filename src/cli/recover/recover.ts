@@ -8,36 +8,65 @@ import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { explainAbsentEtcd } from '../../platform/instances/without-etcd.ts';
+import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { readWaysFurtherBack } from '../../recover/run/undo.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
-import { chooseBackup } from '../../restore/choose-backup.ts';
 import type { CommandResult } from '../command.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { firstGiven } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import { restore } from '../restore/restore.ts';
-import { hasStores, settingsForFile, withCatalog } from '../selection.ts';
-import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, asRestore, stepProgressOf } from './call.ts';
+import { hasStores, settingsForFile } from '../selection.ts';
+import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, stepProgressOf } from './call.ts';
 import { type Backups, openContext, withReachableStores } from './context.ts';
 import { join } from './join.ts';
+import { planRecovery } from './plan.ts';
 import { rebuild, requestOf, resume } from './rebuild.ts';
 import { nothingBroken, repair } from './repair.ts';
 import { undo } from './undo.ts';
 import { memberText } from '../../util/names.ts';
 
+const PLAN_HINT = 'the manual steps, add --plan to the same command';
+
 export async function recover(invocation: RecoverInvocation): Promise<CommandResult> {
   const { options, loaded, output } = invocation;
   if (process.env[HELPER_VARIABLE] === '1') return (await import('./statefulset/helper.ts')).serve(invocation);
   refuseMixedModes(invocation);
+  refuseMisplacedFlags(invocation);
+  if (options.plan === true) return planRecovery(invocation);
   if (options.statefulset !== undefined) return (await import('./statefulset/recover.ts')).recoverStatefulSet(invocation);
-  const forPods = firstGiven(options, ['context', 'export']);
-  if (forPods !== undefined) throw usageError(`${forPods} also needs --statefulset`);
   const platform = options.platform?.toLowerCase() ?? settingsForFile(loaded)?.restore.platform ?? 'auto';
   if (options.manifest !== undefined || !['auto', 'kubeadm', 'systemd'].includes(platform))
     return printPlan(invocation, `the platform is ${options.manifest === undefined ? platform : 'a StatefulSet'}`);
   const warn = (message: string): void => printNote(output, message, 'warning');
-  return withReachableStores(invocation, warn, (settings, backups) => onHost(invocation, settings, backups));
+  return withReachableStores(invocation, warn, (settings, backups) =>
+    onHost(invocation, settings, backups).catch((error: unknown) => {
+      throw withPlanHint(error, invocation);
+    }),
+  );
+}
+
+function refuseMisplacedFlags({ options }: RecoverInvocation): void {
+  const forPods = firstGiven(options, ['context', 'export']);
+  if (forPods !== undefined && options.statefulset === undefined) throw usageError(`${forPods} also needs --statefulset`);
+  if (options.plan !== true) {
+    const forPlans = firstGiven(options, ['initialClusterToken', 'initialAdvertisePeerUrls', 'attempt']);
+    if (forPlans !== undefined) throw usageError(`${forPlans} also needs --plan`);
+    return;
+  }
+  if (options.export !== undefined) throw usageError('--export does not work with --plan', 'it only writes a file: omit --plan');
+  if (options.undo === true)
+    throw usageError(
+      '--undo has no manual steps, because it must also withdraw the records of the recovery',
+      'to see its steps, use --dry-run instead of --plan',
+    );
+}
+
+/** The same command keeps the operator's source and flags. */
+function withPlanHint(error: unknown, { options }: RecoverInvocation): unknown {
+  if (!(error instanceof NeedsManualSteps) || options.undo === true) return error;
+  const hint = error.hint === undefined ? `for ${PLAN_HINT}` : `${error.hint}. Or, for ${PLAN_HINT}`;
+  return new WardenError(error.code, error.message, { hint, cause: error });
 }
 
 function refuseMixedModes(invocation: RecoverInvocation): void {
@@ -78,7 +107,7 @@ async function onHost(invocation: RecoverInvocation, settings: ClusterConfig, ba
       const isRejected = error instanceof WardenError && (error.code === 'usage' || error.code === 'refused');
       const rerun = rerunWarnings(finishedRebuildOf(found.journal, found.member), { named: namedSourceOf(invocation) });
       if (isRejected) for (const text of rerun) printNote(invocation.output, text);
-      throw error;
+      throw withPlanHint(error, invocation);
     }
   });
 }
@@ -121,23 +150,6 @@ async function nothingToDo(call: Call, { why }: NothingToDo, command: Command): 
   ]);
 }
 
-/** For `recover`, the latest is the newest backup. A plan would take the newest disk instead, so it gets the backup's ID. */
-function planRestore(invocation: RecoverInvocation): Promise<CommandResult> {
-  const plan = (args: readonly string[], latest: boolean | undefined): Promise<CommandResult> =>
-    restore({
-      ...invocation,
-      arguments: args,
-      options: { ...asRestore(invocation).options, latest, plan: true, timeout: undefined },
-    });
-  const named = namedSourceOf(invocation);
-  if (named !== '--latest' && named !== 'latest') return plan(invocation.arguments, named === '' || invocation.options.latest);
-  const now = invocation.context.now();
-  return withCatalog(invocation, ({ catalog }) => plan([chooseBackup(catalog, { latest: true }, now).backup.id], undefined), {
-    quick: true,
-    signed: true,
-  });
-}
-
 /** Without backups, the advice to name a store would send the operator looking for an etcd that never existed. */
 async function refuseHostWithoutEtcd(invocation: RecoverInvocation, { code }: WardenError): Promise<void> {
   const { loaded, options, context } = invocation;
@@ -148,16 +160,15 @@ async function refuseHostWithoutEtcd(invocation: RecoverInvocation, { code }: Wa
   if (absence !== undefined) throw refused(`there is nothing to recover: ${absence.message}`, absence.hint);
 }
 
-/** Other platforms keep their plans. */
+/** On other platforms, the refusal comes with the plan. */
 async function printPlan(invocation: RecoverInvocation, reason: string): Promise<CommandResult> {
   const { options } = invocation;
   const message = `\`recover\` works on kubeadm, on systemd and with --statefulset, and ${reason}`;
-  const refusal = refused(message, 'follow `etcd-warden restore --latest --plan`');
-  if (options.join !== undefined || options.undo === true) throw refusal;
-  const { json, text } = await planRestore(invocation).catch(async (error: unknown) => {
+  if (options.join !== undefined || options.undo === true) throw withPlanHint(new NeedsManualSteps(message), invocation);
+  const { json, text } = await planRecovery(invocation).catch(async (error: unknown) => {
     if (!(error instanceof WardenError) || error.code === 'interrupted') throw error;
     await refuseHostWithoutEtcd(invocation, error);
-    throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? refusal.hint!);
+    throw refused(`${message}. Its plan cannot be printed: ${error.message}`, error.hint ?? `fix that. For ${PLAN_HINT}`);
   });
   return {
     exitCode: ERRORS.refused.exit,

@@ -32,7 +32,7 @@ function loadFile(settings: string, env: Environment = {}): LoadedConfig {
 
 function printedBy(loaded: LoadedConfig): readonly string[] {
   const ranked = { sources: [DISK], best: DISK, why: 'it is the newest', open: [] };
-  const { json } = planOnOtherHost(ranked, DISK, () => 'unused', settingsForFile(loaded));
+  const { json } = planOnOtherHost(ranked, DISK, () => 'unused', settingsForFile(loaded), []);
   return splitCommand((json as { steps: { commands: string[] }[] }).steps[0]!.commands[0]!).words;
 }
 

@@ -32,13 +32,6 @@ export interface ReportedSources extends RankedSources {
   readonly backupPlan?: string;
 }
 
-/** Ends a plan, because a terminal shows only its last lines. */
-export function notRolledBackText({ best, backupPlan }: ReportedSources): Text {
-  if (best === undefined || backupPlan === undefined) return undefined;
-  const fact = `THIS PLAN DOES NOT ROLL BACK to the backup. No quorum was found, so it uses the newest data (${candidateText(best)}). Keys that were deleted by accident stay deleted. To restore the backup instead, follow this plan:`;
-  return ['', narrow(fact), '', verbatim(`    ${backupPlan}`)];
-}
-
 /**
  * @param warden builds a command that reads the same stores
  * @param hasDisks whether members have disks on other hosts
@@ -88,12 +81,14 @@ export function candidatesText(
 /**
  * The plan for a disk is made on its host, because only that host can determine whether etcd is using the disk.
  * @param settings protect the backup step of that plan. As flags, they would be refused on a host with a configuration file
+ * @param flags the operator's flags that shape the new cluster
  */
 export function planOnOtherHost(
   ranked: ReportedSources,
   source: DataSource,
   warden: (...args: readonly string[]) => string,
   settings: ClusterConfig | undefined,
+  flags: readonly string[],
 ): CommandResult {
   const { kind, name, place, host } = source;
   const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
@@ -119,7 +114,7 @@ export function planOnOtherHost(
       title: 'print the plan on the host that has the newest data',
       why: 'only that host can read the disk',
       where: `${name} (${hostName})`,
-      commands: [command(...environment, 'etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan')],
+      commands: [command(...environment, 'etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan', ...flags)],
       answer: 'the remaining steps; it changes nothing',
       notes: [
         'change the data directory if etcd uses a different one on that host',
@@ -137,7 +132,7 @@ export function planOnOtherHost(
   ];
   return {
     json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
-    text: narrow([candidatesText(ranked, warden), stepsText(steps), notRolledBackText(ranked)]),
+    text: narrow([candidatesText(ranked, warden), stepsText(steps)]),
   };
 }
 
@@ -162,7 +157,7 @@ export function planBackupFirst(ranked: ReportedSources, { name }: DataSource, b
   ];
   return {
     json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
-    text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps), notRolledBackText(ranked)]),
+    text: narrow([`The newest data is in a pod: ${ranked.why}.`, '', stepsText(steps)]),
   };
 }
 
@@ -231,7 +226,7 @@ export async function previewDisk(
       `Its raft log ends at entry ${found.index} in term ${found.term}. Its database is at revision ${found.revision}${unapplied}. etcd last wrote to it ${formatDurationShort(ageMs)} ago.`,
       labelled('note', found.doubts),
       '',
-      'To compare it with other disks, add this to `etcd-warden restore --latest --plan`:',
+      'To compare it with other disks, add this to `etcd-warden recover --plan`:',
       '',
       verbatim(`    --survivor ${survivorArg}`),
     ],

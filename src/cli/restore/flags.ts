@@ -13,7 +13,7 @@ export const DATABASE_FLAGS = [
 
 export const RESTORE_FLAGS = [
   'What to do:',
-  ['--plan', 'print what to do on every host, and what the restore would undo; change nothing'],
+  ['--plan', 'print which writes the restore gives up, and what to do on every host; change nothing'],
   ['--preview', 'only compare the backup with the running cluster, or with the database of a stopped member in --data-dir'],
   ['--limit <count>', 'with --preview: number of names to print per kind and namespace (default: 10)'],
   ['--full', 'with --preview: print all names'],
@@ -23,7 +23,7 @@ export const RESTORE_FLAGS = [
   ['--timeout <duration>', 'timeout for the members with --check (default: 60s), or for the comparison (60s; 20s with --plan)'],
   ['--yes', 'do not ask for confirmation before replacing a directory'],
   'Which data:',
-  ['--latest', "use the newest verified backup; --plan may choose a member's disk that has newer data"],
+  ['--latest', 'use the newest verified backup, even if a member has newer data'],
   [
     '--at <time>',
     'point-in-time recovery: restore the data at this time (needs the change log); without a change log, restore the newest backup before it. A time without a zone such as +08:00 is UTC; in a terminal, the command prompts if local time would select different data',
@@ -35,11 +35,6 @@ export const RESTORE_FLAGS = [
   WAL_REPLAY_ETCD,
   ONTO_BACKUP,
   SALVAGE,
-  [
-    '--survivor <output>',
-    'with --latest --plan: the output of `restore --from-data-dir DIR --preview` on another host, whose disk may have newer data',
-    'repeatable',
-  ],
   ['--accept-suspect', 'use the backup even though it is suspect or has the CORRUPT alarm'],
   ACCEPT_UNSIGNED,
   ['--skip-hash-check', 'ignore only a wrong SHA-256 at the end of a file; a copy of member/snap/db does not need this'],

@@ -5,7 +5,7 @@ import type { RestorePlan } from '../../restore/plan/types.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import { nullable } from '../../util/values.ts';
 
-interface MemberData {
+export interface MemberData {
   /** Undefined for a data directory that the user specified. */
   readonly best: DataSource | undefined;
   readonly cluster: string | undefined;

@@ -15,6 +15,9 @@ import type { RestoreInvocation } from './flags.ts';
 
 type RestoreArgs = Pick<RestoreInvocation, 'arguments' | 'options'>;
 
+/** Only `recover` has `--survivor`. */
+type SearchFlags = RestoreInvocation['options'] & { readonly survivor?: readonly string[] | undefined };
+
 /** This covers one week at 1500 writes per second, which is more than any cluster writes between the backup and the restore. */
 const TYPICAL_BUMP = 1_000_000_000n;
 
@@ -69,7 +72,7 @@ function parseSource(given: RestoreArgs, cluster: ClusterConfig | undefined, sta
 }
 
 /** @throws WardenError `usage` */
-export function searchOptionsOf({ loaded, options }: RestoreInvocation): SearchOptions {
+export function searchOptionsOf({ loaded, options }: Pick<RestoreInvocation, 'loaded'> & { readonly options: SearchFlags }): SearchOptions {
   return { isAssumed: !loaded.hasConnection, elsewhere: (options.survivor ?? []).map(parseSurvivorArg) };
 }
 
@@ -85,12 +88,11 @@ function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined,
   const { options } = given;
   const { etcd, onto } = options;
   if (path === undefined) {
-    // A plan may choose a disk by itself.
-    const misplaced = firstGiven(options, ['fromWalDir', 'etcd', 'onto', ...(options.plan === true ? [] : (['salvage'] as const))]);
+    const misplaced = firstGiven(options, ['fromWalDir', 'etcd', 'onto', 'salvage']);
     if (misplaced === undefined) return undefined;
     throw usageError(
       `${misplaced} also needs --from-data-dir`,
-      '--from-data-dir specifies the data directory of a member that is no longer running',
+      '--from-data-dir specifies the data directory of a member that is no longer running. Without a source, `recover` and `recover --plan` find the newest one',
     );
   }
   const other = given.arguments[0] ?? firstGiven(options, ['latest', 'at', 'store']);
@@ -118,7 +120,11 @@ export function etcdFor(named: string | undefined, cluster: ClusterConfig | unde
 }
 
 /** @throws WardenError `usage` */
-export function salvageOf({ options }: RestoreArgs): Pick<DataDirOptions, 'salvage'> {
+export function salvageOf({
+  options,
+}: {
+  readonly options: Pick<RestoreArgs['options'], 'salvage' | 'onto'>;
+}): Pick<DataDirOptions, 'salvage'> {
   if (options.salvage !== true) return {};
   if (options.onto !== undefined)
     throw usageError(

@@ -6,7 +6,7 @@ import type { PlanFlags } from '../../restore/flows/plan-input.ts';
 import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import { protectionFlags } from '../../suggest/protection.ts';
 import { settingsForFile } from '../selection.ts';
-import type { RestoreInvocation } from './flags.ts';
+import { DATABASE_FLAGS, type RestoreInvocation } from './flags.ts';
 
 export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>): PlanFlags {
   const stores = configuredStoresOf(loaded.config);
@@ -32,38 +32,42 @@ function protectionFlagsOf(loaded: RestoreInvocation['loaded'], name: CommandNam
   return settings === undefined ? [] : protectionFlags(settings, name, { args: [], flags: new Set() });
 }
 
-/** These flags affect the members, their paths, or the data. */
-const PLAN_FLAGS = [
-  'image',
-  'credentials',
-  'platform',
-  'member',
-  'name',
-  'initial-advertise-peer-urls',
+type Options = Readonly<Record<string, unknown>>;
+
+/** These flags shape the new cluster and its data, so they mean the same on every host. */
+const CLUSTER_FLAGS = [
   'initial-cluster',
   'initial-cluster-token',
-  'data-dir',
-  'wal-dir',
-  'owner',
   'attempt',
   'etcd-version',
   'bump-revision',
-  'only',
-  'without',
-  'defragmented',
-  'builder',
-  'etcdutl',
-  'store',
-  'accept-suspect',
-  'accept-unsigned',
+  ...DATABASE_FLAGS.map(([spelling]) => spelling.slice('--'.length).split(' ')[0]!),
 ];
+const HOST_FLAGS = ['image', 'credentials', 'platform', 'member', 'name', 'initial-advertise-peer-urls', 'data-dir', 'wal-dir', 'owner'];
+const SOURCE_FLAGS = ['store', 'accept-suspect', 'accept-unsigned'];
 
-/** Returns the `restore` flags that another plan for the same members also needs. */
-export function ownFlags(options: Readonly<Record<string, unknown>>): string[] {
-  const flags = PLAN_FLAGS.flatMap((name) => {
+/** Returns the flags that another plan for the same members also needs. */
+export function ownFlags(options: Options): string[] {
+  return repeated(options, [...HOST_FLAGS, ...CLUSTER_FLAGS, ...SOURCE_FLAGS]);
+}
+
+/** Returns the flags of `recover --plan` for the same members. What the operator accepted for one backup does not apply to other data. */
+export function newestDataFlags({ member = [], name = [], ...options }: RestoreInvocation['options']): string[] {
+  const [only, another] = [...member, ...name];
+  const isOneMember = another === undefined && only !== 'all';
+  return repeated({ ...options, member: isOneMember ? only : undefined }, [...HOST_FLAGS, ...CLUSTER_FLAGS, 'survivor']);
+}
+
+/** Returns the flags for the plan of a disk on another host. */
+export function otherHostFlags(options: Options): string[] {
+  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', 'salvage', 'accept-suspect']);
+}
+
+function repeated(options: Options, names: readonly string[]): string[] {
+  return names.flatMap((name) => {
+    if (name.startsWith('no-')) return options[camelCase(name.slice('no-'.length))] === false ? [`--${name}`] : [];
     const value = options[camelCase(name)];
     if (value === undefined || value === false) return [];
     return value === true ? [`--${name}`] : (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, String(each)]);
   });
-  return options['bump'] === false ? [...flags, '--no-bump'] : flags;
 }

@@ -1,63 +1,51 @@
-/** Implements `restore --plan`. */
+/** Prints the plan for a source that is known: `restore --plan`, and `recover --plan` once it has its source. */
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
-import type { ClusterConfig } from '../../config/types.ts';
-import { errorDetails, WardenError } from '../../errors.ts';
+import { errorDetails } from '../../errors.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
-import { chooseData } from '../../restore/candidates/choose.ts';
-import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
-import { withUncomparedPeers } from '../../restore/candidates/uncompared.ts';
-import { runPlan, type SurvivorCommands } from '../../restore/flows/plan.ts';
-import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
+import { type PlannedRestore, runPlan, type SurvivorCommands, withPlanToken } from '../../restore/flows/plan.ts';
+import type { PlanLoss } from '../../restore/loss/planned.ts';
+import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
-import type { RestoreInvocation } from './flags.ts';
-import { labelled, type Text } from '../output/text.ts';
-import {
-  candidatesJson,
-  candidatesText,
-  notRolledBackText,
-  planBackupFirst,
-  planOnOtherHost,
-  type ReportedSources,
-} from './candidates-report.ts';
+import { lostText } from '../output/loss.ts';
+import { labelled, type Text, verbatim } from '../output/text.ts';
+import type { RestoreCall } from './call.ts';
 import { commandBuilderFor, storeFlags } from './commands.ts';
 import { readPeerSource } from './for-peers.ts';
-import { localDataJson, remoteDataJson } from './member-data-json.ts';
-import { etcdFor, salvageOf, searchOptionsOf } from './options.ts';
-import { ownFlags, planFlagsOf } from './plan-input.ts';
-import { leftOutHeadline, planText } from './plan-text.ts';
+import { localDataJson, type MemberData } from './member-data-json.ts';
+import { searchOptionsOf } from './options.ts';
+import { newestDataFlags, planFlagsOf } from './plan-input.ts';
+import { leftOutHeadline, narrow, planText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
-import type { GivenStatefulSet } from './statefulset.ts';
 import { containerEndpointFlags } from '../../restore/plan/docker.ts';
-
-export interface RestoreCall {
-  readonly invocation: RestoreInvocation;
-  readonly settings: ClusterConfig | undefined;
-  readonly inputs: RestoreInputs;
-  /** Set if the plan is for a StatefulSet. */
-  readonly pods: GivenStatefulSet | undefined;
-}
 
 /** The etcd-warden image does not contain etcdutl. */
 const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
 
-/** @param noBackupError the reason why there is no backup, which is thrown unless a member has the data */
-export async function printPlan(call: RestoreCall, given: RestoreOptions, noBackupError?: WardenError): Promise<CommandResult> {
+/** What a plan says about its data, before the steps. */
+interface Introduction {
+  readonly json: Readonly<Record<string, unknown>>;
+  readonly text: Text;
+  /** The facts about a member's data that a search has found. */
+  readonly best?: MemberData['best'];
+}
+
+/** Plans the source that the operator has named, whatever newer data there is. */
+export async function printPlan(call: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
+  const { invocation, inputs } = call;
+  const planned = await makePlan(call, options);
+  const { readPlanLoss } = await import('../../restore/loss/planned.ts');
+  const { elsewhere } = searchOptionsOf(invocation);
+  const loss = await readPlanLoss({ ...planned, source: options.source, elsewhere }, inputs, invocation.context);
+  return planResult(call, planned, loss === undefined ? { json: {}, text: undefined } : lossIntroduction(call, planned, loss));
+}
+
+export function makePlan(call: RestoreCall, options: RestoreOptions): Promise<PlannedRestore> {
   const { invocation, settings, inputs, pods } = call;
   const { context } = invocation;
-  const inPods = pods?.podRestoreFor(given);
-  const applier = { ...etcdFor(undefined, settings, context.config.stateDir), ...salvageOf(invocation) };
-  const search = { ...searchOptionsOf(invocation), applier };
-  const choice = await chooseData(inPods?.restoreOptions ?? given, inputs, search, context);
-  const memberData = { best: choice.ranked?.best, cluster: inputs.catalog?.cluster ?? settings?.name, now: context.now() };
-  if (choice.kind === 'elsewhere') {
-    const { json, ...result } = planElsewhere(call, withBackupPlan(choice.ranked, call), choice.best);
-    return { ...result, json: { ...remoteDataJson(memberData), ...(json as object) } };
-  }
-  const { options } = choice;
-  if (noBackupError !== undefined && !('member' in options.source)) throw withUnfitDisks(noBackupError, choice.ranked);
-  const { prepared, plan, preview } = await runPlan(
-    options,
+  const inPods = pods?.podRestoreFor(options);
+  return runPlan(
+    withPlanToken(inPods?.restoreOptions ?? options),
     inputs,
     {
       flags: planFlagsOf(invocation),
@@ -74,10 +62,10 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
     },
     context,
   );
-  const found = choice.ranked && withUncomparedPeers(choice.ranked, prepared.running.found.peers, prepared.clusterIds);
-  // If no etcd of this host shows its directories, only the search for the newest data has found them.
-  const isDirectoryKnown = options.dataDir !== undefined || prepared.platform.dataDir !== undefined;
-  const ranked = found && withBackupPlan(found, call, isDirectoryKnown ? undefined : options.foundIn);
+}
+
+export function planResult(call: RestoreCall, { prepared, plan, preview }: PlannedRestore, introduction: Introduction): CommandResult {
+  const { invocation, inputs } = call;
   const compared = preview && previewResult('summary', invocation, preview, inputs);
   return {
     json: {
@@ -86,53 +74,44 @@ export async function printPlan(call: RestoreCall, given: RestoreOptions, noBack
       notes: prepared.notes,
       reconstruction: prepared.survivor?.reconstruction,
       refusals: prepared.refusals.map(errorDetails),
-      ...(compared === undefined ? localDataJson(plan, prepared, memberData) : { preview: compared.json }),
-      ...(ranked === undefined ? {} : { newest: candidatesJson(ranked) }),
+      ...(compared === undefined ? localDataJson(plan, prepared, memberDataOf(call, introduction.best)) : { preview: compared.json }),
+      ...introduction.json,
     },
-    text: [
-      leftOutHeadline(plan),
-      ranked && candidatesText(ranked, commandBuilderFor(invocation), pods === undefined),
-      refusalsAndNotesText(prepared),
-      compared?.text,
-      '',
-      planText(plan),
-      ranked && notRolledBackText(ranked),
-    ],
+    text: [leftOutHeadline(plan), introduction.text, refusalsAndNotesText(prepared), compared?.text, '', planText(plan)],
   };
 }
 
-/** Adds the command that prints the same plan for the newest backup. */
-function withBackupPlan(ranked: RankedSources, { invocation, pods }: RestoreCall, foundIn?: DiskLocation): ReportedSources {
-  const backup = ranked.sources.find(({ kind }) => kind === 'backup');
-  if (backup === undefined || ranked.best === undefined || ranked.best.kind === 'backup') return ranked;
+export function memberDataOf({ invocation, inputs, settings }: RestoreCall, best: MemberData['best']): MemberData {
+  return { best, cluster: inputs.catalog?.cluster ?? settings?.name, now: invocation.context.now() };
+}
+
+/** Builds the command that prints another plan for the same hosts or pods. */
+export function replanCommand({ invocation, pods }: RestoreCall, args: readonly string[]): string {
   const warden = commandBuilderFor(invocation);
-  const args = ['restore', backup.name, '--plan', ...ownFlags({ ...foundIn, ...invocation.options })];
-  const backupPlan =
-    pods === undefined ? warden(...args) : planCommand(pods.unit, warden(...args, '--manifest', '-'), undefined, pods.beside);
-  return { ...ranked, backupPlan };
+  return pods === undefined ? warden(...args) : planCommand(pods.unit, warden(...args, '--manifest', '-'), undefined, pods.beside);
 }
 
-/** Without a backup, it matters why a disk cannot be used. */
-function withUnfitDisks(error: WardenError, ranked: RankedSources | undefined): WardenError {
-  const reasons = (ranked?.sources ?? []).flatMap(({ place, doubts, unfit }) => (unfit === true ? [`${place}: ${doubts.at(-1)}`] : []));
-  return reasons.length === 0
-    ? error
-    : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
+function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, { account, hasQuorum }: PlanLoss): Introduction {
+  const advice = hasQuorum
+    ? 'The cluster has a quorum, and needs no restore to keep these writes. To save them in a backup before you go back:'
+    : 'To keep these writes, plan with the newest data instead:';
+  const keepCommand = hasQuorum
+    ? backupCommandOf(call, prepared.platform)
+    : replanCommand(call, ['recover', '--plan', ...newestDataFlags(call.invocation.options)]);
+  return {
+    json: { loss: account, keepCommand },
+    text: [narrow([lostText(account), '', advice]), '', verbatim(`    ${keepCommand}`), ''],
+  };
 }
 
-function planElsewhere({ invocation, settings, pods }: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
-  const warden = commandBuilderFor(invocation);
-  if (pods === undefined) return planOnOtherHost(ranked, best, warden, settings);
-  const planner = warden('restore', '--latest', '--plan', '--manifest', '-', ...ownFlags(invocation.options));
-  return planBackupFirst(
-    ranked,
-    best,
-    viaKubectlExec(pods.unit, warden('backup')),
-    planCommand(pods.unit, planner, undefined, pods.beside),
-  );
+function backupCommandOf(call: RestoreCall, host: DetectedPlatform): string {
+  const { invocation, pods } = call;
+  if (pods !== undefined) return viaKubectlExec(pods.unit, commandBuilderFor(invocation)('backup'));
+  return survivorCommandsOf(call, host, 'DIRECTORY').backup;
 }
 
-function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform, stagingDir: string): SurvivorCommands {
+/** @param directory receives the backup if there is no store */
+function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform, directory: string): SurvivorCommands {
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
   const build = commandBuilderFor(invocation, host.platform);
@@ -140,7 +119,7 @@ function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform,
   const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
   return {
     storeFlags: storeFlags(invocation),
-    backup: hasStore ? warden('backup') : warden('backup', '--to', stagingDir),
+    backup: hasStore ? warden('backup') : warden('backup', '--to', directory),
     accept: hasStore ? warden('accept-cluster') : undefined,
   };
 }

@@ -51,11 +51,20 @@ interface ManifestContents {
   readonly image: string;
 }
 
-const EXAMPLE_COMMAND = 'kubectl get statefulset NAME -n NAMESPACE -o yaml | etcd-warden restore --latest --plan --manifest -';
+const MANIFEST_HINT = 'add `--manifest -` to the same command, and pipe `kubectl get statefulset NAME -n NAMESPACE -o yaml` into it';
 
 /** @throws WardenError `usage` */
 export async function readStatefulSet(invocation: RestoreInvocation): Promise<GivenStatefulSet> {
-  const found = await loadManifests(invocation);
+  const objects = await loadManifests(invocation);
+  return statefulSetOf(invocation, objects, findEtcdStatefulSet(objects));
+}
+
+/**
+ * @param objects may contain an etcd-warden workload
+ * @throws WardenError `usage`
+ */
+export function statefulSetOf(invocation: RestoreInvocation, objects: readonly JsonObject[], set: EtcdStatefulSet): GivenStatefulSet {
+  const found = contentsOf(objects, set, invocation.options.image);
   return {
     unit: unitOf(found.set),
     beside: found.warden?.isSidecar === false ? found.warden.workload : undefined,
@@ -80,17 +89,17 @@ export async function readStatefulSet(invocation: RestoreInvocation): Promise<Gi
   };
 }
 
-async function loadManifests(invocation: RestoreInvocation): Promise<ManifestContents> {
+async function loadManifests(invocation: RestoreInvocation): Promise<JsonObject[]> {
   const { context } = invocation;
   const files = invocation.options.manifest ?? [];
   const platform = invocation.options.platform ?? 'auto';
   if (!/^(?:auto|statefulset)$/i.test(platform))
     throw usageError(`--manifest does not work with --platform ${platform}`, '--manifest is for etcd in a StatefulSet: omit --platform');
-  if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', EXAMPLE_COMMAND);
+  if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', MANIFEST_HINT);
   const objects: JsonObject[] = [];
   for (const file of files)
     objects.push(...readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
-  return contentsOf(objects, findEtcdStatefulSet(objects), invocation.options.image);
+  return objects;
 }
 
 /** @throws WardenError `usage` */
@@ -106,7 +115,7 @@ function contentsOf(objects: readonly JsonObject[], set: EtcdStatefulSet, named:
 }
 
 async function readManifestText(file: string, signal: AbortSignal): Promise<string> {
-  if (file === '-' && process.stdin.isTTY) throw usageError('standard input is a terminal, not a manifest', EXAMPLE_COMMAND);
+  if (file === '-' && process.stdin.isTTY) throw usageError('standard input is a terminal, not a manifest', MANIFEST_HINT);
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {

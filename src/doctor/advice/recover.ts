@@ -25,12 +25,14 @@ export function restoreSteps(facts: AdviceFacts, where = 'the host of one member
   const notes = newestDataNotes(facts);
   const title = 'only if a majority of the members is permanently lost';
   const pods = host?.platform === 'statefulset' ? host.unit : undefined;
-  const planner = warden('restore', '--latest', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
+  const planner = warden('recover', '--plan', ...(pods === undefined ? [] : ['--manifest', '-']));
+  // On a host, the disk of a survivor is enough. The Jobs of a StatefulSet read only backups.
+  const canPlan = hasStore || pods === undefined;
   const plan = {
     title: `${title}: restore the cluster`,
     why: LAST_RESORT,
     decision: true,
-    ...(hasStore
+    ...(canPlan
       ? { commands: [pods === undefined ? planner : planCommand(pods, planner)], answer: ANSWER, notes }
       : { commands: [], notes: [...notes, MANUAL_NOTE] }),
   };
@@ -49,7 +51,7 @@ export function restoreSteps(facts: AdviceFacts, where = 'the host of one member
       ...plan,
       title: `${title}, as an alternative: restore the cluster manually`,
       why,
-      notes: hasStore ? planNotes : [MANUAL_NOTE],
+      notes: canPlan ? planNotes : [MANUAL_NOTE],
     },
   ];
 }

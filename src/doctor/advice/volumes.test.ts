@@ -106,7 +106,7 @@ test('if all volumes are empty, the operator chooses between a restore and an em
   const { steps } = adviceFor([], ['none', 'none', 'none'], { more: [{ code: 'no-quorum', measured: '' }] });
   expect(steps).toMatchObject([
     { decision: true, commands: [expect.stringContaining('recover --statefulset')] },
-    { decision: true, commands: [expect.stringContaining('restore --latest --plan')] },
+    { decision: true, commands: [expect.stringContaining('recover --plan')] },
     { decision: true, commands: [expect.stringMatching(/exec etcd-0 .* touch \/var\/lib\/etcd-volume\/new-cluster$/)] },
   ]);
 });

@@ -130,7 +130,7 @@ function recoverSteps({ name, dataDir }: LogHistory): Step[] {
     {
       title: 'or restore the cluster manually',
       why: MANUAL_REASON,
-      commands: [command('etcd-warden', 'restore', '--latest', '--plan', ...directory)],
+      commands: [command('etcd-warden', 'recover', '--plan', ...directory)],
       decision: true,
     },
   ];

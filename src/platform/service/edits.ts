@@ -1,6 +1,6 @@
 /** Changes the settings of an etcd, whichever service runs it. */
 import { dirname } from 'node:path';
-import { refused } from '../../errors.ts';
+import { NeedsManualSteps } from '../manual-steps.ts';
 import { exists, findWriteObstacle, keepCopy, writeEdit } from '../../data-dir/files.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { HELD } from '../static-pods.ts';
@@ -24,9 +24,9 @@ export async function tryEdits(
     const directory = (await exists(dirname(path))) ? dirname(path) : dirname(dirname(path));
     const reason = await findWriteObstacle(directory);
     if (reason !== undefined)
-      throw refused(
+      throw new NeedsManualSteps(
         `cannot change the settings of ${service.name}: ${directory} is not writable (${reason})`,
-        'make it writable, or follow `etcd-warden restore --latest --plan`',
+        'make it writable',
       );
   }
   return paths;

@@ -1,6 +1,7 @@
 /** Changes etcd settings in the text of a file, and leaves the rest of it alone. Callers check the effect by reading the result. Pure. */
 import { isAlias, isMap, isScalar, isSeq, type Node, parseDocument, Scalar, YAMLMap, type YAMLSeq } from 'yaml';
 import { refused, type WardenError } from '../../errors.ts';
+import { NeedsManualSteps } from '../manual-steps.ts';
 import { configFileOf, SECTION_PREFIXES, type UsedSettings, settingOf, variableOf } from '../settings.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { configKeyOf, configValueOf, kindOf } from './config-values.ts';
@@ -26,9 +27,9 @@ export function isApplied(used: Pick<UsedSettings, 'settings'>, { flag, value }:
 }
 
 export function cannotSetError(where: string, { flag, value }: SettingChange): WardenError {
-  return refused(
+  return new NeedsManualSteps(
     `cannot ${value === undefined ? 'remove' : 'set'} ${flag} in the settings of ${where}`,
-    'give etcd its settings directly, not through a script; or follow `etcd-warden restore --latest --plan`',
+    'give etcd its settings directly, not through a script',
   );
 }
 

@@ -14,6 +14,7 @@ import { isSameFile, readText } from '../../platform/instances/files.ts';
 import { describeInstance } from '../../platform/instances/list.ts';
 import { matchInstances, type WantedCluster } from '../../platform/instances/match.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
+import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { isMeantToRun } from '../../platform/service/control-plane-units.ts';
 import { isSet, settingOf } from '../../platform/settings.ts';
 import { readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
@@ -85,10 +86,7 @@ export async function refuseMaskedUnit(instance: EtcdInstance | undefined, signa
   const [unit] = instance === undefined || instance.platform === 'plain' ? await listMaskedUnits(signal) : [];
   if (unit === undefined) return;
   const unmask = command('systemctl', 'unmask', unit);
-  throw refused(
-    `${unit} is masked`,
-    `if it is the unit of this etcd, run \`${unmask}\`. Otherwise follow \`etcd-warden restore --latest --plan\``,
-  );
+  throw new NeedsManualSteps(`${unit} is masked`, `if it is the unit of this etcd, run \`${unmask}\``);
 }
 
 export type ManagedInstance = EtcdInstance & { readonly platform: LocalMember['platform']; readonly unit: string; readonly next: Launch };
@@ -132,12 +130,11 @@ export async function readLocalMember(
   signal: AbortSignal,
 ): Promise<LocalMember> {
   const { platform, label, unit, next, conflict, identity, pid } = instance;
-  const manually = 'follow `etcd-warden restore --latest --plan` instead';
   if (conflict !== undefined) throw refused(conflict, 'correct the settings, so that they name the directory that holds the data');
   const { name, dataDir, walDir, peerUrls } = next;
   if (dataDir === undefined || name === undefined || !next.complete || peerUrls.length === 0)
-    throw refused(`the settings of ${label} are not fully known${next.unknown === undefined ? '' : `: ${next.unknown}`}`, manually);
-  if (pid !== undefined && (await isInOtherNetwork(pid, '/'))) throw refused(`${label} runs in a network of its own`, manually);
+    throw new NeedsManualSteps(`the settings of ${label} are not fully known${next.unknown === undefined ? '' : `: ${next.unknown}`}`);
+  if (pid !== undefined && (await isInOtherNetwork(pid, '/'))) throw new NeedsManualSteps(`${label} runs in a network of its own`);
   const advertised = next.clientUrls.find((url) => !isLoopback(parseEndpoint(url, false)));
   const localUrl = connection?.endpoints[0] ?? advertised ?? next.clientUrls[0]!;
   const hasApiServer = (await findLocalApiServer(all, [instance], next.clientUrls))?.usesThisEtcd === true;
@@ -212,7 +209,7 @@ export async function checkHost(
   const services = [service, ...(member.units ?? []).map((unit) => unitService(unit))];
   const unstoppable = await Promise.all(services.map((each) => each.findObstacle(signal)));
   const obstacle = unstoppable.find(Boolean) ?? (await findPodsObstacle(member.pods, signal));
-  if (obstacle !== undefined) throw refused(obstacle, 'fix that, or follow `etcd-warden restore --latest --plan`');
+  if (obstacle !== undefined) throw new NeedsManualSteps(obstacle, 'fix that');
   const facts = await readStartFacts({ ...member, next: await service.readLaunch(signal) }, now(), signal);
   const clients = await Promise.all(
     (member.pods.length === 0 ? [] : API_SERVER_CERTIFICATES).map((path) => readTlsFile('cert-file', path)),

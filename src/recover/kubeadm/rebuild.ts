@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import { basename, dirname } from 'node:path';
 import { refused } from '../../errors.ts';
+import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
@@ -220,9 +221,8 @@ function warningsOf({ cluster, hostFiles, old, node, pods }: Plan): string[] {
 }
 
 async function clusterConfigurationOf({ texts }: ClusterData): Promise<JsonObject> {
-  const planHint = '`etcd-warden restore --plan` prints the steps for other platforms';
   if (texts.cluster === undefined)
-    throw refused('the data has no ConfigMap kube-system/kubeadm-config, so it is not of a kubeadm cluster', planHint);
+    throw new NeedsManualSteps('the data has no ConfigMap kube-system/kubeadm-config, so it is not of a kubeadm cluster');
   const cluster = (await parseYaml(texts.cluster)) as JsonObject | undefined;
   if (cluster === undefined)
     throw refused(
@@ -232,7 +232,7 @@ async function clusterConfigurationOf({ texts }: ClusterData): Promise<JsonObjec
   if (isObject(partOf(cluster, 'etcd', 'external')))
     throw refused('this kubeadm cluster has an external etcd', 'run `etcd-warden recover` on an etcd host');
   if (partOf(cluster, 'featureGates', 'RootlessControlPlane') === true)
-    throw refused('a control plane with the feature gate RootlessControlPlane cannot be rebuilt automatically', planHint);
+    throw new NeedsManualSteps('a control plane with the feature gate RootlessControlPlane cannot be rebuilt automatically');
   return cluster;
 }
 

@@ -111,7 +111,11 @@ async function readSession(request: SessionRequest, kubectl: Kubectl, store: Jou
   };
 }
 
-async function readObjects(kubectl: Kubectl, name: string, signal: AbortSignal): Promise<{ set: EtcdStatefulSet; objects: JsonObject[] }> {
+export async function readObjects(
+  kubectl: Kubectl,
+  name: string,
+  signal: AbortSignal,
+): Promise<{ set: EtcdStatefulSet; objects: JsonObject[] }> {
   const [object, objects] = await Promise.all([fetchWorkload(kubectl, 'statefulset', name, signal), fetchNeighbors(kubectl, signal)]);
   const owner = objectsOf(object.metadata?.ownerReferences).find((each) => each.controller === true);
   if (owner !== undefined)

@@ -38,7 +38,7 @@ const FULL_WARNING =
 const POD_HINTS: Partial<Record<Rule, string>> = {
   'deleted-files': 'first save that with `etcd-warden backup` to a bucket that the pods can read, then name that backup',
   'other-cluster':
-    "check that --from and --cluster name this StatefulSet's backups. For a separate copy of that cluster, use `etcd-warden restore --plan`",
+    "check that --from and --cluster name this StatefulSet's backups. For a separate copy of that cluster, name the source, and add --plan to the same command",
   'still-writing':
     'the helper pods may be cut off from its members: let pods with the label etcd-warden/restore through the network policy',
 };

@@ -1,4 +1,5 @@
 /** Plans a restore for all hosts. Nothing is changed. */
+import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
@@ -14,7 +15,7 @@ import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import type { Preview } from '../preview/preview.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
-import { inspectOldData } from './old-data.ts';
+import { inspectOldData, type OldData } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { quotaWarningsOf } from './quota.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
@@ -45,6 +46,20 @@ export interface PlannedRestore {
   readonly plan: RestorePlan;
   /** Undefined for a member's data, which is the current state. */
   readonly preview: Preview | undefined;
+  /** The data on this host that the plan moves aside. */
+  readonly replaced: OldData['paths'];
+}
+
+/** All hosts must use the same token. A member's data is not yet in the file from which the token could be derived. */
+export function withPlanToken(options: RestoreOptions): RestoreOptions {
+  if (!('member' in options.source)) return options;
+  return {
+    ...options,
+    source: { member: options.source.member, revision: undefined },
+    attempt: 1,
+    token: options.token ?? `restore-${randomBytes(12).toString('hex')}`,
+    isTokenGenerated: options.token === undefined,
+  };
 }
 
 export async function runPlan(
@@ -79,10 +94,11 @@ export async function runPlan(
       const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs, input.stagingDir);
       const isCloned = prepared.replacement.original.length > 0 && survivor.usedBy === undefined;
       const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
-      return { prepared, plan: { ...withSurvivor(plan, { ...survivor, isCloned, isEtcdRunningHere }), ...token }, preview: undefined };
+      const withSave = withSurvivor(plan, { ...survivor, isCloned, isEtcdRunningHere });
+      return { prepared, plan: { ...withSave, ...token }, preview: undefined, replaced: old.paths };
     }
     const preview = await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
-    return { prepared, plan, preview };
+    return { prepared, plan, preview, replaced: old.paths };
   } finally {
     await prepared.close();
   }

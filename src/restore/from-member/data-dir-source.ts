@@ -305,7 +305,7 @@ async function checkDatabase(
 /** Refuses the restore, because the latest writes would be lost silently if the log is in a separate directory. */
 function missingLogError({ path, database, warnings }: DataDirectory): WardenError {
   return new UnusableDatabase('refused', warnings.at(-1)!, {
-    hint: `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden restore --latest --plan\` finds. Nothing was changed in ${path}`,
+    hint: `if etcd ran with --wal-dir, specify that directory with --from-wal-dir. Otherwise restore ${database === undefined ? 'the backup alone' : `the database alone (\`${command('etcd-warden', 'restore', database)}\`)`}, or what \`etcd-warden recover --plan\` finds. Nothing was changed in ${path}`,
   });
 }
 

@@ -9,17 +9,20 @@ import { readAccount } from './compare.ts';
 import { readDiskCopy } from './copies.ts';
 import { type FixedSource, isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from './source.ts';
 import { listStoredData, openBackupsOf, readStoredCopies, readUndoneCopies } from './stored.ts';
+import type { DataCopy } from './types.ts';
 
 export interface Replacing {
   readonly source: RestoreOptions['source'];
   readonly prepared: PreparedRestore;
   /** The data that is moved aside. */
   readonly replaced: readonly DataPaths[];
+  /** Further histories, such as those of running members. */
+  readonly others?: readonly DataCopy[];
 }
 
 /** @throws only when the signal aborts */
 export async function readRestoreLoss(
-  { source, prepared, replaced }: Replacing,
+  { source, prepared, replaced, others = [] }: Replacing,
   inputs: RestoreInputs,
   { signal, now }: JobContext,
 ): Promise<LossAccount> {
@@ -37,7 +40,7 @@ export async function readRestoreLoss(
   const otherDisks = replaced.filter(({ dataDir }) => !isWholeDisk(kept.source, dataDir));
   const onDisks = await Promise.all(otherDisks.map((paths) => readDiskCopy(paths, signal)));
   const omissions = [...raftLogLossOf(prepared), ...omissionsOf(kept), laterWritesOf(kept, now())];
-  return readAccount(await readSourceCopy(kept, stored, signal), [...onDisks, ...inStores], signal, omissions);
+  return readAccount(await readSourceCopy(kept, stored, signal), [...others, ...onDisks, ...inStores], signal, omissions);
 }
 
 /** Returns what is damaged in the raft log of the source, or cannot be applied. */

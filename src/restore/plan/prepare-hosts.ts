@@ -40,7 +40,7 @@ export function prepareHosts(input: PlanInput): PlanStep[] {
           : [
               `a pod cannot see the data directories of the hosts. The plan uses ${dataDirs}: if that is wrong, plan again with --data-dir`,
             ]),
-        `retention removes ${source.name} in time. If you keep this plan for later, use it to get a current one on a host:\n${sourceCommand(input, 'restore', '--latest', '--plan', ...sourceFlags)}`,
+        `retention removes ${source.name} in time. If you keep this plan for later, get a current one on a host. This finds the newest data; with --latest, it uses the newest backup:\n${sourceCommand(input, 'recover', '--plan', ...sourceFlags)}`,
       ],
     }),
   ];

@@ -40,7 +40,7 @@ describe('a survivor that is behind the newest backup', () => {
     const backUp = (...flags: string[]) => runInProcess(['backup', '--to', store, '--no-coordinate', ...atSurvivor, ...flags]);
     const lagging = (await backUp()).json<{ id: string }>().id;
 
-    const plan = await runInProcess(['restore', '--latest', '--plan', '--from', store, ...atSurvivor]);
+    const plan = await runInProcess(['recover', '--plan', '--from', store, ...atSurvivor]);
     expect.soft(plan.json()).toMatchObject({
       newest: { sources: [{ kind: 'backup', name: newest, newest: true }, { kind: 'member' }] },
       notes: expect.arrayContaining([expect.stringContaining(lagging)]),

@@ -81,7 +81,7 @@ test("a plan from a member's data has the same fields as a plan from a backup", 
   await cluster.etcdctl(['put', 'later', 'x']);
   const [member] = cluster.members;
   await member!.kill('SIGTERM');
-  const plan = await warden('plan', 'restore', '--latest', '--plan', '--platform', 'plain', '--data-dir', member!.dataDir, '--json');
+  const plan = await warden('plan', 'recover', '--plan', '--platform', 'plain', '--data-dir', member!.dataDir, '--json');
   const time: unknown = expect.stringMatching(/^\d{4}-.*Z$/);
   expect(plan.json(), plan.stdout).toMatchObject({
     newest: { sources: [{ kind: 'disk' }, { kind: 'backup' }] },

@@ -118,7 +118,7 @@ describe('restore --plan', () => {
     expect(steps.find(({ name }) => name === 'check')!.commands.join()).toContain(cluster.endpoints.join(','));
     expect(notes[0]).toContain('addresses of the backup');
     const { text } = await call('--latest', '--plan', '--platform', 'plain', '--from', taken, ...access);
-    expect(text).toMatch(/^note: the plan stops the running cluster: m\d at /);
+    expect(text).toMatch(/^note: the plan stops the running cluster: m\d at /m);
     expect(text).not.toContain('refused');
     const alone = await runWarden([
       'restore',
@@ -141,7 +141,8 @@ describe('restore --plan', () => {
     const manifest = join(directory, 'survivor.yaml');
     writeFileSync(manifest, sidecarManifest().replace('mountPath: /tmp', `mountPath: ${directory}`));
     const first = async (): Promise<readonly string[] | undefined> =>
-      (await call('--latest', '--plan', '--manifest', manifest, '--from', taken, ...access, '--json')).json().steps[0]?.commands;
+      (await runInProcess(['recover', '--plan', '--manifest', manifest, '--from', taken, ...access, '--json'])).json<Planned>().steps[0]
+        ?.commands;
     // The surviving member detects the loss after an election timeout.
     await expect.poll(first, { timeout: 60_000 }).toEqual([expect.stringMatching(/^etcd-warden backup /)]);
   });
@@ -180,7 +181,7 @@ describe('restore --plan', () => {
     const args = ['20261120T09', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory];
     const { code, text } = await call(...args, '--data-dir', directory, '--plan');
     expect(code).toBe(0);
-    expect(text).toMatch(/^this restore would currently be refused: .* is suspect: CORRUPT was armed/);
+    expect(text).toMatch(/^this restore would currently be refused: .* is suspect: CORRUPT was armed/m);
     expect(text).toContain(`this restore would currently be refused: ${directory} is not an etcd data directory`);
     expect(text).toContain('is used because you specified it, although it is suspect');
     const refused = await call(...args, '--data-dir', directory);

@@ -167,7 +167,7 @@ describe('a plan checks the disk first', () => {
     const dataDir = writeDataDir(recording, crash, join(directory, 'planned'));
     const before = process.env['PATH'];
     process.env['PATH'] = `${join(program('etcd', '3.6'), '..')}:${before}`;
-    const args = ['restore', '--latest', '--plan', '--data-dir', dataDir, '--platform', 'plain', ...nowhere, '--json', ...flags];
+    const args = ['recover', '--plan', '--data-dir', dataDir, '--platform', 'plain', ...nowhere, '--json', ...flags];
     const result = await runInProcess(args).finally(() => (process.env['PATH'] = before));
     type Plan = {
       steps: { name: string; commands: string[] }[];

@@ -35,6 +35,7 @@ test.each(variants([1], [40]))(
     for (const args of [
       [...restore, '--latest'],
       [...restore, '--latest', '--plan'],
+      ['recover', '--plan', '--endpoints', emptied.endpoint],
       ['get', 'latest', 'k1'],
     ]) {
       const refused = await runInProcess([...args, '--from', store, '--json']);

@@ -50,7 +50,7 @@ const SCRIPT = `
   run gateway-backup backup --to ./gateway --endpoints 127.0.0.1:12379
   run several status
   run gateway restore --latest --plan --json --from ./gateway --endpoints 127.0.0.1:12379
-  run unknown restore --latest --plan --json --from ./kubernetes
+  run unknown recover --plan --json --from ./kubernetes
 
   cp /etc/kubernetes/manifests/etcd.yaml kept.yaml; sed -i 's#/var/lib/moved#/var/lib/next#' /etc/kubernetes/manifests/etcd.yaml
   run conflict restore --latest --plan --from ./kubernetes
@@ -58,7 +58,7 @@ const SCRIPT = `
 
   put /registry/configmaps/a/later x --endpoints https://127.0.0.1:2379 $tls
   kill $cp1; wait $cp1 || true
-  run stopped restore --latest --plan --json --from ./kubernetes`;
+  run stopped recover --plan --json --from ./kubernetes`;
 
 describe.runIf(canMount)('on a control plane node', () => {
   let directory: string;

@@ -1,9 +1,11 @@
 // @programs etcd etcd-3.6
-/** Tests how `restore --latest --plan` tells a lost quorum from a deliberate rollback. */
+/** Tests that `recover --plan` finds the newest data, and that `restore --plan` plans what is named. */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Cluster, STABLE_LEADER, startCluster } from '../../support/etcd/cluster.ts';
+import type { LossAccount } from '../../../src/restore/loss/account/types.ts';
+import { splitCommand } from '../../../src/suggest/words.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import type { PrintedPlan } from '../../support/restore/follow-plan.ts';
 import { run } from '../../support/processes.ts';
@@ -23,21 +25,46 @@ async function backUpAndWrite(cluster: Cluster, flags: readonly string[] = []): 
   await cluster.etcdctl(['put', 'unsaved', 'x']);
 }
 
-async function newestSourceAt({ endpoint, dataDir }: Member, flags: readonly string[] = []) {
-  const where = ['--from', join(directory, 'store'), '--endpoints', endpoint, '--data-dir', join(dirname(dataDir), '{member}')];
-  const plan = await runInProcess(['restore', '--latest', '--plan', '--json', '--platform', 'plain', ...where, ...flags]);
-  expect(plan.code, plan.stdout).toBe(0);
-  return plan.json<Partial<PrintedPlan>>().newest?.sources[0];
+interface Planned extends PrintedPlan {
+  readonly outcome: string;
+  readonly loss: LossAccount;
+  readonly keepCommand: string;
 }
 
-describe('the plan for the latest data', () => {
+function flagsAt({ endpoint, dataDir }: Member): string[] {
+  return [
+    '--platform',
+    'plain',
+    '--from',
+    join(directory, 'store'),
+    '--endpoints',
+    endpoint,
+    '--data-dir',
+    join(dirname(dataDir), '{member}'),
+  ];
+}
+
+async function planOf(...args: readonly string[]): Promise<Planned> {
+  const plan = await runInProcess([...args, '--json']);
+  expect(plan.code, plan.stdout).toBe(0);
+  return plan.json<Planned>();
+}
+
+const argsOf = (line: string): readonly string[] => splitCommand(line).words.slice(1);
+const stepNamesOf = ({ steps }: Planned): string[] => steps.map(({ name }) => name);
+
+describe('recover --plan', () => {
   test('uses the data of a survivor that still reports a leader', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
     await backUpAndWrite(cluster);
     const survivor = await cluster.leader();
     const revision = String(await cluster.revision());
     await Promise.all((await cluster.followers()).map((member) => member.kill('SIGKILL')));
-    expect(await newestSourceAt(survivor, ['--request-timeout', '2s'])).toMatchObject({ kind: 'member', name: survivor.name, revision });
+    const flags = [...flagsAt(survivor), '--request-timeout', '2s'];
+    const [newest, named] = await Promise.all([planOf('recover', '--plan', ...flags), planOf('restore', '--latest', '--plan', ...flags)]);
+    expect(newest.newest.sources[0]).toMatchObject({ kind: 'member', name: survivor.name, revision });
+    expect(named.loss.givenUp).toContainEqual(expect.objectContaining({ certainty: 'lost', kind: 'member', until: revision }));
+    expect(named.keepCommand).toMatch(/^etcd-warden recover --plan /);
   });
 
   test('warns of a survivor on another host that the endpoints do not name', async () => {
@@ -49,23 +76,54 @@ describe('the plan for the latest data', () => {
     // A PID namespace hides the survivor's process, and thus its disk.
     const remote = ['-rpf', '--kill-child', '--mount-proc', process.execPath, WARDEN];
     const where = ['--from', join(directory, 'store'), '--endpoints', lost[0]!.endpoint, '--data-dir', join(directory, '{member}')];
-    const plan = await run('unshare', [...remote, 'restore', '--latest', '--plan', '--platform', 'plain', ...where]);
+    const plan = await run('unshare', [...remote, 'recover', '--plan', '--platform', 'plain', ...where]);
     expect(plan).toContain(`warning: a running member may have newer data: ${survivor.name} accepts connections at its peer URL`);
   });
 
-  test('is a rollback to the backup if only a minority is lost', async () => {
+  test('restores nothing if only a minority is lost, and names the command that goes back', async () => {
     await using cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
     await backUpAndWrite(cluster);
+    const revision = String(await cluster.revision());
     const [lost, remaining] = await cluster.followers();
     await lost!.kill('SIGKILL');
-    expect(await newestSourceAt(remaining!)).toBeUndefined();
+    const plan = await planOf('recover', '--plan', ...flagsAt(remaining!));
+    expect(plan.outcome).toBe('healthy');
+    expect(plan).not.toHaveProperty('members');
+
+    const back = await planOf(...argsOf(plan.steps.at(-1)!.commands[0]!));
+    expect(back.source.kind).toBe('backup');
+    expect(back.loss.givenUp[0]).toMatchObject({ certainty: 'lost', kind: 'cluster', until: revision });
+    expect(back.keepCommand).toMatch(/^etcd-warden backup --to /);
   });
 
-  test('is a rollback to the backup if a healthy cluster rejects the read for lack of credentials', async () => {
+  test('restores nothing if a healthy cluster rejects the read for lack of credentials', async () => {
     await using cluster = await startCluster({ minor: '3.4', auth: true });
     const passwordFile = join(directory, 'password');
     writeFileSync(passwordFile, 'root', { mode: 0o600 });
     await backUpAndWrite(cluster, ['--user', 'root', '--password-file', passwordFile]);
-    expect(await newestSourceAt(cluster.members[0]!)).toBeUndefined();
+    expect((await planOf('recover', '--plan', ...flagsAt(cluster.members[0]!))).outcome).toBe('healthy');
   });
+});
+
+test('with etcd stopped, a plan of the latest backup starts with the writes that it gives up, and the command that keeps them', async () => {
+  await using cluster = await startCluster({ minor: '3.6' });
+  await backUpAndWrite(cluster);
+  const member = cluster.members[0]!;
+  const revision = String(await cluster.revision());
+  await member.kill('SIGTERM');
+  const flags = [...flagsAt(member), '--without', '/cache/', '--no-bump'];
+
+  for (const name of ['restore', 'recover']) {
+    const plan = await planOf(name, '--latest', '--plan', ...flags);
+    expect(plan.source.kind).toBe('backup');
+    expect(stepNamesOf(plan)).not.toContain('save');
+    expect(plan.loss.givenUp).toContainEqual(expect.objectContaining({ certainty: 'lost', name: member.dataDir, until: revision }));
+  }
+
+  const { stdout } = await runInProcess(['restore', 'latest', '--plan', ...flags]);
+  expect(stdout).toMatch(/^lost .*\n +the writes of revision/);
+  const kept = await planOf(...argsOf(/^ +(etcd-warden .*)$/m.exec(stdout)![1]!));
+  expect(kept.newest.sources[0]).toMatchObject({ kind: 'disk', revision });
+  expect(stepNamesOf(kept)).toContain('save');
+  expect(kept.members[0]!.restore).toMatch(/ --without \/cache\/ .*--no-bump| --no-bump .*--without \/cache\//);
 });

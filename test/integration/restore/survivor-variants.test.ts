@@ -182,7 +182,7 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     writeFileSync(join(store, key), body);
     await cluster.members[0]!.kill('SIGKILL');
     const location = ['--endpoints', cluster.endpoints[0]!, '--data-dir', join(directory, 'lost'), '--platform', 'plain'];
-    const plan = (await runInProcess(['restore', '--latest', '--plan', '--from', store, ...location, '--json'])).json<PrintedPlan>();
+    const plan = (await runInProcess(['recover', '--plan', '--from', store, ...location, '--json'])).json<PrintedPlan>();
     expect(plan.newest.sources.map((source) => [source.kind, source.name])).toEqual([
       ['changes', id],
       ['backup', id],

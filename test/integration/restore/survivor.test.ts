@@ -41,7 +41,7 @@ test.each(minorsUnderTest())('the printed plan recovers every acknowledged write
   const plan = await planFor(cluster, shell);
   expect(plan.newest.why).toMatch(/^the disk of m\d .* the backup /);
   expect(plan.newest.sources.map(({ kind }) => kind)).toEqual(['disk', 'disk', 'backup']);
-  // For `recover`, --latest means the newest backup, also where it only prints the plan.
+  // Where `recover` cannot act, its refusal has the same plans.
   const where = `--platform plain --from ${shell.store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${dirname(lost.dataDir)}/{member}'`;
   const stepsFor = async (source: string): Promise<string[]> =>
     JSON.parse(await shell.paste(`etcd-warden recover ${source} --json ${where} || true`)).restorePlan.steps.map(

@@ -1,4 +1,4 @@
-/** Executes the plan that `restore --latest --plan` prints, as an operator would in a shell. */
+/** Executes the plan that `recover --plan` prints, as an operator would in a shell. */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type EtcdMinor, program } from '../../../tools/programs.ts';
@@ -34,7 +34,7 @@ export function shellWith(minor: EtcdMinor, home: string): Shell {
   };
 }
 
-export interface PrintedPlan extends Pick<PlanJson, 'steps' | 'members'> {
+export interface PrintedPlan extends Pick<PlanJson, 'steps' | 'members' | 'source'> {
   readonly newest: {
     readonly why: string;
     readonly sources: readonly { readonly kind: string; readonly name: string; readonly revision: string }[];
@@ -44,8 +44,8 @@ export interface PrintedPlan extends Pick<PlanJson, 'steps' | 'members'> {
 /** @param flags the flags needed to reach the members */
 export async function planFor(cluster: Cluster, { paste, store }: Shell, flags = ''): Promise<PrintedPlan> {
   const data = join(dirname(cluster.members[0]!.dataDir), '{member}');
-  const args = `--latest --plan --json --platform plain --from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${data}'`;
-  return JSON.parse(await paste(`etcd-warden restore ${args} ${flags}`)) as PrintedPlan;
+  const args = `--plan --json --platform plain --from ${store} --endpoints ${cluster.endpoints.join(',')} --data-dir '${data}'`;
+  return JSON.parse(await paste(`etcd-warden recover ${args} ${flags}`)) as PrintedPlan;
 }
 
 export interface FollowedPlan extends AsyncDisposable {

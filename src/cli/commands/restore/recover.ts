@@ -1,11 +1,14 @@
 import { defineCommand } from '../../command.ts';
 import { RECOVER_FLAGS } from '../../recover/flags.ts';
 
+/** A plan restores all members, and builds no control plane and no helper pod. */
+const NOT_FOR_PLAN = ['degraded', 'new-ca', 'node-name', 'apiserver-advertise-address', 'cri-socket', 'base-image'];
+
 export const definition = defineCommand({
   description:
-    "Brings a cluster back after a disaster. On kubeadm or systemd, run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.",
+    "Brings a cluster back after a disaster. On kubeadm or systemd, run it as root on one host: it builds a working cluster of one member there, and prints the `--join` command for each other host. For etcd in pods, run it with --statefulset on any host with kubectl. Without a configuration file, name the store with --from. docs/recovery.md explains the details.\nWithout a quorum, it uses the newest data: this host's, the change log, or a backup. With a quorum, it repairs this host's member. With --latest, --at, --revision or a SOURCE, it always goes back to that data. SOURCE is a backup ID, `latest`, a time or a snapshot file.\nIt runs all checks first, shows what it will do, and asks for confirmation. Nothing is deleted. After an interruption, the same command continues.\nWith --plan, it changes nothing, and prints the manual steps for the same data. That works on every platform.",
   exitCodes: {
-    0: 'the cluster works, or nothing is broken',
+    0: 'the cluster works, or nothing is broken; with --plan: the plan was printed',
     1: 'an error; correct its cause, and run the same command again',
     2: 'invalid command line or configuration',
     3: 'the cluster works, but a store lacks the record of the recovery or a backup, or a pod is not ready; with --undo: a step is left for later',
@@ -22,15 +25,17 @@ export const definition = defineCommand({
     ['etcd-warden recover --at 2026-11-22T10:00', 'point-in-time recovery of a running cluster; a time without a zone is UTC'],
     ['etcd-warden recover --join 10.0.0.1', 'on each other host: join the recovered cluster'],
     ['etcd-warden recover --statefulset apisix/etcd', 'etcd in pods: replace a broken member, or recover from the newest PVC or backup'],
+    ['etcd-warden recover --plan', 'on any platform: print the manual steps that recover the newest data'],
     ['etcd-warden recover --undo', 'put the old data and settings of this host back'],
   ],
   options: RECOVER_FLAGS,
-  shows: ['identity-file', 'signing-trusted', 'initial-cluster'],
-  // It finds the connection itself, for the member that it works on.
-  findsLocalEtcd: () => false,
+  shows: ['identity-file', 'signing-trusted'],
+  // A recovery finds the connection itself, for the member that it works on.
+  findsLocalEtcd: (_, { plan, statefulset }) => plan === true && statefulset === undefined,
   hasSideEffects: true,
-  changesEtcd: (_, { statefulset }) => statefulset === undefined,
-  createsStores: () => true,
+  changesEtcd: (_, { plan, statefulset }) => plan !== true && statefulset === undefined,
+  createsStores: (_, { plan }) => plan !== true,
+  ignoresFlags: (_, { plan }) => (plan === true ? { flags: NOT_FOR_PLAN, when: 'with --plan' } : undefined),
   outputs: (_, options) => ({ files: [options.export] }),
   run: async (invocation) => (await import('../../recover/recover.ts')).recover(invocation),
 });

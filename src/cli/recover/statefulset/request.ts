@@ -39,11 +39,17 @@ const FORWARDED: readonly string[] = [
 ];
 
 /** @throws WardenError `usage` */
-export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest {
-  const { options, output } = invocation;
+export function refuseHostFlags({ options }: RecoverInvocation): void {
   const isExport = options.export !== undefined;
   const misplaced = firstGiven(options, isExport ? HOST_OPTIONS : [...HOST_OPTIONS, 'fromWalDir']);
   if (misplaced !== undefined) throw usageError(`--statefulset does not work with ${misplaced}`, 'one run recovers all pods');
+}
+
+/** @throws WardenError `usage` */
+export function sessionRequestOf(invocation: RecoverInvocation): SessionRequest {
+  const { options, output } = invocation;
+  const isExport = options.export !== undefined;
+  refuseHostFlags(invocation);
   if (options.image !== undefined && options.baseImage !== undefined) throw usageError('specify either --image or --base-image, not both');
   const { namespace, name } = parseReference('statefulset', options.statefulset ?? '');
   return {

@@ -74,7 +74,7 @@ export const COMMANDS = {
   // Without a service manager, it ends with the plan for a manual recovery.
   recover: {
     ...READS,
-    args: () => ['recover', '--platform', 'plain', '--dry-run'],
+    args: () => ['recover', '--latest', '--platform', 'plain', '--dry-run'],
     codes: { away: 14, unwritable: 14 },
     codeWithFrom: 14,
     hasSucceeded: printsNewest,

@@ -1,0 +1,91 @@
+/** Implements `recover --plan` without a source: plans the newest data. */
+import { WardenError } from '../../errors.ts';
+import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
+import { chooseNewestData } from '../../restore/candidates/choose.ts';
+import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
+import { withUncomparedPeers } from '../../restore/candidates/uncompared.ts';
+import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
+import type { CommandResult } from '../command.ts';
+import type { RestoreCall } from '../restore/call.ts';
+import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost, type ReportedSources } from '../restore/candidates-report.ts';
+import { commandBuilderFor } from '../restore/commands.ts';
+import { remoteDataJson } from '../restore/member-data-json.ts';
+import { etcdFor, salvageOf, searchOptionsOf } from '../restore/options.ts';
+import { makePlan, memberDataOf, planResult, replanCommand } from '../restore/plan.ts';
+import { otherHostFlags, ownFlags } from '../restore/plan-input.ts';
+import type { RecoverInvocation } from './flags.ts';
+import { stepsResult } from './manual-steps.ts';
+
+/** @param invocation has the flags for any disk that the search chooses: `--etcd` and `--salvage` */
+export async function planNewestData(invocation: RecoverInvocation, call: RestoreCall, given: RestoreOptions): Promise<CommandResult> {
+  const { settings, inputs, pods, listingError } = call;
+  const { context } = invocation;
+  const applier = { ...etcdFor(invocation.options.etcd, settings, context.config.stateDir), ...salvageOf(invocation) };
+  const search = { ...searchOptionsOf(call.invocation), applier };
+  const choice = await chooseNewestData(pods?.podRestoreFor(given).restoreOptions ?? given, inputs, search, context);
+  if (choice.kind === 'quorum') return planBesideQuorum(call);
+  if (choice.kind === 'elsewhere') {
+    const { json, ...result } = planElsewhere(invocation, call, withBackupPlan(choice.ranked, call), choice.best);
+    return { ...result, json: { ...remoteDataJson(memberDataOf(call, choice.best)), ...(json as object) } };
+  }
+  const { source, foundIn } = choice;
+  if (listingError !== undefined && !('member' in source)) throw withUnfitDisks(listingError, choice.ranked);
+  const planned = await makePlan(call, { ...given, source, foundIn });
+  const { running, clusterIds, platform } = planned.prepared;
+  const found = withUncomparedPeers(choice.ranked, running.found.peers, clusterIds);
+  // If no etcd of this host shows its directories, only the search for the newest data has found them.
+  const isDirectoryKnown = given.dataDir !== undefined || platform.dataDir !== undefined;
+  const ranked = withBackupPlan(found, call, isDirectoryKnown ? undefined : foundIn);
+  return planResult(call, planned, {
+    json: { newest: candidatesJson(ranked) },
+    text: candidatesText(ranked, commandBuilderFor(invocation), pods === undefined),
+    best: ranked.best,
+  });
+}
+
+/** A restore would give up the writes of a cluster that works, so it needs a source. */
+function planBesideQuorum(call: RestoreCall): CommandResult {
+  const { invocation, inputs, pods } = call;
+  const doctor = commandBuilderFor(invocation)('doctor');
+  const steps = [
+    {
+      title: 'if a member is broken, start or replace it',
+      why: 'the other members have its data',
+      commands: [pods === undefined ? doctor : viaKubectlExec(pods.unit, doctor)],
+      answer: 'what is wrong, and the commands that fix it',
+    },
+    {
+      title: 'only if its data is wrong or gone: go back to the newest backup',
+      why: 'that gives up all later writes',
+      commands: [replanCommand(call, ['recover', '--latest', '--plan', ...ownFlags(invocation.options)])],
+      answer: 'the restore plan; the command changes nothing',
+      decision: true,
+    },
+  ];
+  const headline = `The cluster at ${inputs.access?.endpoints.join(', ')} has a quorum, so nothing is restored unless you name a source.`;
+  return stepsResult(headline, steps, 'healthy');
+}
+
+/** Adds the command that prints the same plan for the newest backup. */
+function withBackupPlan(ranked: RankedSources, call: RestoreCall, foundIn?: DiskLocation): ReportedSources {
+  const backup = ranked.sources.find(({ kind }) => kind === 'backup');
+  if (backup === undefined || ranked.best === undefined || ranked.best.kind === 'backup') return ranked;
+  const flags = ownFlags({ ...foundIn, ...call.invocation.options });
+  return { ...ranked, backupPlan: replanCommand(call, ['restore', backup.name, '--plan', ...flags]) };
+}
+
+/** Without a backup, it matters why a disk cannot be used. */
+function withUnfitDisks(error: WardenError, { sources }: RankedSources): WardenError {
+  const reasons = sources.flatMap(({ place, doubts, unfit }) => (unfit === true ? [`${place}: ${doubts.at(-1)}`] : []));
+  return reasons.length === 0
+    ? error
+    : new WardenError(error.code, [error.message, ...reasons].join('; '), { hint: error.hint, cause: error });
+}
+
+function planElsewhere(invocation: RecoverInvocation, call: RestoreCall, ranked: ReportedSources, best: DataSource): CommandResult {
+  const { settings, pods } = call;
+  const warden = commandBuilderFor(invocation);
+  if (pods === undefined) return planOnOtherHost(ranked, best, warden, settings, otherHostFlags(invocation.options));
+  const replan = replanCommand(call, ['recover', '--plan', ...ownFlags(call.invocation.options)]);
+  return planBackupFirst(ranked, best, viaKubectlExec(pods.unit, warden('backup')), replan);
+}

@@ -1,0 +1,87 @@
+/** Makes the account of a plan. Unlike a restore, a plan may be made while the old members still run. */
+import type { JobContext } from '../../context.ts';
+import { type DataPaths, hasData } from '../../data-dir/data-dir.ts';
+import { findProcessUsing } from '../../data-dir/in-use.ts';
+import { hex } from '../../etcd/ids.ts';
+import { memberText } from '../../util/names.ts';
+import { compareBigints } from '../../util/values.ts';
+import type { DataSource } from '../candidates/types.ts';
+import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
+import type { Preview } from '../preview/preview.ts';
+import type { LossAccount } from './account/types.ts';
+import { readMemberCopy, unreadableCopy, withHistory } from './copies.ts';
+import { readRestoreLoss, type Replacing } from './prepared.ts';
+import type { DataCopy } from './types.ts';
+
+interface Planned extends Pick<Replacing, 'source' | 'prepared' | 'replaced'> {
+  readonly preview: Preview | undefined;
+  /** The data directories that other hosts reported. */
+  readonly elsewhere: readonly DataSource[];
+}
+
+export interface PlanLoss {
+  readonly account: LossAccount;
+  /** Whether the old cluster still accepts writes. */
+  readonly hasQuorum: boolean;
+}
+
+/**
+ * @returns undefined if the plan does not go back: it uses a member's data, or builds a copy beside the original
+ * @throws only when the signal aborts
+ */
+export async function readPlanLoss(planned: Planned, inputs: RestoreInputs, context: JobContext): Promise<PlanLoss | undefined> {
+  const { source, prepared, preview, elsewhere } = planned;
+  const isClone = prepared.replacement.original.length > 0;
+  if ('member' in source || (isClone && planned.replaced.length === 0)) return undefined;
+
+  const running = isClone ? undefined : await readNewestMember(prepared, inputs, context.signal);
+  // A survivor reports its leader for a while after the quorum is lost. The comparison has tried a read.
+  const current = preview?.compared?.with;
+  const hasQuorum = running !== undefined && (current?.kind === 'cluster' ? current.quorum : running.copy.history.isWritable === true);
+  const asCluster = hasQuorum && running !== undefined ? ({ kind: 'cluster', name: running.clusterId } as const) : {};
+  const members = running === undefined ? [] : [withHistory(running.copy, { ...asCluster, isWritable: hasQuorum })];
+
+  const disks = isClone ? planned.replaced : await findOldDisks(planned);
+  // A running member has more than its disk shows.
+  const replaced = running === undefined ? disks : await findUnused(disks, context.signal);
+  const others = [...members, ...elsewhere.map(reportedCopyOf)];
+  return { account: await readRestoreLoss({ source, prepared, replaced, others }, inputs, context), hasQuorum };
+}
+
+async function readNewestMember(
+  { running }: PreparedRestore,
+  { access }: RestoreInputs,
+  signal: AbortSignal,
+): Promise<{ readonly copy: DataCopy; readonly clusterId: string } | undefined> {
+  if (access === undefined) return undefined;
+  const own = running.found.endpoints.filter(({ endpoint }) => !running.foreign.includes(endpoint));
+  const members = await Promise.all(
+    own.map(async ({ endpoint, clusterId }) => ({
+      copy: await readMemberCopy(`the member at ${endpoint}`, access, endpoint, signal),
+      clusterId: hex(clusterId),
+    })),
+  );
+  const revisionOf = ({ copy }: { readonly copy: DataCopy }): bigint => BigInt(copy.history.revision ?? 0);
+  return members.toSorted((a, b) => compareBigints(revisionOf(b), revisionOf(a)))[0];
+}
+
+/** The old members give up their writes even if the plan restores into other directories. */
+async function findOldDisks({ prepared, replaced }: Planned): Promise<DataPaths[]> {
+  const disks = [...replaced];
+  for (const { dataDir, walDir } of prepared.platform.local ?? []) {
+    if (dataDir === undefined || disks.some((disk) => disk.dataDir === dataDir)) continue;
+    // A directory that cannot be read may well hold data.
+    if (await hasData(dataDir).catch(() => true)) disks.push({ dataDir, walDir });
+  }
+  return disks;
+}
+
+async function findUnused(disks: readonly DataPaths[], signal: AbortSignal): Promise<DataPaths[]> {
+  const users = await Promise.all(disks.map(({ dataDir }) => findProcessUsing([dataDir], signal)));
+  return disks.filter((_, index) => users[index] === undefined);
+}
+
+function reportedCopyOf({ name, host, place, revision, waiting }: DataSource): DataCopy {
+  const copy = unreadableCopy('disk', `the disk of ${memberText(name)} (${host}: ${place})`, 'it is on another host');
+  return withHistory(copy, { revision, unapplied: waiting });
+}
