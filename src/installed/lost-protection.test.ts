@@ -1,34 +1,59 @@
+import { generateKeyPairSync } from 'node:crypto';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { expect, test } from 'vitest';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import type { Flags } from '../config/load/given-values.ts';
 import { loadConfig, type LoadInput } from '../config/load/load.ts';
-import { findUncheckedSignatureWarning, findUnprotectedBackupWarning } from './lost-protection.ts';
+import { findUncheckedSignatureWarning, withHostProtection } from './lost-protection.ts';
 
 const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p';
 const CONFIG = `
 clusters: {main: {endpoints: ['127.0.0.1:2379'], encryption: {recipients: [${RECIPIENT}]}, signing: {keyFile: /key, trusted: [/key.pub]}}}
 stores: {disk: {type: local, path: /srv/backups}}`;
 
+const OTHER_RECIPIENT = await identityToRecipient(await generateIdentity());
+const KEY = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+
 function inputOf(flags: Flags, text = CONFIG): LoadInput {
   return {
     flags,
     env: {},
     uses: [],
-    files: { read: () => text, stat: (path) => (path === DEFAULT_FILE ? { kind: 'file', mode: 0o600 } : undefined) },
+    files: {
+      read: (path) => (path === '/key' ? KEY : text),
+      stat: (path) => (path === DEFAULT_FILE ? { kind: 'file', mode: 0o600 } : undefined),
+    },
   };
 }
 
+async function protectionOf(command: string, input: LoadInput) {
+  const { config, warnings } = await withHostProtection(command, loadConfig(input), input);
+  const { encryption, signing } = Object.values(config.clusters)[0]!;
+  return { recipients: encryption.recipients, key: signing.key?.file, warnings };
+}
+
 test.each([
-  [{}, 'not encrypted and not signed'],
-  [{ endpoints: 'localhost:2379' }, 'not encrypted and not signed'],
-  [{ recipients: RECIPIENT }, 'not signed'],
-  [{ recipients: RECIPIENT, signingKeyFile: '/key' }, undefined],
-  [{ endpoints: '127.0.0.1:2' }, undefined],
-  [{ config: DEFAULT_FILE }, undefined],
-])('a backup to another directory with %o is reported as: %s', async (flags, state) => {
-  const input = inputOf({ to: '/mnt/usb', ...flags });
-  const warning = await findUnprotectedBackupWarning('backup', loadConfig(input), input);
-  expect(warning?.split(',')[0]).toBe(state && `new backups are ${state}`);
+  [{}, [RECIPIENT], '/key'],
+  [{ endpoints: 'localhost:2379' }, [RECIPIENT], '/key'],
+  [{ recipients: OTHER_RECIPIENT }, [OTHER_RECIPIENT], '/key'],
+  [{ signingKeyFile: '/own' }, [RECIPIENT], '/own'],
+  [{ acceptLessProtection: true }, [], '/key'],
+  [{ endpoints: '127.0.0.1:2' }, [], undefined],
+])('a backup to another directory with %o has the recipients %o and the signing key %s', async (flags, recipients, key) => {
+  expect(await protectionOf('backup', inputOf({ to: '/mnt/usb', ...flags }))).toEqual({ recipients, key, warnings: [] });
+});
+
+test('a user who cannot read the signing key of the host still encrypts', async () => {
+  const protection = await protectionOf('backup', inputOf({ to: '/mnt/usb' }, CONFIG.replace('/key,', '/unusable,')));
+  expect(protection).toEqual({ recipients: [RECIPIENT], key: undefined, warnings: [expect.stringContaining('not signed')] });
+});
+
+test.each([
+  ['/mnt/usb', '/srv/backups', [RECIPIENT]],
+  ['/srv/backups', '/mnt/usb', [RECIPIENT]],
+  ['/mnt/usb', '/mnt/other', []],
+])('a copy from %s to %s has the recipients %o', async (from, to, recipients) => {
+  expect(await protectionOf('copy', { ...inputOf({ from, to }), copy: true })).toMatchObject({ recipients });
 });
 
 test.each([
@@ -50,6 +75,7 @@ test.each([
   ['backup', 'prod', { ...SECOND_ETCD, cluster: 'prod' }, true],
   ['backup', 'main', { ...SECOND_ETCD, to: '/srv/backups' }, true],
   ['recover', 'main', { ...SECOND_ETCD, cluster: 'main' }, true],
+  ['backup', 'main', { ...SECOND_ETCD, to: '/srv/backups', cluster: 'events' }, false],
   ['recover', 'main', {}, true],
   ['recover', 'main', { user: 'root' }, true],
   ['recover', 'main', { cluster: 'events' }, false],
@@ -58,14 +84,14 @@ test.each([
   ['import', 'main', {}, false],
   ['import', 'main', { cluster: 'main' }, false],
   ['import', 'main', { to: '/srv/backups' }, true],
-])('%s on a host of the cluster %s with %o warns of lost protection: %s', async (command, name, flags, warns) => {
+])('%s on a host of the cluster %s with %o inherits its recipients: %s', async (command, name, flags, inherits) => {
   const input = inputOf({ to: '/mnt/usb', ...flags }, CONFIG.replace('main', name));
-  expect((await findUnprotectedBackupWarning(command, loadConfig(input), input)) !== undefined).toBe(warns);
+  expect((await protectionOf(command, input)).recipients).toEqual(inherits ? [RECIPIENT] : []);
 });
 
-test('a backup of the default endpoint does not warn if the file describes another etcd', async () => {
+test('a backup of the default endpoint inherits nothing if the file describes another etcd', async () => {
   const input = inputOf({ to: '/mnt/usb' }, CONFIG.replace(':2379', ':2'));
-  expect(await findUnprotectedBackupWarning('backup', loadConfig(input), input)).toBeUndefined();
+  expect(await protectionOf('backup', input)).toMatchObject({ recipients: [], key: undefined });
 });
 
 test.each([

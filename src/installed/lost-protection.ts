@@ -1,6 +1,6 @@
-/** Warns if flags put the default file aside, and with it the encryption or the signatures of this host's cluster. */
+/** Flags put the default file aside. This keeps the encryption and the signatures that it gives the cluster of this host. */
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { findHostCluster, loadDefaultFile } from '../config/load/host-config.ts';
+import { findHostCluster, isReadable, loadDefaultFile, withClusterSettings } from '../config/load/host-config.ts';
 import type { LoadedConfig, LoadInput } from '../config/load/load.ts';
 import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -10,26 +10,25 @@ const IGNORED = `${DEFAULT_FILE} is ignored with --to, --from or --endpoints`;
 /** A second etcd on this host often has one of these names too: without --cluster, and from `init` or the examples. */
 const COMMON_NAMES: ReadonlySet<string> = new Set([UNNAMED_CLUSTER, 'main']);
 
-/** For a command that stores new backups. */
-export async function findUnprotectedBackupWarning(command: string, loaded: LoadedConfig, input: LoadInput): Promise<string | undefined> {
+/** Gives a command that stores backups the recipients and the signing key that its flags lack. */
+export async function withHostProtection(command: string, loaded: LoadedConfig, input: LoadInput): Promise<LoadedConfig> {
   const [used] = Object.values(loaded.config.clusters);
-  if (loaded.config.file !== undefined || used === undefined || used.backup.stores.length === 0) return undefined;
+  if (loaded.config.file !== undefined || used === undefined || used.backup.stores.length === 0) return loaded;
   for (const configured of Object.values(loadDefaultFile(input)?.clusters ?? {})) {
-    const lost = lostProtectionsOf(configured, used);
-    if (lost.length === 0 || !(await isSameCluster(command, configured, used, loaded, input))) continue;
-    const [states, flags] = [lost.map(({ state }) => state).join(' and '), lost.map(({ flag }) => flag).join(' and ')];
-    return `new backups are ${states}, unlike those of the cluster ${configured.name}, because ${IGNORED}: use --config ${DEFAULT_FILE}, or add ${flags}`;
+    const { recipients } = configured.encryption;
+    const acceptsPlainData = input.flags?.['acceptLessProtection'] === true;
+    const lacksRecipients = recipients.length > 0 && used.encryption.recipients.length === 0 && !acceptsPlainData;
+    const key = used.signing.key === undefined ? configured.signing.key : undefined;
+    if (!lacksRecipients && key === undefined) continue;
+    if (!(await isSameCluster(command, configured, used, loaded, input))) continue;
+    const encrypting = lacksRecipients ? withClusterSettings(loaded, { encryption: { ...used.encryption, recipients } }) : loaded;
+    // A copy keeps the signatures of its source.
+    if (key === undefined || command === 'copy') return encrypting;
+    if (isReadable(key)) return withClusterSettings(encrypting, { signing: { ...used.signing, key } });
+    const warning = `new backups are not signed, because the signing key of the cluster ${configured.name} (${key.origin}) cannot be read: run the command as root, or add --signing-key-file`;
+    return { ...encrypting, warnings: [...encrypting.warnings, warning] };
   }
-  return undefined;
-}
-
-function lostProtectionsOf(configured: ClusterConfig, used: ClusterConfig): { state: string; flag: string }[] {
-  const losesEncryption = configured.encryption.recipients.length > 0 && used.encryption.recipients.length === 0;
-  const losesSignature = configured.signing.key !== undefined && used.signing.key === undefined;
-  return [
-    ...(losesEncryption ? [{ state: 'not encrypted', flag: '--recipients' }] : []),
-    ...(losesSignature ? [{ state: 'not signed', flag: '--signing-key-file' }] : []),
-  ];
+  return loaded;
 }
 
 async function isSameCluster(
@@ -40,8 +39,8 @@ async function isSameCluster(
   input: LoadInput,
 ): Promise<boolean> {
   if (isEvidently(configured, used.name, loaded, input)) return true;
-  // A snapshot file may be of any etcd.
-  if (command === 'import') return false;
+  // A snapshot file or a stored backup may be of any etcd.
+  if (command === 'import' || command === 'copy') return false;
   // Without endpoints and a name, a recovery means the cluster of this host.
   const meansHostCluster = used.name === UNNAMED_CLUSTER ? !used.hasGivenEndpoints : used.name === configured.name;
   if (command === 'recover' && meansHostCluster) return true;

@@ -12,7 +12,7 @@ import { withQueryPlaceholders } from '../util/net/mask-query.ts';
  * remaining options only affect performance.
  */
 const REPEATED: ReadonlySet<string> = new Set(
-  'region endpoint pathStyle caFile profile storageClass encryption kmsKeyId kmsKeyName account accessTier clientId'.split(' '),
+  'region endpoint pathStyle caFile profile storageClass encryption kmsKeyId kmsKeyName account accessTier clientId readable'.split(' '),
 );
 
 export function storeFlags(stores: readonly StoreConfig[]): string[] {
@@ -69,6 +69,7 @@ function settingsOf(store: StoreConfig): string[] {
     const flag = flagName(option);
     const value = values.get(option.path);
     if (flag === undefined || !REPEATED.has(option.path) || value === option.default) return [];
+    if (value === true && option.default === false) return [`--${flag}`];
     // `pathStyle` takes a value. It is true by default only with an endpoint.
     if (typeof value === 'boolean') return value || values.get('endpoint') !== undefined ? [`--${flag}`, String(value)] : [];
     return typeof value === 'string' ? [`--${flag}`, value] : [];

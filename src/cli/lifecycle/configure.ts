@@ -12,7 +12,7 @@ import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 import { checkOutputPaths } from './output-paths.ts';
 import { loadNamedStores } from '../../config/load/host-store-names.ts';
-import { findUncheckedSignatureWarning, findUnprotectedBackupWarning } from '../../installed/lost-protection.ts';
+import { findUncheckedSignatureWarning, withHostProtection } from '../../installed/lost-protection.ts';
 import { choosePreference } from '../../installed/preferred-access.ts';
 import { emptyValueWarningsOf } from './empty-values.ts';
 
@@ -44,8 +44,9 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const takesBackups = request.isDaemon || name === 'backup';
   const restoresAndBacksUp = hasTask(traitsOf(name), 'restore') && leadsToBackup(name, callOf(request));
   const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input, restoresAndBacksUp);
-  const loaded = await followService(onHost, input, request);
-  const unprotected = traitsOf(name).writesBackups === true ? await findUnprotectedBackupWarning(name, loaded, input) : undefined;
+  const storesBackups = traitsOf(name).writesBackups === true || name === 'copy';
+  const inherited = storesBackups ? await withHostProtection(name, onHost, input) : onHost;
+  const loaded = await followService(inherited, input, request);
   // A reload and the suggested commands must use the file too, whatever their directory and environment.
   const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };
   return {
@@ -53,7 +54,6 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
     flagWarnings: [
       ...preference.warnings,
       ...named.warnings,
-      ...(unprotected === undefined ? [] : [unprotected]),
       ...ignoredFlagWarningsOf(request),
       ...emptyValueWarningsOf(request),
       ...checkOutputPaths(request),

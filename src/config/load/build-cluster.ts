@@ -1,4 +1,5 @@
 /** Builds the configuration of a cluster. */
+import { buildEncryption } from './build-encryption.ts';
 import { buildMaintenance } from './build-maintenance.ts';
 import { ambiguityOf, checkRetention, type OwnRetention, withStoreRetention } from './build-retention.ts';
 import { buildSigning } from './build-signing.ts';
@@ -93,6 +94,7 @@ export function buildCluster(
       /** The stores of the cluster that `--from` or `--to` leaves out. */
       ...(skipped.length > 0 && { skippedStores: skipped }),
     },
+    encryption: buildEncryption(section, values.encryption),
     retention,
     verify: scheduled(values.verify),
     drill: scheduled(values.drill),

@@ -31,8 +31,8 @@ export function buildStore(name: string, type: StoreConfig['type'], section: Sec
 }
 
 function buildLocalStore(name: string, section: Section) {
-  const { ephemeral, ...store } = section.values(LOCAL_STORE_OPTIONS);
-  return { ...store, ...(ephemeral && { ephemeral }), type: 'local' as const, name };
+  const { ephemeral, readable, ...store } = section.values(LOCAL_STORE_OPTIONS);
+  return { ...store, ...(ephemeral && { ephemeral }), ...(readable && { readable }), type: 'local' as const, name };
 }
 
 function buildS3Store(name: string, section: Section) {

@@ -29,10 +29,15 @@ test.each(['/srv/backups', './backups/', 's3://backups/etcd/'])('--from %s gets 
   expect(identityOf(inputOf({ from }))).toBe(IDENTITY);
 });
 
-test('--identity-file wins, and other stores and clusters get no identity', () => {
+test('--identity-file wins, and other stores and clusters may use the identity too', () => {
   expect(identityOf(inputOf({ from: '/srv/backups', identityFile: '/other' }))).toBe(OTHER);
-  expect(identityOf(inputOf({ from: '/mnt' }))).toBeUndefined();
-  expect(identityOf(inputOf({ from: '/srv/backups', cluster: 'staging' }))).toBeUndefined();
+  expect(identityOf(inputOf({ from: '/mnt' }))).toBe(IDENTITY);
+  expect(identityOf(inputOf({ from: '/srv/backups', cluster: 'staging' }))).toBe(IDENTITY);
+});
+
+test('--from another store may use the identities of all clusters of the host', () => {
+  const text = CONFIG.replace('{main:', '{events: {endpoints: [b:1], encryption: {identityFile: /other}}, main:');
+  expect(identityOf(inputOf({ from: '/mnt' }, { ...HOST, [DEFAULT_FILE]: text }))).toBe(`${OTHER}\n${IDENTITY}`);
 });
 
 test('--recipients hides the identity, unless they are only for the backup after a restore', async () => {

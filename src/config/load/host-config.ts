@@ -8,8 +8,8 @@ import { loadConfig, type LoadedConfig, type LoadInput } from './load.ts';
 import { ConfigError } from './problems.ts';
 
 /**
- * Lets `--from` decrypt what this host's service has stored. The identity is sent to no server. Passwords and store
- * keys would be, and flags can name any address, so nothing else is taken from the file.
+ * Lets `--from` decrypt what this host has stored, also with `--to`. The identity is sent to no server. Passwords and
+ * store keys would be, and flags can name any address, so those are never taken from the file.
  * @param areRecipientsForNewBackup the command restores a backup, and needs `--recipients` only for the next one
  */
 export function withHostIdentity(loaded: LoadedConfig, input: LoadInput, areRecipientsForNewBackup = false): LoadedConfig {
@@ -18,10 +18,29 @@ export function withHostIdentity(loaded: LoadedConfig, input: LoadInput, areReci
   const { encryption } = cluster;
   const hasOwnKeys = encryption.identity !== undefined || (encryption.recipients.length > 0 && !areRecipientsForNewBackup);
   if (hasOwnKeys) return loaded;
-  const identity = findHostCluster(loaded, input)?.encryption.identity;
-  if (identity === undefined || !isReadable(identity)) return loaded;
-  const clusters = { [cluster.name]: { ...cluster, encryption: { ...encryption, identity } } };
-  return { ...loaded, config: { ...loaded.config, clusters } };
+  const owner = findHostCluster(loaded, input);
+  const lenders = owner === undefined ? ignoredClustersOf(loaded, input) : [owner];
+  const identity = joinIdentities(lenders.flatMap((lender) => lender.encryption.identity ?? []).filter(isReadable));
+  if (identity === undefined) return loaded;
+  const origin = owner === undefined ? 'borrowed' : 'found';
+  return withClusterSettings(loaded, { encryption: { ...encryption, identity, identityOrigin: origin } });
+}
+
+/** An identity file may hold several identities. */
+function joinIdentities(secrets: readonly Secret[]): Secret | undefined {
+  const distinct = [...new Map(secrets.map((secret) => [secret.read(), secret])).values()];
+  if (distinct.length <= 1) return distinct[0];
+  return { origin: `the identities of ${DEFAULT_FILE}`, read: () => distinct.map((secret) => secret.read()).join('\n') };
+}
+
+function ignoredClustersOf({ config }: LoadedConfig, input: LoadInput): ClusterConfig[] {
+  return config.file === undefined ? Object.values(loadDefaultFile(input)?.clusters ?? {}) : [];
+}
+
+/** Replaces settings of the only cluster that flags describe. */
+export function withClusterSettings(loaded: LoadedConfig, settings: Partial<ClusterConfig>): LoadedConfig {
+  const clusters = Object.values(loaded.config.clusters).map((cluster) => [cluster.name, { ...cluster, ...settings }] as const);
+  return { ...loaded, config: { ...loaded.config, clusters: Object.fromEntries(clusters) } };
 }
 
 /** Warns before `--to` starts a second series of backups in the store of this host's service. */
@@ -29,7 +48,7 @@ export function withSecondNameWarning(loaded: LoadedConfig, input: LoadInput): L
   const configured = findHostCluster(loaded, input)?.name;
   const [name] = Object.keys(loaded.config.clusters);
   if (configured === undefined || configured === name) return loaded;
-  const warning = `--to ignores ${DEFAULT_FILE}, which uses this store for the cluster ${configured}. These backups get the name ${name}, and none of its settings: to use the file, omit --to`;
+  const warning = `--to ignores ${DEFAULT_FILE}, which uses this store for the cluster ${configured}. These backups get the name ${name}, and of its settings only the recipients and the signing key: to use the file, omit --to`;
   return { ...loaded, warnings: [...loaded.warnings, warning] };
 }
 
@@ -40,10 +59,11 @@ export function findHostFile(loaded: LoadedConfig, input: LoadInput): string | u
 
 /** @returns the only cluster of the ignored default file that uses one of the selected stores */
 export function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
-  if (config.file !== undefined || selected.from.length === 0) return undefined;
+  const names = [...selected.from, ...selected.to];
+  if (config.file !== undefined || names.length === 0) return undefined;
   const host = loadDefaultFile(input);
   if (host === undefined) return undefined;
-  const addresses = new Set(selected.from.map((name) => storeAddressOf(config.stores[name]!)));
+  const addresses = new Set(names.map((name) => storeAddressOf(config.stores[name]!)));
   const clusters = Object.values(host.clusters)
     .filter(({ name }) => selected.cluster === undefined || name === selected.cluster)
     .filter(({ backup }) => backup.stores.some((name) => addresses.has(storeAddressOf(host.stores[name]!))));
@@ -61,7 +81,7 @@ export function loadDefaultFile({ files = realFiles, env = process.env }: LoadIn
   }
 }
 
-function isReadable(secret: Secret): boolean {
+export function isReadable(secret: Secret): boolean {
   try {
     secret.read();
     return true;

@@ -32,6 +32,13 @@ export const LOCAL_STORE_OPTIONS = [
     doc: 'The directory is meant to end with its pod or container, because something else copies the backups out. Otherwise a backup that no other store keeps exits with code 3.',
     flag: 'ephemeral-store',
   },
+  {
+    path: 'readable',
+    format: 'boolean',
+    default: false,
+    doc: 'Other users on this host are meant to read this directory. Otherwise a share that ignores `chmod` gets no unencrypted data.',
+    flag: 'readable-store',
+  },
 ] as const satisfies readonly Option[];
 
 /** Connection options that all object stores share. */

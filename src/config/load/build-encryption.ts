@@ -1,0 +1,28 @@
+/** Builds the encryption settings, with what their origin says about the operator's intent. */
+import type { Secret } from '../values.ts';
+import type { Section } from './section.ts';
+
+export interface EncryptionConfig {
+  readonly recipients: readonly string[];
+  readonly identity: Secret | undefined;
+  /**
+   * * `named`: the file or a flag names the identity.
+   * * `found`: it is a credential or an environment variable, or the ignored default file has it for this store.
+   * * `borrowed`: the ignored default file has it for other stores, so it may not fit these backups.
+   */
+  readonly identityOrigin?: 'named' | 'found' | 'borrowed';
+  /** `--recipients` was given without a key, which usually means that a shell variable is not set. */
+  readonly hasEmptyRecipientsFlag?: true;
+}
+
+export function buildEncryption(section: Section, { recipients, identity }: EncryptionConfig): EncryptionConfig {
+  const originOf = (option: string): string => section.entry(`encryption.${option}`).origin.kind;
+  const isNamed = ['identity', 'identityFile'].some((option) => ['file', 'flag'].includes(originOf(option)));
+  const hasEmptyRecipientsFlag = originOf('recipients') === 'flag' && (recipients ?? []).length === 0;
+  return {
+    recipients,
+    identity,
+    ...(identity !== undefined && { identityOrigin: isNamed ? 'named' : 'found' }),
+    ...(hasEmptyRecipientsFlag && { hasEmptyRecipientsFlag }),
+  };
+}
