@@ -45,6 +45,8 @@ export type OtherCommand =
   | 'age-keygen'
   | 'bbolt'
   | 'zstd'
+  | 'pigz'
+  | 'zip'
   | 'busybox'
   | 'systemd-analyze'
   | 'nginx'

@@ -6,11 +6,10 @@ import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age/age.ts';
 import { openPayload } from './age/age-payload.ts';
 import { ByteQueue } from './byte-queue.ts';
 import { Checksums } from './checksums.ts';
-import { decodeFrames } from './zstd/frame-stream.ts';
+import { decodeFrames, type FrameOptions } from './zstd/frame-stream.ts';
 import { createSweeper } from './free-memory.ts';
 import { createHashThread, type HashThread } from './hash-thread.ts';
 import { isCompressed, isEncrypted, MAGIC_LENGTH } from './format-detection.ts';
-import type { ReadRecord } from './zstd/read-record.ts';
 import type { OpenOptions } from './open.ts';
 
 export interface StoredSummary {
@@ -28,13 +27,7 @@ export interface ContentSummary extends StoredSummary, PlainSummary {}
 
 export interface DecodedSummary extends Pick<StoredSummary, 'storedBytes' | 'storedSha256'>, Pick<PlainSummary, 'plainBytes'> {}
 
-export interface DecodeOptions extends OpenOptions {
-  /**
-   * Receives what `reopenObject` needs. If this is set, frame checksums are not verified, so the caller must verify the
-   * hash of the stored bytes.
-   */
-  readonly readRecord?: ReadRecord | undefined;
-}
+export interface DecodeOptions extends OpenOptions, FrameOptions {}
 
 export interface ReadOptions extends DecodeOptions {
   readonly onProgress?: ((storedBytes: number) => void) | undefined;
@@ -192,7 +185,7 @@ export async function* decodeBytes(source: AsyncIterable<Buffer>, name: string, 
       ? new ByteQueue(openPayload((await takeHeader(stored, options)).payloadKey, stored))
       : stored;
     await inner.fill(MAGIC_LENGTH);
-    if (isCompressed(name, inner.peek(MAGIC_LENGTH))) yield* decodeFrames(inner, options.readRecord);
+    if (isCompressed(name, inner.peek(MAGIC_LENGTH))) yield* decodeFrames(inner, options);
     else while (await inner.fill(1)) yield inner.take(inner.length);
   } finally {
     await stored.close();

@@ -12,6 +12,8 @@ import { checkedAccess, openFile } from './file-access.ts';
 import { objectAccess, prefetchEnds } from './object-access.ts';
 import { frameAccess, readSeekTable, TAIL_READ_LENGTH } from './zstd/frame-access.ts';
 import { isCompressed, isEncrypted, MAGIC_LENGTH } from './format-detection.ts';
+import { MAX_FRAME_LENGTH } from './zstd/frames.ts';
+import type { Frame } from './zstd/seek-table.ts';
 import type { ReadRecord } from './zstd/read-record.ts';
 import type { FinishedSpool } from './archive-writer.ts';
 
@@ -47,7 +49,7 @@ export async function openFinishedSpool({ path, key, frames }: FinishedSpool): P
 export async function openPath(path: string, options: OpenOptions): Promise<OpenArchive> {
   const file = await openFile(path);
   try {
-    return { ...(await openLayers(file, path, options)), close: () => file.close() };
+    return { ...(await openLayers(file, path, options, readForeignSeekTable)), close: () => file.close() };
   } catch (error) {
     await file.close();
     throw error;
@@ -104,11 +106,24 @@ async function openObjectAccess(
   return prefetchEnds(object, { head: HEADER_READ_LENGTH + margin, tail: TAIL_READ_LENGTH + margin });
 }
 
-async function openLayers(stored: RandomAccess, name: string, options: OpenOptions): Promise<Omit<OpenArchive, 'close'>> {
+/** Random access decodes whole frames. A file with longer ones is decoded as a stream, like one without a seek table. */
+async function readForeignSeekTable(inner: RandomAccess, signal?: AbortSignal): Promise<Frame[]> {
+  const frames = await readSeekTable(inner, signal);
+  if (frames.some(({ plainLength }) => plainLength > MAX_FRAME_LENGTH))
+    throw new WardenError('not-seekable', 'the frames of the file are too long for random access');
+  return frames;
+}
+
+async function openLayers(
+  stored: RandomAccess,
+  name: string,
+  options: OpenOptions,
+  readTable = readSeekTable,
+): Promise<Omit<OpenArchive, 'close'>> {
   const encrypted = isEncrypted(name, await readMagic(stored, options.signal));
   const inner = encrypted ? ageAccess(stored, await readAgeKey(stored, options.identities ?? [], options.signal)) : stored;
   const compressed = isCompressed(name, await readMagic(inner, options.signal));
-  const plain = compressed ? frameAccess(inner, await readSeekTable(inner, options.signal)) : inner;
+  const plain = compressed ? frameAccess(inner, await readTable(inner, options.signal)) : inner;
   return { ...plain, encrypted, compressed };
 }
 

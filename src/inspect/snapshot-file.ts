@@ -96,7 +96,11 @@ async function openAnyFile(path: string, options: FileOptions): Promise<OpenArch
   );
   const encrypted = isAge(start);
   const scratch = inspectScratch(options.scratchDirectory, { encrypted });
-  return { ...(await unpack(path, decodeBytes(stored, path, options), scratch, signal)), encrypted, compressed: true };
+  return {
+    ...(await unpack(path, decodeBytes(stored, path, { ...options, mayBeForeign: true }), scratch, signal)),
+    encrypted,
+    compressed: true,
+  };
 }
 
 /** gzip is the innermost layer, as after `gzip | age`. Returns other files unchanged. */

@@ -38,6 +38,7 @@ export async function* streamSnapshot(snapshot: OpenedSnapshot, options: OpenOpt
 }
 
 function streamDecoded({ backup, store, name }: OpenedSnapshot, options: OpenOptions): AsyncIterable<Buffer> {
-  if (backup === undefined || store === undefined) return decodeBytes(createReadStream(name, { signal: options.signal }), name, options);
+  if (backup === undefined || store === undefined)
+    return decodeBytes(createReadStream(name, { signal: options.signal }), name, { ...options, mayBeForeign: true });
   return decodeStream(store, dataKey(backup.cluster, backup.id, backup.manifest.stored.encryption), options);
 }

@@ -27,6 +27,7 @@ const VERSION = {
   ssh: ['-V'],
   nginx: ['-v'],
   tinyproxy: ['-v'],
+  zip: ['-h'],
   // ssh-keygen has no version flag, so the version of `ssh` is used for both.
   'ssh-keygen': null,
 };
@@ -193,6 +194,8 @@ const PROGRAMS = {
     install: 'busybox-static, and add its directory to ETCD_WARDEN_TOOLS',
   },
   zstd: { commands: ['zstd'], debian: ['zstd'], libraries: ['libzstd1', 'liblz4-1'], install: 'the package zstd' },
+  pigz: { commands: ['pigz'], debian: ['pigz'], libraries: ['zlib1g'], install: 'the package pigz' },
+  zip: { commands: ['zip'], debian: ['zip'], libraries: ['libbz2-1.0'], install: 'the package zip' },
   'systemd-analyze': {
     commands: ['systemd-analyze'],
     debian: ['systemd', 'libsystemd-shared'],
@@ -305,6 +308,8 @@ const TESTED = [
   'node-newest',
   'etcd-3.5',
   'zstd',
+  'pigz',
+  'zip',
   'busybox',
   'strace',
   'openssh',

@@ -11,6 +11,7 @@ import {
   walkBlocks,
 } from './frame-header.ts';
 import { createFrameDecoder, FRAME_LENGTH, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
+import { decodeLongFrame } from './long-frame.ts';
 import { frameChecksumOf, type ReadRecord, withoutChecksum } from './read-record.ts';
 import { type Frame, parseSeekTable, SEEK_TABLE_MAGIC } from './seek-table.ts';
 
@@ -23,17 +24,25 @@ const MAX_STORED_LENGTH = MAX_FRAME_LENGTH + 2 ** 20;
 /** Our seek table for a 1 TiB database takes 8 MiB. No other tool is known to write larger skippable frames. */
 const MAX_SKIPPABLE_LENGTH = 64 * 2 ** 20;
 
-/** The number of frames that are decoded ahead, to keep the thread pool busy. Large frames from other tools are decoded one at a time. */
+/** The number of frames that are decoded ahead, to keep the thread pool busy. Large frames are decoded one at a time. */
 const DECODE_AHEAD_FRAMES = 6;
+
+export interface FrameOptions {
+  /**
+   * Receives what `reopenObject` needs. If this is set, frame checksums are not verified, so the caller must verify the
+   * hash of the stored bytes.
+   */
+  readonly readRecord?: ReadRecord | undefined;
+  /** Another tool may have written the file, so its frames can have any length. In our own objects, a long frame is damage. */
+  readonly mayBeForeign?: boolean | undefined;
+}
 
 /**
  * Yields the plain bytes in file order. A seek table at the end must match the frames; otherwise a bad table would go
  * unnoticed until a later random read.
- * @param readRecord receives the frames. If it is given, frame checksums are not verified: the caller verifies a hash of all
- *   stored bytes.
  * @throws WardenError `verification-failed` naming the first damaged frame
  */
-export async function* decodeFrames(queue: ByteQueue, readRecord?: ReadRecord): AsyncGenerator<Buffer> {
+export async function* decodeFrames(queue: ByteQueue, { readRecord, mayBeForeign = false }: FrameOptions): AsyncGenerator<Buffer> {
   const frames: Frame[] = readRecord?.frames ?? [];
   const decoding: Promise<Buffer>[] = [];
   const decoder = createFrameDecoder(DECODE_AHEAD_FRAMES);
@@ -47,6 +56,12 @@ export async function* decodeFrames(queue: ByteQueue, readRecord?: ReadRecord): 
         continue;
       }
       const label = `frame ${frames.length}`;
+      const header = mayBeForeign ? parseFrameHeader(queue.peek(MAX_FRAME_HEADER_LENGTH)) : undefined;
+      if (header !== undefined && (header.contentLength ?? Infinity) > FRAME_LENGTH) {
+        yield* drain(decoding, frames, 0);
+        frames.push(yield* decodeLongFrame(queue, header, label));
+        continue;
+      }
       let stored: Buffer;
       try {
         stored = await takeFrame(queue, label);

@@ -147,7 +147,7 @@ export function createFrameDecoder(lanes: number): FrameDecoder {
 
 export function tooLarge(label: string): WardenError {
   return new WardenError('verification-failed', `${label} declares more than ${MAX_FRAME_LENGTH / 2 ** 20} MiB and is refused`, {
-    hint: 'etcd-warden writes frames of 1 MiB; if another tool wrote this file, decompress it with `zstd -d --memory=2048MB` and pass the decompressed file',
+    hint: 'etcd-warden writes frames of 1 MiB; if another tool wrote this object, pass it as a file',
   });
 }
 

@@ -1,13 +1,17 @@
-// @programs age zstd
+// @programs age zstd pigz zip
 import { createHash } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { createReadStream, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { decodeBytes, hashContent } from '../../../src/archive/decode.ts';
 import { openPath } from '../../../src/archive/open.ts';
 import { createArchiveWriter } from '../../../src/archive/archive-writer.ts';
 import { parseIdentities } from '../../../src/archive/age/age.ts';
+import { openSnapshotFile } from '../../../src/inspect/snapshot-file.ts';
+import { streamSnapshot } from '../../../src/inspect/stream.ts';
+import { requireWindow } from '../../../src/archive/zstd/long-frame.ts';
 import { program } from '../../../tools/programs.ts';
+import { boltFile } from '../../support/database/bolt-file.ts';
 import { memoryStore } from '../../support/stores/memory-store.ts';
 import { run } from '../../support/processes.ts';
 import { seeded } from '../../support/random.ts';
@@ -49,7 +53,7 @@ async function decode(path: string): Promise<Buffer> {
   async function* once(): AsyncGenerator<Buffer> {
     yield readFileSync(path);
   }
-  for await (const part of decodeBytes(once(), path, { signal, identities })) parts.push(part);
+  for await (const part of decodeBytes(once(), path, { signal, identities, mayBeForeign: true })) parts.push(part);
   return Buffer.concat(parts);
 }
 
@@ -109,12 +113,72 @@ describe('interoperability with the age and zstd tools', () => {
     expect((await decode(join(directory, 'piped.zst'))).equals(Buffer.concat([plain, plain]))).toBe(true);
   });
 
-  test('a file with a window larger than 128 MiB is rejected instead of exhausting memory', async () => {
-    const path = join(directory, 'window.zst');
-    await run('/bin/sh', ['-c', `head -c 300000000 /dev/zero | ${zstd} -q --ultra --long=28 -c > ${path}`]);
-    await expect(decode(path)).rejects.toMatchObject({
-      code: 'verification-failed',
-      message: expect.stringMatching(/declares more than 128 MiB/),
-    });
+  test('a frame above 128 MiB is decoded in small pieces, with or without its length in the header', async () => {
+    const length = 130 * 2 ** 20;
+    for (const flags of ['', `--stream-size=${length}`, `--long=28 --stream-size=${length}`]) {
+      const path = join(directory, 'large.zst');
+      await run('/bin/sh', ['-c', `head -c ${length} /dev/zero | ${zstd} -q -1 ${flags} -c > ${path}`]);
+      const lengths: number[] = [];
+      for await (const part of decodeBytes(createReadStream(path), path, { signal, mayBeForeign: true })) lengths.push(part.length);
+      expect(lengths.reduce((sum, each) => sum + each)).toBe(length);
+      expect(Math.max(...lengths)).toBeLessThanOrEqual(2 ** 20);
+    }
+  });
+
+  test('a long frame that is truncated, changed or followed by other bytes is damaged', async () => {
+    const path = join(directory, 'spoilt.zst');
+    await run(zstd, ['-q', '-o', path, plainFile]);
+    const intact = readFileSync(path);
+    const flipped = (at: number): Buffer => Buffer.from(intact).fill(intact[at]! ^ 1, at, at + 1);
+    const cut = [intact.length >> 1, intact.length - 4, intact.length - 1].map((end) => intact.subarray(0, end));
+    for (const bytes of [...cut, flipped(intact.length >> 1), flipped(intact.length - 1), Buffer.concat([intact, Buffer.from('more')])]) {
+      writeFileSync(path, bytes);
+      await expect(decode(path)).rejects.toMatchObject({ code: 'verification-failed' });
+    }
+  });
+
+  test('a window that would take most of the available memory is refused, and not called damaged', () => {
+    expect(() => requireWindow({ windowLength: 2 ** 31 }, 'frame 0', 2 ** 31)).toThrow(expect.objectContaining({ code: 'refused' }));
+    expect(() => requireWindow({ windowLength: 2 ** 27 }, 'frame 0', 2 ** 27)).not.toThrow();
+  });
+});
+
+describe('a snapshot that another tool has compressed', () => {
+  const [pigz, zip] = [program('pigz'), program('zip')];
+  let database: Buffer;
+  beforeAll(() => {
+    database = Buffer.concat([boltFile({ key: [] }).bytes, plain.subarray(0, 2 ** 21)]);
+    writeFileSync(join(directory, 'snapshot.db'), database);
+  });
+
+  test.each([
+    ...['', '-19', '-T0 --rsyncable', '--long', '--long=31', '--no-check', '--no-content-size'].map(
+      (flags) => `zstd ${flags} -c snapshot.db > OUT`,
+    ),
+    ...['', '-T0 --adapt', '--long=28', '--ultra -20'].map((flags) => `cat snapshot.db | zstd ${flags} > OUT`),
+    ...['', '-1', '-9 -n', '--rsyncable'].map((flags) => `gzip ${flags} -c snapshot.db > OUT`),
+    '(head -c 5000 snapshot.db | gzip; tail -c +5001 snapshot.db | gzip) > OUT',
+    ...['', '-p 4 -i -b 32', '--rsyncable', '-0', '--zlib', '--zlib -1', '--zlib -9', '--zip'].map(
+      (flags) => `pigz ${flags} -c snapshot.db > OUT`,
+    ),
+    'cat snapshot.db | pigz --zip > OUT',
+    ...['', '-0', '-9 -j -X', '-fz', '-fd'].map((flags) => `zip -q ${flags} OUT snapshot.db`),
+    'zip -q - snapshot.db | cat > OUT',
+    'cat snapshot.db | zip -q OUT -',
+    'cat snapshot.db | zip -q | cat > OUT',
+  ])('is read: %s', async (line) => {
+    const path = join(directory, 'packed.out');
+    rmSync(path, { force: true });
+    const script = line.replaceAll(/\b(zstd|pigz|(?<!-)zip)\b/g, (name) => ({ zstd, pigz, zip })[name]!).replace('OUT', path);
+    await run('/bin/sh', ['-c', `cd ${directory} && ${script}`]);
+    const snapshot = await openSnapshotFile(path, { signal, identities, scratchDirectory: directory });
+    try {
+      expect((await snapshot.file.read(0, snapshot.file.size)).equals(database)).toBe(true);
+      const streamed = createHash('sha256');
+      for await (const bytes of streamSnapshot(snapshot, { signal })) streamed.update(bytes);
+      expect(streamed.digest('hex')).toBe(createHash('sha256').update(database).digest('hex'));
+    } finally {
+      await snapshot.close();
+    }
   });
 });
