@@ -47,9 +47,12 @@ describe('a custom resource', () => {
     expect(sentences(failed)).toEqual([expect.stringContaining('overwrite data')]);
   });
 
-  test.each(['RestoreSession', 'RestoreBatch', 'MedusaRestoreJob'])('of the kind %s requests a restore too', (kind) => {
-    expect(sentences(custom(kind, { phase: 'Succeeded' }))).toEqual([expect.stringContaining('overwrite data')]);
-  });
+  test.each(['RestoreSession', 'RestoreBatch', 'MedusaRestoreJob', 'RestoreAction', 'RestoreRequest'])(
+    'of the kind %s requests a restore too',
+    (kind) => {
+      expect(sentences(custom(kind, { phase: 'Succeeded' }))).toEqual([expect.stringContaining('overwrite data')]);
+    },
+  );
 
   test.each(['RestorePoint', 'RestorePointContent', 'BackupSession', 'FlinkSessionJob'])('of the kind %s requests no restore', (kind) => {
     expect(sentences(custom(kind, { phase: 'Succeeded' }))).toEqual([]);

@@ -17,8 +17,8 @@ const COMPLETION_TIME_FIELDS = [
 const STATE_FIELDS = ['state', 'phase', 'status'];
 const FINAL_STATE = /^(succeeded|success(ful)?|completed?|finished|done|(partially)?failed|failedvalidation|error|cancell?ed|aborted)$/i;
 const LIVE_STATE = /^(running|ready|active|pending|progressing|inprogress)$/i;
-/** Stash and KubeStash have `RestoreSession`, Stash `RestoreBatch`, and K8ssandra `MedusaRestoreJob`. A `RestorePoint` is no request. */
-const RESTORE_KIND = /Restore(Session|Batch|Job)?$/;
+/** Stash and KubeStash have `RestoreSession`, Stash `RestoreBatch`, K8ssandra `MedusaRestoreJob`, and Kasten `RestoreAction`. A `RestorePoint` is no request. */
+const RESTORE_KIND = /Restore(Session|Batch|Job|Action|Request)?$/;
 /** Go writes its zero time, in the year 1, for a time that is not set. */
 const TIME = /^[1-9]\d{3}-\d\d-\d\dT/;
 

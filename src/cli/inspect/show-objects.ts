@@ -40,12 +40,16 @@ export async function printObjects(
   const instructions = new Instructions();
   const unreadable = new UnreadableObjects();
   const hasOwnHint = (namespace: string): boolean => hints !== undefined && namespace === selection.namespace;
+  let isIncomplete = false;
   const wanted = {
     asStored,
     showSecrets: options.showSecrets === true,
     instructions,
     onlyNeeded: selection.kinds.length === 0,
     onEncrypted: (key: Buffer, value: Buffer): void => unreadable.add(key, data.keyring.obstacleOf(key, value)),
+    onLacking(): void {
+      isIncomplete = true;
+    },
     onTerminating(namespace: string): void {
       if (hasOwnHint(namespace)) return;
       const search = namespaceCommand(invocation, 'get', namespace);
@@ -64,9 +68,7 @@ export async function printObjects(
   await printUnreadable(invocation, unreadable, data);
   if (printed === 0) throw await emptyListError(invocation, list, data, hints);
   await printNamespaceDeletion(list, hints, { isExport: true });
-  const hasUnfitKeys =
-    options.encryptionConfig !== undefined && unreadable.groups.some(({ fault }) => fault === 'wrong' || fault === 'missing');
-  return { exitCode: hasUnfitKeys ? 3 : 0 };
+  return { exitCode: isIncomplete ? 3 : 0 };
 }
 
 async function resolveList(selection: ObjectSelection, { side, name }: ShownData, signal: AbortSignal): Promise<ObjectList> {

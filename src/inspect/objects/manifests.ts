@@ -3,12 +3,13 @@ import { refused, WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { partOf, textOf } from '../../kubernetes/json.ts';
 import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
-import { isFinishedOperation } from '../../kubernetes/operations.ts';
+import { isFinishedOperation, isRestoreRequest } from '../../kubernetes/operations.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
 import { plural } from '../../util/plural.ts';
 import type { DiffSide } from '../diff.ts';
 import { readValues } from '../values.ts';
+import { isKubernetesProtobuf } from '../display/kubernetes.ts';
 import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
 import { displayKey } from '../display/text.ts';
 import type { Instructions } from './instructions.ts';
@@ -68,6 +69,8 @@ interface StreamOptions extends ManifestOptions {
   readonly onlyNeeded: boolean;
   /** Receives each value that is omitted because it is encrypted. */
   readonly onEncrypted: (key: Buffer, value: Buffer) => void;
+  /** Is called for each object that was requested, but cannot be decrypted or decoded. */
+  readonly onLacking: () => void;
   /** Receives the name of each namespace whose deletion has begun. */
   readonly onTerminating: (namespace: string) => void;
 }
@@ -86,11 +89,17 @@ export async function* streamManifests(
       const result = manifestAt(key, value, options);
       if (result.kind !== 'manifest') {
         omitted.add(result.kind === 'sealed' ? `encrypted by Kubernetes with ${result.sealed}` : REASONS[result.kind], displayKey(key));
+        if (isLacking(result, key, value, options)) options.onLacking();
         if (result.kind === 'sealed') options.onEncrypted(key, value);
         else options.instructions.add({ sentence: OMISSION_REMEDIES[result.kind] }, displayKey(key));
         continue;
       }
       if (result.object.kind === 'Namespace' && deletionTimeOf(result.object) !== undefined) options.onTerminating(result.object.name);
+      if (!options.asStored && isRestoreRequest(result.object)) {
+        omitted.add(REASONS.restore, nameOf(result.object));
+        options.instructions.add(RESTORE_REQUEST, nameOf(result.object));
+        continue;
+      }
       if (options.onlyNeeded && !options.asStored && isSkippedOnApply(result.object)) {
         omitted.count(result.object.kind);
         if (isFinishedOperation(result.object)) options.instructions.add(FINISHED_OPERATION, nameOf(result.object));
@@ -103,12 +112,26 @@ export async function* streamManifests(
   yield omitted.text();
 }
 
-const REASONS = { secret: 'secret (add --show-secrets)', foreign: 'not readable as a Kubernetes object' } as const;
+/** Without --show-secrets, no Secret was requested. A value that does not look like an object is another client's. */
+function isLacking({ kind }: ManifestResult, key: Buffer, value: Buffer, { showSecrets }: ManifestOptions): boolean {
+  if (kind === 'sealed') return showSecrets || !isSecretKey(key);
+  return kind === 'foreign' && isKubernetesProtobuf(value);
+}
+
+const REASONS = {
+  secret: 'secret (add --show-secrets)',
+  foreign: 'not readable as a Kubernetes object',
+  restore: 'restore request (ask for it by name)',
+} as const;
 
 const OMISSION_REMEDIES = {
   secret: 'secrets are missing from the output; add --show-secrets to include them',
   foreign: 'values that are not readable as Kubernetes objects are missing from the output',
 } as const;
+
+const RESTORE_REQUEST = {
+  sentence: 'restore requests are omitted, because their operator would run them and overwrite data; to print one, ask for it by name',
+};
 
 const FINISHED_OPERATION = {
   sentence: 'finished requests are omitted, because their operator would run them again; to print one, ask for it by name',

@@ -287,6 +287,10 @@ describe('encrypted Secrets', () => {
         `get latest /registry/secrets/shop/ --revision ${revision} --put-prefix --kubernetes`,
       );
     const asked = await call(get, '--yaml', '--show-secrets');
+    expect(asked.code).toBe(3);
+    const namespace = `get latest -n shop --revision ${revision} --yaml`;
+    expect(await call(namespace, '--show-secrets')).toMatchObject({ code: 3, stdout: expect.stringContaining('kind: ConfigMap') });
+    expect((await call(namespace)).code).toBe(0);
     expect(asked.stderr).toMatch(/only the KMS plugin[^]*it may be deployments\.apps\/web/);
     expect((await follow(asked)).stderr).toMatch(/kubectl get secrets -A[^]*confirmation required: put 2 keys/);
   });

@@ -68,11 +68,11 @@ function ask(): Promise<CliResult> {
 }
 
 /** Runs each suggested `get` up to its pipe, and returns the names of the objects in the namespace that it prints. */
-async function followAll({ stderr }: CliResult): Promise<string[][]> {
+async function followAll({ stderr }: CliResult, codes: readonly number[] = []): Promise<string[][]> {
   const results: string[][] = [];
   for (const [, line] of stderr.matchAll(/`etcd-warden (get [^`|]+)/g)) {
     const { stdout, code } = await runInProcess(line!.trim().split(' '));
-    expect(code, line).toBe(0);
+    expect(code, line).toBe(codes[results.length] ?? 0);
     results.push([...stdout.matchAll(/^ {2}name: (.+)$/gm)].map(([, name]) => name!).filter((name) => name !== 'shop'));
   }
   return results;
@@ -173,7 +173,8 @@ test('a custom resource counts from its deletion timestamp, even if its definiti
   await warden.backup();
   const asked = await ask();
   expect(asked.stderr).toContain('That lacks releases.example.org/web, secrets/login,');
-  expect(await followAll(asked)).toEqual([['app'], ['app', 'owned', 'web']]);
+  // The second command cannot decrypt the Secret.
+  expect(await followAll(asked, [0, 3])).toEqual([['app'], ['app', 'owned', 'web']]);
 });
 
 test('the second command restores the record of a Helm release from before its uninstall', async () => {
@@ -216,6 +217,23 @@ test('a finished request is named instead of printed, unless it is asked for', a
   expect(all).toMatchObject({ code: 0, stderr: expect.stringContaining('Release finished: finished requests are omitted') });
   expect(all.stdout.match(/name: (finished|lasting)/g)).toEqual(['name: lasting']);
   for (const args of [['release/finished', '--yaml'], ['--as-stored']]) expect((await get(...args)).stdout).toContain('name: finished');
+});
+
+test('a restore request is printed only by its name, whatever its status is', async () => {
+  const names = { plural: 'restoresessions', kind: 'RestoreSession' };
+  const spec = { group: 'example.org', scope: 'Namespaced', names, versions: [{ name: 'v1', storage: true }] };
+  const definition = { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition', metadata: { name: names.plural }, spec };
+  await put('/registry/apiextensions.k8s.io/customresourcedefinitions/restoresessions.example.org', definition);
+  const request = { apiVersion: 'example.org/v1', kind: names.kind, metadata: { name: 'last-year' }, status: { phase: 'Succeeded' } };
+  await put('/registry/example.org/restoresessions/shop/last-year', request);
+  await warden.backup();
+  const get = (...args: string[]): Promise<CliResult> =>
+    runInProcess(['get', 'latest', ...args, '-n', 'shop', '--yaml', '--config', warden.configPath]);
+  for (const all of [await get(), await get('restoresessions')]) {
+    expect(all).toMatchObject({ code: 0, stderr: expect.stringContaining('RestoreSession last-year: restore requests are omitted') });
+    expect(all.stdout).not.toContain('kind: RestoreSession');
+  }
+  expect((await get('restoresession/last-year')).stdout).toContain('kind: RestoreSession');
 });
 
 test('the hint says so if a backup that the search needs has no key index', async () => {

@@ -153,7 +153,8 @@ describe('several objects', () => {
   test('prints a namespace in an order suitable for kubectl apply, with comments for omitted objects', async () => {
     for (const source of ['latest', file, 'live']) {
       const { code, out, err } = await call('get', source, '--namespace', 'shop', '--yaml');
-      expect({ code, err }).toMatchObject({ code: 0 });
+      // The ConfigMap `sealed` cannot be decrypted.
+      expect({ code, err }).toMatchObject({ code: 3 });
       const kinds = parseAllDocuments(out).map((document) => (document.toJS() as { kind: string }).kind);
       expect(kinds).toEqual(['Namespace', 'ConfigMap', 'Deployment', 'Discount']);
       expect(out).toMatch(/^# .*1 Pod/mu);
@@ -185,7 +186,7 @@ test('history finds an object by its name', async () => {
 test('objects of every kind come out as they were stored', async () => {
   expect(stored.size).toBeGreaterThan(40);
   const { code, out, err } = await call('get', 'latest', '-A', '--as-stored', '--show-secrets');
-  expect({ code, err }).toMatchObject({ code: 0 });
+  expect({ code, err }).toMatchObject({ code: 3, err: expect.stringContaining('/sealed: objects that Kubernetes has encrypted') });
   for (const { data } of stored.values()) expect(out).toContain(yamlOf(data));
 });
 
