@@ -101,6 +101,6 @@ export class DeletionHints {
     await this.#search.past.attempt(async (limited) => {
       examples = await findChangedKeys(this.#search.past.opened, prefixRange(prefix), revision, limited);
     }, signal);
-    return overwriteText(revision, examples);
+    return overwriteText(this.#invocation, revision, examples);
   }
 }

@@ -23,7 +23,7 @@ export interface GetVariant {
 }
 
 const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored', 'showSecrets'] as const;
-const PUT_FLAGS = ['put', 'putPrefix', 'withLease', 'kubernetes', 'acceptCluster'] as const;
+const PUT_FLAGS = ['put', 'putPrefix', 'withLease', 'withoutLease', 'onlyMissing', 'kubernetes', 'acceptCluster'] as const;
 
 export function getCommand(invocation: GetInvocation, variant: GetVariant): string {
   const { source = sourceArgs(invocation), target = targetArgs(invocation), action = actionArgs(invocation) } = variant;
@@ -66,9 +66,15 @@ export function unsignedCommand(invocation: GetInvocation): string {
 }
 
 /** Says what a suggested --put-prefix writes besides the deleted keys. */
-export function overwriteText(revision: bigint, examples: readonly Buffer[] = []): string {
+export function overwriteText({ options }: GetInvocation, revision: bigint, examples: readonly Buffer[] = []): string {
+  if (options.onlyMissing === true) return 'That leaves the existing keys as they are';
   const names = examples.length === 0 ? '' : `, such as ${listText(examples.map((key) => displayKey(key)))}`;
-  return `That also overwrites the keys with this prefix that have changed since revision ${revision}${names}`;
+  return `That also overwrites the keys with this prefix that have changed since revision ${revision}${names}, unless you add --only-missing`;
+}
+
+/** Returns the flags of the current put, with all that it has accepted. */
+export function putArgs(invocation: GetInvocation): string[] {
+  return givenSwitches(invocation, [...PUT_FLAGS, 'acceptUnsigned', 'acceptUnreadable']);
 }
 
 export function targetArgs(invocation: GetInvocation): string[] {

@@ -18,7 +18,7 @@ import { locate, missingObjectError, type Target, targetOf, selectionFlags } fro
 import { isForPipe, isPut, LIVE, liveJson } from './shared.ts';
 import { showKey } from './show-key.ts';
 
-const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'kubernetes', 'acceptCluster', 'acceptUnreadable'] as const;
+const PUT_FLAGS = ['dryRun', 'yes', 'withLease', 'withoutLease', 'onlyMissing', 'kubernetes', 'acceptCluster', 'acceptUnreadable'] as const;
 const SHOW_FLAGS = ['raw', 'full', 'yaml', 'asStored'] as const;
 
 export async function get(invocation: GetInvocation): Promise<CommandResult> {

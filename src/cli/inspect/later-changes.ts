@@ -47,7 +47,7 @@ export async function noteNewerValue(
   const newest = await findLastValueRevision({ key, prefix, after: own, untilMs }, later, { stores, identities, signal, note }, deletions);
   const commandFor = (...selector: readonly string[]): string => getCommand(invocation, { source: ['latest', ...selector] });
   const undone = prefix && !isTime ? deletions.result() : undefined;
-  if (undone !== undefined) note(undoText(undone, commandFor('--revision', String(undone.revision))));
+  if (undone !== undefined) note(undoText(invocation, undone, commandFor('--revision', String(undone.revision))));
   else if (newest !== undefined)
     note(
       `${prefix ? 'newer values are' : 'a newer value is'} in the change log: \`${commandFor(...(isTime ? ['--at', reference] : ['--revision', String(newest)]))}\``,
@@ -61,8 +61,8 @@ export function deletionHint(key: Buffer): string {
   return `the change log shows when keys were deleted: \`${command('etcd-warden', 'changes', '--since', '1d', key.toString())}\`. Then add --revision with a revision before the deletion`;
 }
 
-function undoText({ revision, deletions }: RevisionBeforeDeletions, line: string): string {
-  return `${count(deletions, 'key')} with this prefix ${plural(deletions, 'was', 'were')} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\`. ${overwriteText(revision)}`;
+function undoText(invocation: GetInvocation, { revision, deletions }: RevisionBeforeDeletions, line: string): string {
+  return `${count(deletions, 'key')} with this prefix ${plural(deletions, 'was', 'were')} deleted after revision ${revision}. To get the data from before the deletion: \`${line}\`. ${overwriteText(invocation, revision)}`;
 }
 
 interface LastValueQuery {

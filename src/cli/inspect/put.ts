@@ -1,7 +1,7 @@
 /** Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster. */
 import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { errorDetails, refused, WardenError } from '../../errors.ts';
+import { refused, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient } from '../../etcd/kv/keys-client.ts';
@@ -15,25 +15,24 @@ import { previewValue } from '../../inspect/display/value.ts';
 import { executePut } from '../../inspect/put/execute.ts';
 import { clusterProblem, historyProblem, keysProblem, warningsOf } from '../../inspect/put/gate.ts';
 import type { ObjectReview } from '../../inspect/put/object-review.ts';
-import { leaseAfter, planPut, type PlanRequest } from '../../inspect/put/plan.ts';
-import type { Change, Put, PutPlan } from '../../inspect/put/types.ts';
+import { planPut, type PlanRequest } from '../../inspect/put/plan.ts';
+import type { PutPlan } from '../../inspect/put/types.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import { type SameEtcd, checkSameEtcd } from '../../inspect/same-etcd.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { count, plural } from '../../util/plural.ts';
 import { confirm } from '../output/prompt.ts';
-import { type Column, table } from '../output/table.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
-import { labelled, render, type Text } from '../output/text.ts';
+import { render } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { GetInvocation } from './flags.ts';
+import { getCommand, putArgs } from './get-command.ts';
 import { deletionHint } from './later-changes.ts';
 import { findObjectWarnings, startReview, unreadableProblem } from './put-objects.ts';
-import { keyJson, leaseJson } from './shared.ts';
+import { countOf, nothingText, planText, putText, type Result, resultJson } from './put-result.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
-import { nullable } from '../../util/values.ts';
 
 interface PutTask {
   readonly snapshot: OpenedSnapshot;
@@ -84,6 +83,8 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
     });
     check(keysProblem(plan, permissions));
     check(review && unreadableProblem(invocation, review, snapshot.backup));
+    const leaseAdvice = leaseAdviceOf(invocation, plan);
+    if (!task.prefix && leaseAdvice !== undefined) check(refused(`${displayKey(task.key)} is not put back`, leaseAdvice));
     if (plan.changes.length === 0) await task.onNothingToPut?.();
     // The owners of a Secret can be anywhere in the backup.
     task.directory.expect?.({});
@@ -92,6 +93,7 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
       plan,
       from: snapshot.name,
       clusterId: hex(view.clusterId),
+      leaseAdvice,
       warnings: [
         ...warningsOf(plan, view, snapshot.backup, { withLease: options.withLease === true, same }),
         ...objectWarnings,
@@ -99,7 +101,11 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
       ],
     };
     const { changes } = plan;
-    if (changes.length === 0) return { json: resultJson('nothing-to-do', result), text: nothingText(result) };
+    const lacksLeasedKeys = leaseAdvice !== undefined && !dryRun;
+    if (changes.length === 0) {
+      const outcome = lacksLeasedKeys ? 'partial' : 'nothing-to-do';
+      return { exitCode: lacksLeasedKeys ? 3 : 0, json: resultJson(outcome, result), text: nothingText(result) };
+    }
     if (dryRun) return { json: resultJson('dry-run', result), text: planText(result) };
     const confirmed = options.yes === true;
     if (!confirmed && !json) output.err(render(planText(result), output.errWidth));
@@ -121,14 +127,25 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
     // If nothing was written, the exit code of the error is more informative than "partial".
     const unchanged = done === 0 && countOf(puts, 'conflict') === 0;
     const failed = stopped !== undefined && (unchanged || stopped.code === 'interrupted') ? stopped.exitCode : 3;
+    const isComplete = done === puts.length && !lacksLeasedKeys;
     return {
-      exitCode: done === puts.length ? 0 : failed,
-      json: resultJson(done === puts.length ? 'put' : 'partial', result, puts, stopped),
+      exitCode: isComplete ? 0 : failed,
+      json: resultJson(isComplete ? 'put' : 'partial', result, puts, stopped),
       text: [putText(result, puts, !confirmed), stopped && `stopped: ${stopped.message}`],
     };
   } finally {
     client.close();
   }
+}
+
+/** Returns undefined if no key is skipped for its lease. */
+function leaseAdviceOf(invocation: GetInvocation, { skipped }: PutPlan): string | undefined {
+  const keys = skipped.filter(({ reason }) => reason !== 'exists').length;
+  if (keys === 0) return undefined;
+  const withFlag = (flag: string): string => `\`${getCommand(invocation, { action: [...putArgs(invocation), flag] })}\``;
+  const them = plural(keys, 'it', 'them');
+  const reattach = invocation.options.withLease === true ? '' : ` To use the old lease, if it still exists: ${withFlag('--with-lease')}.`;
+  return `${count(keys, 'key')} had a lease, and would never expire without it. The owner of a lock or a registration creates it again.${reattach} To write ${them} without a lease: ${withFlag('--without-lease')}`;
 }
 
 /** Skips the comparison if the cluster IDs differ, which is already conclusive. */
@@ -164,6 +181,8 @@ async function buildPlan(
     range: prefix ? prefixRange(key) : { from: key, to: Buffer.concat([key, Buffer.of(0)]) },
     at,
     withLease: options.withLease === true,
+    withoutLease: options.withoutLease,
+    onlyMissing: options.onlyMissing,
     ...hooks,
     preview(one, value, old) {
       const next = preview(one, value);
@@ -174,7 +193,7 @@ async function buildPlan(
     onProgress: (compared) => progress({ step: 'compare', message: `compared ${count(compared, 'key')} with the running cluster` }),
     signal,
   });
-  if (plan.changes.length + plan.same > 0) return plan;
+  if (plan.changes.length + plan.skipped.length + plan.same > 0) return plan;
   if (plan.own > 0)
     throw refused(`${displayKey(key)} belongs to etcd-warden, and its old value is no longer valid`, 'the cluster does not need this key');
   throw new WardenError(
@@ -184,107 +203,4 @@ async function buildPlan(
       hint: deletionHint(key),
     },
   );
-}
-
-interface Result {
-  readonly plan: PutPlan;
-  /** The backup ID or the file path. */
-  readonly from: string;
-  /** The cluster ID in hex. */
-  readonly clusterId: string;
-  readonly warnings: readonly string[];
-}
-
-type Row = ReturnType<typeof rowOf>;
-
-/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
-function rowOf(change: Change, put?: Put) {
-  const { entry, revision, preview } = change;
-  const live = change.kind === 'added' ? undefined : change;
-  return {
-    key: entry.key,
-    preview,
-    change: change.kind,
-    bytes: revision.valueBytes,
-    revision: revision.main,
-    liveBytes: live?.liveBytes,
-    liveRevision: live?.liveModRevision,
-    lease: leaseJson(leaseAfter(change)),
-    outcome: put?.outcome,
-    reason: put?.reason,
-  };
-}
-
-const COLUMNS: readonly Column<Row>[] = [
-  { title: 'KEY', value: ({ key }) => displayKey(key) },
-  { title: 'CHANGE', value: 'change' },
-  { title: 'RESULT', value: 'outcome' },
-  { title: 'LIVE', type: 'bytes', value: 'liveBytes' },
-  { title: 'LIVE REV', type: 'number', spare: 1, value: 'liveRevision' },
-  { title: 'BACKUP', type: 'bytes', value: 'bytes' },
-  { title: 'BACKUP REV', type: 'number', spare: 2, value: 'revision' },
-  { title: 'LEASE', spare: 3, value: 'lease' },
-  { title: 'VALUE', wrap: true, value: ({ reason, preview }) => reason ?? preview },
-];
-
-function planText({ plan: { changes, same }, from, clusterId, warnings }: Result): Text {
-  const added = changes.filter(({ kind }) => kind === 'added').length;
-  return [
-    table(
-      COLUMNS,
-      changes.map((change) => rowOf(change)),
-    ),
-    labelled('warning', warnings),
-    `from ${from} to cluster ${clusterId}: ${added} to add, ${changes.length - added} to change, ${same} unchanged`,
-    changes.length > 1 && 'keys are written atomically in batches of up to 100 keys and 1 MiB',
-  ];
-}
-
-function nothingText({ plan: { same }, from, clusterId, warnings }: Result): Text {
-  const equal = plural(same, 'the key is', `all ${same} keys are`);
-  return [labelled('warning', warnings), `nothing to put: ${equal} identical in ${from} and in cluster ${clusterId}`];
-}
-
-/** @param shown whether the plan was already shown, in which case only unexpected outcomes get a row */
-function putText({ plan, from, clusterId, warnings }: Result, puts: readonly Put[], shown: boolean): Text {
-  const rows = puts.filter(({ outcome }) => !shown || (outcome !== 'put' && outcome !== 'already-there'));
-  const counts: readonly (readonly [number, string])[] = [
-    [countOf(puts, 'already-there'), 'already put by another client'],
-    [countOf(puts, 'conflict'), 'changed concurrently by another client and not overwritten'],
-    [countOf(puts, 'failed'), 'failed'],
-    [countOf(puts, 'not-tried'), 'not attempted'],
-    [plan.same, 'already identical'],
-  ];
-  const details = counts.filter(([number]) => number > 0).map((entry) => `, ${entry.join(' ')}`);
-  return [
-    table(
-      COLUMNS,
-      rows.map((put) => rowOf(put.change, put)),
-    ),
-    !shown && labelled('warning', warnings),
-    `from ${from} to cluster ${clusterId}: ${countOf(puts, 'put')} of ${puts.length} restored${details.join('')}`,
-    countOf(puts, 'conflict', 'failed', 'not-tried') > 0 && 'rerun the same command to put the remaining keys',
-  ];
-}
-
-function countOf(puts: readonly Put[], ...outcomes: readonly Put['outcome'][]): number {
-  return puts.filter(({ outcome }) => outcomes.includes(outcome)).length;
-}
-
-function resultJson(
-  outcome: 'put' | 'partial' | 'dry-run' | 'nothing-to-do',
-  { plan, from, clusterId, warnings }: Result,
-  puts?: readonly Put[],
-  stopped?: WardenError,
-): unknown {
-  const rows = puts?.map((put) => rowOf(put.change, put)) ?? plan.changes.map((change) => rowOf(change));
-  return {
-    outcome,
-    from,
-    clusterId,
-    same: plan.same,
-    changes: rows.map(({ key, preview: _preview, ...fields }) => nullable({ ...keyJson(key), ...fields })),
-    warnings,
-    stopped: stopped && errorDetails(stopped),
-  };
 }

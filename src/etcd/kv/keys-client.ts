@@ -15,6 +15,7 @@ import { COMPARE_MOD } from './single-key.ts';
 import type { ClusterAccess } from '../types.ts';
 
 export interface LiveKey {
+  readonly createRevision: bigint;
   readonly modRevision: bigint;
   readonly value: Buffer;
   /** 0n = no lease. */
@@ -89,7 +90,8 @@ export class KeysClient {
       );
       for (const { clusterId, records } of replies) {
         this.#clusterId = clusterId;
-        for (const { key, modRevision, value, lease } of records.map(parseKeyValue)) into.set(keyText(key), { modRevision, value, lease });
+        for (const { key, createRevision, modRevision, value, lease } of records.map(parseKeyValue))
+          into.set(keyText(key), { createRevision, modRevision, value, lease });
       }
     } catch (error) {
       throw this.#explain(error, 'read');

@@ -15,7 +15,7 @@ function view(changes: { clusterId?: bigint; quorum?: boolean; alarms?: readonly
 }
 
 function plan(changes: Partial<PutPlan> = {}): PutPlan {
-  return { changes: [], same: 0, kubernetes: { keys: 0, encrypted: 0 }, omittedLeases: 0, expiredLeases: 0, own: 0, ...changes };
+  return { changes: [], same: 0, kubernetes: { keys: 0, encrypted: 0 }, skipped: [], own: 0, ...changes };
 }
 
 describe('checks before keys are put back', () => {
@@ -72,14 +72,14 @@ describe('checks before keys are put back', () => {
   });
 
   test('warn of a suspect backup and of leases', () => {
-    const change = { kind: 'changed', liveLease: 5n, lease: 'keep' } as Change;
-    const added = { kind: 'added', liveLease: 0n, lease: 7n } as Change;
-    const leases = plan({ changes: [change, added], omittedLeases: 2, expiredLeases: 3, own: 1 });
+    const change = { kind: 'changed', liveLease: 5n, lease: 'keep', revision: { lease: 3n } } as Change;
+    const added = { kind: 'added', liveLease: 0n, lease: 7n, revision: { lease: 7n } } as Change;
+    const permanent = { ...added, lease: 0n };
+    const leases = plan({ changes: [change, added, permanent], own: 1 });
     expect(warningsOf(leases, view(), { ...BACKUP, suspect: 'members disagreed' }, { withLease: true, same: SAME })).toEqual([
       'the backup is suspect: members disagreed',
-      '2 keys had a lease in the backup and will have none; --with-lease restores leases',
+      '1 key had a lease in the backup, and will never expire',
       '1 key belonging to etcd-warden, such as its lock, will not be put back',
-      '3 keys will have no lease, because the lease in the backup has expired',
       '1 key will be deleted when the lease in the live cluster expires',
       'keys with a restored lease will be deleted when that lease expires',
     ]);

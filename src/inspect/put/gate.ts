@@ -8,6 +8,7 @@ import { command } from '../../util/quote.ts';
 import { displayKey } from '../display/text.ts';
 import type { SameEtcd } from '../same-etcd.ts';
 import type { OpenedSnapshot } from '../types.ts';
+import { leaseAfter } from './plan.ts';
 import type { PutPlan } from './types.ts';
 
 export interface Permissions {
@@ -96,7 +97,7 @@ const KUBERNETES =
   'a restored object has its old UID, so owners and controllers may not recognize it and the garbage collector may delete it. It gets a new resourceVersion, and no admission or validation runs';
 
 export function warningsOf(
-  { changes, kubernetes, omittedLeases, expiredLeases, own }: PutPlan,
+  { changes, kubernetes, own }: PutPlan,
   view: ClusterView,
   backup: Backup | undefined,
   { withLease, same }: { readonly withLease: boolean; readonly same: SameEtcd },
@@ -104,6 +105,7 @@ export function warningsOf(
   const live = hex(view.clusterId);
   const from = clusterOfBackup(backup);
   const leased = changes.filter((change) => change.lease === 'keep' && change.liveLease !== 0n).length;
+  const permanent = changes.filter((change) => change.revision.lease !== 0n && leaseAfter(change) === 0n).length;
   const newLeases = withLease && changes.some(({ lease }) => lease !== 'keep' && lease !== 0n);
   const warnings: readonly (readonly [applies: boolean, text: string])[] = [
     [from === undefined, `the snapshot does not name its cluster; the endpoints belong to cluster ${live}`],
@@ -120,9 +122,8 @@ export function warningsOf(
       kubernetes.encrypted > 0,
       `the API server has encrypted ${kubernetes.encrypted} of the values. It can read them only with the same EncryptionConfiguration and keys. If any API server lacks a key, ${UNREADABLE_CONSEQUENCE}`,
     ],
-    [omittedLeases > 0, `${count(omittedLeases, 'key')} had a lease in the backup and will have none; --with-lease restores leases`],
+    [permanent > 0, `${count(permanent, 'key')} had a lease in the backup, and will never expire`],
     [own > 0, `${count(own, 'key')} belonging to etcd-warden, such as its lock, will not be put back`],
-    [expiredLeases > 0, `${count(expiredLeases, 'key')} will have no lease, because the lease in the backup has expired`],
     [leased > 0, `${count(leased, 'key')} will be deleted when the lease in the live cluster expires`],
     [newLeases, 'keys with a restored lease will be deleted when that lease expires'],
   ];

@@ -48,7 +48,7 @@ describe('planning to put keys back', () => {
       ['added', '/a/absent', 2n, 0n, 0, 0n],
       ['changed', '/a/changed', 7n, 3n, 5, 'keep'],
     ]);
-    expect(found).toMatchObject({ same: 1, omittedLeases: 0, expiredLeases: 0, kubernetes: { keys: 0, encrypted: 0 } });
+    expect(found).toMatchObject({ same: 1, skipped: [], kubernetes: { keys: 0, encrypted: 0 } });
     expect(found.changes[1]?.preview).toBe('/a/changed: newer -> new');
     expect(live.transactions).toEqual([]);
   });
@@ -61,7 +61,7 @@ describe('planning to put keys back', () => {
     ]);
   });
 
-  test('uses leases only on request and while they exist', async () => {
+  test('skips a key that had a lease, unless that lease is requested and exists, or is given up', async () => {
     const directory = memoryDirectory([
       { key: '/a/1', main: 2, value: 'x', lease: 0x7fffffffffffffffn },
       { key: '/a/2', main: 3, value: 'x', lease: 5n },
@@ -70,13 +70,23 @@ describe('planning to put keys back', () => {
     const live = memoryKeys();
     live.leases.add(0x7fffffffffffffffn);
     live.set('/a/3', 'x', 9n);
-    const without = await plan(live, { directory });
-    expect(without).toMatchObject({ omittedLeases: 2, expiredLeases: 0, same: 1 });
-    expect(without.changes.map(({ lease }) => lease)).toEqual([0n, 0n]);
-    const withLease = await plan(live, { directory, withLease: true });
-    expect(withLease).toMatchObject({ omittedLeases: 0, expiredLeases: 1, same: 0 });
+    const outcome = async (flags: Partial<PlanRequest>): Promise<unknown> => {
+      const { changes, skipped } = await plan(live, { directory, ...flags });
+      return { leases: changes.map(({ lease }) => lease), skipped: skipped.map(({ key, reason }) => `${String(key)} ${reason}`) };
+    };
+    const old = 0x7fffffffffffffffn;
+    expect(await outcome({})).toEqual({ leases: [], skipped: ['/a/1 leased', '/a/2 leased'] });
+    expect(await outcome({ withoutLease: true })).toEqual({ leases: [0n, 0n], skipped: [] });
     // The third key differs only in its lease, which the user requested.
-    expect(withLease.changes.map(({ lease }) => lease)).toEqual([0x7fffffffffffffffn, 0n, 0x7fffffffffffffffn]);
+    expect(await outcome({ withLease: true })).toEqual({ leases: [old, old], skipped: ['/a/2 lease-expired'] });
+    expect(await outcome({ withLease: true, withoutLease: true })).toEqual({ leases: [old, 0n, old], skipped: [] });
+  });
+
+  test('does not give the lock of a new holder the value of the old one', async () => {
+    const live = memoryKeys();
+    live.set('/a/leader', 'new', 9n);
+    const directory = memoryDirectory([{ key: '/a/leader', main: 2, value: 'old', lease: 5n }]);
+    expect(await plan(live, { directory })).toMatchObject({ changes: [], skipped: [{ reason: 'leased' }] });
   });
 
   test('counts the keys and the encrypted values of an API server', async () => {
@@ -101,7 +111,7 @@ describe('planning to put keys back', () => {
     for (const withLease of [false, true]) {
       const found = await plan(live, { directory, range: {}, own, withLease });
       expect(brief(found)).toEqual([['added', '/a/1', 2n, 0n, 0, 0n]]);
-      expect(found).toMatchObject({ own: 1, same: 0, omittedLeases: 0, expiredLeases: 0 });
+      expect(found).toMatchObject({ own: 1, same: 0, skipped: [] });
     }
   });
 

@@ -6,7 +6,7 @@ import { isKubernetesKey, mayBeObject } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
-import type { Change, PutPlan } from './types.ts';
+import type { Change, PutPlan, Skipped } from './types.ts';
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
 const MAX_CHANGES = 100_000;
@@ -19,7 +19,12 @@ export interface PlanRequest {
   readonly range: KeyRange;
   /** The revision whose state is put back. */
   readonly at: bigint;
+  /** Attaches a key to its old lease, if that still exists. */
   readonly withLease: boolean;
+  /** Writes a key without its old lease. Otherwise such a key is skipped, because a lock would never expire. */
+  readonly withoutLease?: boolean | undefined;
+  /** Leaves every live key as it is. */
+  readonly onlyMissing?: boolean | undefined;
   /** Whether a key belongs to etcd-warden. Such keys are never put back. */
   readonly own?: ((key: Buffer) => boolean) | undefined;
   readonly maxChanges?: number | undefined;
@@ -41,7 +46,8 @@ interface BackupKey {
 export async function planPut(request: PlanRequest): Promise<PutPlan> {
   const { directory, live, range, at, withLease, maxChanges = MAX_CHANGES, signal } = request;
   const changes: Change[] = [];
-  const plan = { changes, same: 0, kubernetes: { keys: 0, encrypted: 0 }, omittedLeases: 0, expiredLeases: 0, own: 0 };
+  const skipped: Skipped[] = [];
+  const plan = { changes, skipped, same: 0, kubernetes: { keys: 0, encrypted: 0 }, own: 0 };
   const leases = new Map<bigint, boolean>();
   let compared = 0;
   let batch: BackupKey[] = [];
@@ -58,18 +64,22 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
   async function compare(key: BackupKey, now: LiveKey | undefined): Promise<void> {
     const { entry, revision, value } = key;
     const lease = (await canRestoreLease(revision.lease)) ? revision.lease : 0n;
-    const change = changeOf(key, now, lease);
+    const change = changeOf(key, now, lease, at);
     if (change === undefined) {
       plan.same += 1;
       return;
     }
-    if (changes.length >= maxChanges) {
+    if (changes.length + skipped.length >= maxChanges) {
       throw refused(
         `more than ${maxChanges} keys would change`,
         'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
       );
     }
-    if (revision.lease !== 0n && lease === 0n) plan[withLease ? 'expiredLeases' : 'omittedLeases'] += 1;
+    const reason = skipReasonOf(change, request);
+    if (reason !== undefined) {
+      skipped.push({ key: entry.key, reason });
+      return;
+    }
     if (isKubernetesKey(entry.key, value)) plan.kubernetes.keys += 1;
     if (isEncryptedAtRest(value)) plan.kubernetes.encrypted += 1;
     if (isEncryptedAtRest(value) || mayBeObject(value)) await request.onObject?.(entry.key, value);
@@ -106,19 +116,33 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
   return plan;
 }
 
+function skipReasonOf(change: Omit<Change, 'preview'>, request: PlanRequest): Skipped['reason'] | undefined {
+  if (request.onlyMissing === true && change.kind === 'changed') return 'exists';
+  const losesLease = change.revision.lease !== 0n && change.lease !== change.revision.lease;
+  if (!losesLease || request.withoutLease === true) return undefined;
+  return request.withLease ? 'lease-expired' : 'leased';
+}
+
 /**
  * A changed key keeps its live lease, unless the user requested the lease from the backup. Without a lease, a lock or a
  * registration would never expire.
  * @param lease the lease from the backup, if it is to be used; otherwise 0n
  * @returns undefined if the live key is equal
  */
-function changeOf({ entry, revision, value }: BackupKey, live: LiveKey | undefined, lease: bigint): Omit<Change, 'preview'> | undefined {
-  if (live === undefined) return { entry, revision, kind: 'added', liveModRevision: 0n, liveBytes: 0, liveLease: 0n, lease };
+function changeOf(
+  { entry, revision, value }: BackupKey,
+  live: LiveKey | undefined,
+  lease: bigint,
+  at: bigint,
+): Omit<Change, 'preview'> | undefined {
+  if (live === undefined)
+    return { entry, revision, kind: 'added', isRecreated: false, liveModRevision: 0n, liveBytes: 0, liveLease: 0n, lease };
   if (live.value.equals(value) && (lease === 0n || lease === live.lease)) return undefined;
   return {
     entry,
     revision,
     kind: 'changed',
+    isRecreated: live.createRevision > at,
     liveModRevision: live.modRevision,
     liveBytes: live.value.length,
     liveLease: live.lease,

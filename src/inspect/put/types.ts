@@ -9,6 +9,8 @@ export interface Change {
   readonly revision: KeyRevision;
   /** The mod revision of the live key at planning time; 0n if the key did not exist. */
   readonly liveModRevision: bigint;
+  /** The live key was created after the revision that is put back: a client has written it again after its deletion. */
+  readonly isRecreated: boolean;
   readonly liveBytes: number;
   /** 0n means no lease. */
   readonly liveLease: bigint;
@@ -18,6 +20,16 @@ export interface Change {
   readonly preview: string;
 }
 
+/** A key that differs, but is not written. */
+export interface Skipped {
+  readonly key: Buffer;
+  /**
+   * `leased`: it had a lease, and no flag says what to do with that. `lease-expired`: its lease was requested, but is
+   * gone. `exists`: only missing keys were requested.
+   */
+  readonly reason: 'leased' | 'lease-expired' | 'exists';
+}
+
 export interface PutPlan {
   /** The changes in key order. */
   readonly changes: readonly Change[];
@@ -25,10 +37,8 @@ export interface PutPlan {
   readonly same: number;
   /** The number of changes to API server keys, and how many of those keys have an encrypted value. */
   readonly kubernetes: { readonly keys: number; readonly encrypted: number };
-  /** The number of changes that drop the backup's lease because the user did not request leases. */
-  readonly omittedLeases: number;
-  /** The number of changes that drop the backup's lease because it has expired. */
-  readonly expiredLeases: number;
+  /** In key order. */
+  readonly skipped: readonly Skipped[];
   /** The number of etcd-warden's own keys, which are not put back. */
   readonly own: number;
 }

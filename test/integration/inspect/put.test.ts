@@ -35,7 +35,7 @@ function backupOf(prefix: string, keys: number, value = 'from the backup', lease
 }
 
 function plan(client: KeysClient, directory: KeyDirectory, withLease = false): Promise<PutPlan> {
-  return planPut({ directory, live: client, range: {}, at: 1000n, withLease, preview: () => '', signal });
+  return planPut({ directory, live: client, range: {}, at: 1000n, withLease, withoutLease: true, preview: () => '', signal });
 }
 
 async function put(client: KeysClient, directory: KeyDirectory): Promise<ExecuteResult> {
@@ -120,7 +120,7 @@ describe.each(minorsUnderTest())('keys put back into etcd %s', (minor) => {
     for (const { reason } of executed.puts.slice(1, 3)) expect(reason).toMatch(/^exceeds etcd's request size limit/);
   });
 
-  test('a key is put without its lease, unless the lease is requested and has not expired', async () => {
+  test('a key whose lease is given up is put without it, unless the lease is requested and has not expired', async () => {
     const granted = /lease ([0-9a-f]+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '600']))![1]!;
     const lease = BigInt(`0x${granted}`);
     expect(await client.isLeaseAlive(lease, signal)).toBe(true);
@@ -320,6 +320,7 @@ describe('get --put and --put-prefix', () => {
   let cluster: Cluster;
   let config: readonly string[];
   let id: string;
+  let lease: string;
   beforeAll(async () => {
     directory = temporaryDirectory('get-put');
     cluster = await startCluster({ minor: '3.6' });
@@ -327,6 +328,9 @@ describe('get --put and --put-prefix', () => {
     await cluster.etcdctl(['put', '/app/a', 'one']);
     await cluster.etcdctl(['put', '/app/b', 'two\u001b[31m']);
     await cluster.etcdctl(['put', '/app/c', 'three']);
+    lease = /lease (\w+) granted/.exec(await cluster.etcdctl(['lease', 'grant', '3600']))![1]!;
+    await cluster.etcdctl(['put', '/jobs/lock', 'holder', `--lease=${lease}`]);
+    await cluster.etcdctl(['put', '/jobs/settings', 'blue']);
     await cluster.etcdctl(['put', '/registry/secrets/default/s', '{"kind":"Secret","data":{"p":"aHVudGVy"}}']);
     const subject = product({ directory, cluster, clusterOptions: { coordinate: false } });
     config = ['--config', subject.configPath];
@@ -377,6 +381,36 @@ describe('get --put and --put-prefix', () => {
     expect(await get(cluster, '/app/a')).toBe('one');
     expect(await get(cluster, '/app/b')).toBe('two\u001b[31m');
     expect((await warden([...args, '--yes'])).stdout).toContain('nothing to put: all 3 keys are identical');
+  });
+
+  test('a key that had a lease is skipped and named, until a flag gives up the lease', async () => {
+    await cluster.etcdctl(['lease', 'revoke', lease]);
+    await cluster.etcdctl(['del', '/jobs/settings']);
+    const args = ['get', id, '/jobs/', '--put-prefix', '--yes'];
+    expect(await warden(args)).toMatchObject({ code: 3, stdout: expect.stringMatching(/\/jobs\/lock +it had a lease[^]*--without-lease/) });
+    expect(await get(cluster, '/jobs/settings')).toBe('blue');
+    expect(JSON.parse((await warden([...args, '--with-lease', '--json'])).stdout)).toMatchObject({
+      outcome: 'partial',
+      skipped: [{ key: '/jobs/lock', reason: 'lease-expired' }],
+    });
+    const single = await warden(['get', id, '/jobs/lock', '--put', '--yes']);
+    expect(single).toMatchObject({ code: 14, stderr: expect.stringContaining('--put --without-lease') });
+    expect(await get(cluster, '/jobs/lock')).toBe('');
+    expect((await warden([...args, '--without-lease'])).code).toBe(0);
+    expect(await get(cluster, '/jobs/lock')).toBe('holder');
+  });
+
+  test('the summary starts with the keys that were written again after a deletion, and --only-missing keeps them', async () => {
+    await cluster.etcdctl(['put', '/app/a', 'modified']);
+    for (const key of ['/app/b', '/app/c']) await cluster.etcdctl(['del', key]);
+    await cluster.etcdctl(['put', '/app/c', 'again']);
+    const args = ['get', id, '/app/', '--put-prefix'];
+    expect((await warden(args, false)).stderr).toMatch(
+      /TO OVERWRITE: 1 key written again after a deletion: \/app\/c\nTO OVERWRITE: 1 key .*: \/app\/a\n.*--only-missing\nfrom /,
+    );
+    const kept = await warden([...args, '--only-missing', '--yes']);
+    expect(kept).toMatchObject({ code: 0, stdout: expect.stringContaining('1 of 1 restored, 2 skipped') });
+    expect(await cluster.etcdctl(['get', '--prefix', '/app/', '--print-value-only'])).toBe('modified\ntwo\u001b[31m\nagain\n');
   });
 
   test('puts a single key, with the result in JSON', async () => {

@@ -23,7 +23,8 @@ export function memoryKeys(): MemoryKeys {
     revision: 1n,
     before: undefined,
     set(key, value, lease = 0n) {
-      keys.set(key, { modRevision: ++self.revision, value: Buffer.from(value), lease });
+      const modRevision = ++self.revision;
+      keys.set(key, { createRevision: keys.get(key)?.createRevision ?? modRevision, modRevision, value: Buffer.from(value), lease });
     },
     remove(key) {
       self.revision++;
@@ -49,7 +50,13 @@ export function memoryKeys(): MemoryKeys {
     self.revision++;
     for (const { key, value, lease } of puts) {
       const before = keys.get(keyText(key));
-      keys.set(keyText(key), { modRevision: self.revision, value, lease: lease === 'keep' ? (before?.lease ?? 0n) : lease });
+      const createRevision = before?.createRevision ?? self.revision;
+      keys.set(keyText(key), {
+        createRevision,
+        modRevision: self.revision,
+        value,
+        lease: lease === 'keep' ? (before?.lease ?? 0n) : lease,
+      });
     }
     return { outcome: 'put' };
   }
