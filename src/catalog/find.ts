@@ -6,7 +6,8 @@ import { parseKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
 import { DAY_MS } from '../util/units.ts';
 import { shortList } from '../util/plural.ts';
-import { backupsFor, countsFor, newestFor } from './choice/selectors.ts';
+import { MARKS } from './choice/marks.ts';
+import { backupsFor, countsFor, excludingMarkOf, newestFor } from './choice/selectors.ts';
 import { requireSignedMarks } from './signing/unsigned-marks.ts';
 import type { Backup, Catalog } from './types.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
@@ -34,14 +35,14 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
   if (reference === 'latest') {
     requireLatestWithData(catalog);
     const hasOwnBackup = backupsFor('own', backups).some((backup) => countsFor('intact', backup));
-    const newest = requireFound(newestFor(hasOwnBackup ? 'read-latest' : 'read-by-time', backups), catalog, '');
+    const newest = requireFound(newestFor(hasOwnBackup ? 'read-latest' : 'read-by-time', backups), catalog, '', backups);
     requireSignedMarks(catalog, { id: newest.id });
     return newest;
   }
   const untilMs = periodOf(reference)?.untilMs;
   if (untilMs !== undefined) {
     const candidates = backups.filter((backup) => latestMs(backup) < untilMs);
-    const newest = requireFound(newestFor('read-by-time', candidates), catalog, ` from ${reference} or earlier`);
+    const newest = requireFound(newestFor('read-by-time', candidates), catalog, ` from ${reference} or earlier`, candidates);
     requireSignedMarks(catalog, { id: newest.id, candidates });
     return newest;
   }
@@ -113,9 +114,16 @@ export function unsignedBackups({ backups, anomalies }: Pick<Catalog, 'backups' 
   return [...new Set(ids)].filter((id) => !backups.some((backup) => backup.id === id)).sort();
 }
 
-function requireFound(found: Backup | undefined, catalog: Catalog, period: string): Backup {
+/** @param candidates the backups of that period, with all marks */
+function requireFound(found: Backup | undefined, catalog: Catalog, period: string, candidates: readonly Backup[]): Backup {
   if (found !== undefined) return found;
   const { cluster } = catalog;
+  const marked = newestFor('intact', candidates);
+  if (marked !== undefined) {
+    const defect = MARKS[excludingMarkOf('read-by-time', marked) ?? 'imported'].describe(marked);
+    const message = `the newest undamaged backup of ${clusterText(cluster)}${period} is ${marked.id}, but ${defect}`;
+    throw nothingFound(catalog, message, 'to use that backup, give its ID');
+  }
   throw nothingFound(
     catalog,
     catalog.backups.length === 0

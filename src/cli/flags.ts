@@ -24,7 +24,7 @@ export const TERMINATION_MESSAGE = [
 export const FROM_STORE = ['--store <name>', 'read only from this store'] as const;
 export const AT = [
   '--at <time>',
-  'with `latest`: use the data at this point in time (needs the change log); without a change log, use the newest backup before it',
+  'with `latest`: use the data at this point in time (needs the change log), or `now` for the end of the change log; without a change log, use the newest backup before it',
 ] as const;
 /** This flag and the next two apply to the data directory of a stopped member. */
 export const FROM_WAL_DIR = [

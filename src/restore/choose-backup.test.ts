@@ -98,7 +98,7 @@ describe('choosing the backup to restore', () => {
     expect(() => alone({ latest: true })).toThrow(
       expect.objectContaining({
         code: 'nothing-found',
-        hint: expect.stringContaining('its verification failed: page 7 is torn') as string,
+        message: expect.stringContaining('its verification failed: page 7 is torn') as string,
       }),
     );
   });
@@ -112,6 +112,16 @@ describe('choosing the backup to restore', () => {
       backup: { id: backups[1]!.id },
       notes: [`${backups[1]!.id} is used because you specified it, although it was imported`],
     });
+  });
+
+  test('a refusal names the imported backup that it has passed over', async () => {
+    const imported = { ...eight, lineage: IMPORTED_GENERATION };
+    const mixed = await createFixture(imported, nine);
+    const alone = await createFixture(imported);
+    expect(() => mixed.choose({ at: '2026-11-22T08:30' })).toThrow(`${mixed.backups[0]!.id}, but it was imported`);
+    for (const selector of [{ at: '2026-11-22T08:30' }, { at: 'now' }, { latest: true }])
+      expect(() => alone.choose(selector)).toThrow(`${alone.backups[0]!.id}, but it was imported`);
+    expect(() => mixed.choose({ at: '2026-11-21' })).toThrow(`the oldest backup was taken at ${mixed.backups[0]!.time}`);
   });
 
   test('a note reports that the backup is from an earlier generation', async () => {

@@ -5,7 +5,7 @@ import { isComplete } from '../catalog/copies.ts';
 import { defectOf, isEligible } from '../catalog/eligible.ts';
 import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
 import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
-import type { Backup, Catalog } from '../catalog/types.ts';
+import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
 import { clusterText } from '../util/names.ts';
 import { formatDuration, HOUR_MS } from '../util/units.ts';
@@ -48,7 +48,7 @@ export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Da
   const { reference, revision } = selector;
   const time = timeIn(selector);
   if (time !== undefined) return chooseByTime(catalog, time, { revision, now, named: reference !== undefined });
-  if (asksForLatest(selector)) {
+  if (asksForLatest(selector) || asksForLogEnd(selector)) {
     requireLatestWithData(catalog);
     const chosen = explainChoice(catalog, newestGoodBackup(catalog), revision, catalog.backups);
     requireSignedMarks(catalog, { id: chosen.backup.id });
@@ -73,8 +73,14 @@ export function namesBackupId(selector: BackupSelector): boolean {
   return selector.reference !== undefined && !asksForLatest(selector) && timeIn(selector) === undefined;
 }
 
-/** Returns the time from `--at`, or from an argument that is a time. */
+/** `--at now` means the newest backup with all of the change log after it. */
+export function asksForLogEnd({ at }: BackupSelector): boolean {
+  return at?.trim().toLowerCase() === 'now';
+}
+
+/** Returns the time from `--at`, or from an argument that is a time. `now` is none: no clock decides what it selects. */
 export function timeIn({ at, reference }: BackupSelector): string | undefined {
+  if (asksForLogEnd({ at })) return undefined;
   return at ?? (reference !== undefined && periodOf(reference) !== undefined ? reference : undefined);
 }
 
@@ -103,10 +109,39 @@ function newestEligible(catalog: Catalog, candidates: readonly Backup[], conditi
   const found = newestFor('restore', candidates);
   if (found !== undefined) return found;
   const complete = candidates.findLast(isComplete);
-  const hint =
-    complete &&
-    `the newest complete backup is ${complete.id}, but ${defectOf(complete)}. Restore it by its ID, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``;
-  throw nothingFound(catalog, `no verified backup of ${clusterText(catalog.cluster)} ${condition}`, hint);
+  const absence = `no verified backup of ${clusterText(catalog.cluster)} ${condition}`;
+  if (complete === undefined) throw nothingFound(catalog, absence);
+  const claim = countsFor('restorable', complete) ? `only a backup that needs its ID ${condition}` : absence;
+  throw nothingFound(
+    catalog,
+    `${claim}: the newest complete one is ${complete.id}, but ${defectOf(complete)}`,
+    `restore it by its ID, as in \`${command('etcd-warden', 'restore', complete.id)}\`, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``,
+  );
+}
+
+/** @param untilMs the exclusive end of the requested time */
+function nothingAsOld(catalog: Catalog, time: string, untilMs: number): WardenError {
+  const [oldest] = catalog.backups;
+  const unsigned = unsignedBackups(catalog).findLast((id) => timeOfId(id)! < untilMs);
+  if (unsigned !== undefined)
+    return nothingFound(
+      catalog,
+      `${unsigned} is as old as ${time}, but no trusted key has signed it`,
+      `if it is yours, restore it by this ID, as in \`${command('etcd-warden', 'restore', unsigned, '--accept-unsigned', '--plan')}\``,
+    );
+  if (oldest === undefined) return noBackup(catalog);
+  const undated = catalog.backups.findLast((each) => each.undated === true || (each.doubt !== undefined && each.timeMs < untilMs));
+  if (undated !== undefined)
+    return nothingFound(
+      catalog,
+      `no backup of ${clusterText(catalog.cluster)} is known to be as old as ${time}: the time of ${undated.id} is uncertain`,
+      `to use that backup, give its ID: \`${command('etcd-warden', 'restore', undated.id)}\``,
+    );
+  return nothingFound(
+    catalog,
+    `no backup of ${clusterText(catalog.cluster)} is as old as ${time}: the oldest backup was taken at ${oldest.manifest.time}`,
+    `that backup also contains the older data, except what was changed or deleted before it was taken: \`${command('etcd-warden', 'restore', oldest.id)}\``,
+  );
 }
 
 function requirePeriod(time: string): Period {
@@ -114,7 +149,7 @@ function requirePeriod(time: string): Period {
   if (period !== undefined) return period;
   throw usageError(
     `--at ${JSON.stringify(time)} is not a valid time`,
-    'give a time such as 2026-11-22T10:00 (UTC) or 2026-11-22T10:00+01:00',
+    'give a time such as 2026-11-22T10:00 (UTC) or 2026-11-22T10:00+01:00, or `now` for the end of the change log',
   );
 }
 
@@ -136,18 +171,10 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
   const requestedMs = requestedTimeMs(time, now);
   const untilMs = named ? period.untilMs : requestedMs + 1;
   const own = backupsFor('own', catalog.backups);
-  const [first] = own;
-  if (first === undefined) throw noBackup(catalog);
-  const before = own.filter((backup) => latestMs(backup, now.getTime()) < untilMs);
-  if (before.length === 0)
-    throw new WardenError(
-      'nothing-found',
-      `no backup of ${clusterText(catalog.cluster)} is as old as ${time}: the oldest backup was taken at ${first.manifest.time}`,
-      {
-        hint: `that backup also contains the older data, except what was changed or deleted before it was taken: \`${command('etcd-warden', 'restore', first.id)}\``,
-      },
-    );
-  const backup = newestEligible(catalog, before, `is as old as ${time}`);
+  const asOld = catalog.backups.filter((backup) => latestMs(backup, now.getTime()) < untilMs);
+  if (asOld.length === 0) throw nothingAsOld(catalog, time, untilMs);
+  const backup = newestEligible(catalog, asOld, `is as old as ${time}`);
+  const before = backupsFor('own', asOld);
   requireSignedMarks(catalog, { id: backup.id, candidates: before });
   const gapMs = Math.max(0, requestedMs - backup.asOfMs);
   const requested = new Date(requestedMs).toISOString();
@@ -168,6 +195,7 @@ function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: 
       ...own
         .filter((other) => other.doubt === undefined && other.timeMs >= untilMs && other.timeMs < period.untilMs && isEligible(other))
         .map((other) => `${other.id} was started ${seconds(other.timeMs - requestedMs)} after ${requested}: specify its ID to use it`),
+      ...closerImportNotes(asOld, backup),
       ...laterHistoryNotes(own, backup, untilMs),
       ...newerUnsignedNotes(catalog, backup, untilMs),
       ...chosen.notes,
@@ -185,6 +213,12 @@ function newerUnsignedNotes(catalog: Catalog, { timeMs }: Pick<Backup, 'timeMs'>
       (id) =>
         `${id} is newer, but no trusted key has signed it. If it is yours, restore it by this ID, as in \`${command('etcd-warden', 'restore', id, '--accept-unsigned', '--plan')}\``,
     );
+}
+
+function closerImportNotes(asOld: readonly Backup[], chosen: Backup): string[] {
+  const closer = newestFor('read-by-time', asOld);
+  if (closer === undefined || closer === chosen || !isImported(closer)) return [];
+  return [`${closer.id} is closer to that time, but it was imported: specify its ID to use it`];
 }
 
 function seconds(ms: number): string {
@@ -213,10 +247,12 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
   const backup = eligible.findLast((each) => containsRevision(each, revision));
   if (backup === undefined) {
     const newest = eligible.at(-1) ?? newestEligible(catalog, catalog.backups, 'exists');
-    const ineligible = catalog.backups.findLast((each) => isComplete(each) && containsRevision(each, revision));
+    const ineligible = findMarkedBackupWith(catalog, revision);
     throw new WardenError(
       revision > BigInt(newest.manifest.revision) ? 'revision-future' : 'revision-compacted',
-      `no verified backup of ${clusterText(catalog.cluster)} contains revision ${revision}`,
+      ineligible === undefined
+        ? `no verified backup of ${clusterText(catalog.cluster)} contains revision ${revision}`
+        : `revision ${revision} is only in a backup that needs its ID`,
       {
         hint:
           ineligible === undefined
@@ -230,6 +266,11 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
   if (other === undefined) return chosen;
   const note = `revision ${revision} is also in ${other.id}, from a different generation of this cluster: specify its ID to restore that backup`;
   return { ...chosen, notes: [note, ...chosen.notes] };
+}
+
+/** Finds the newest backup that has this revision, but is restored only by its ID. */
+export function findMarkedBackupWith({ backups }: Catalog, revision: bigint): Backup | undefined {
+  return backups.findLast((each) => !isEligible(each) && isComplete(each) && containsRevision(each, revision));
 }
 
 function containsRevision(backup: Backup, revision: bigint): boolean {

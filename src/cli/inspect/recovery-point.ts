@@ -5,6 +5,7 @@ import { isFileReference } from '../../inspect/open.ts';
 import { command } from '../../util/quote.ts';
 import { revisionOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
+import { rerunWithSource } from '../rerun.ts';
 import { selectorFor, type RecoveryPointSelector } from '../restore/recovery-point-selector.ts';
 import type { CommandResult } from '../command.ts';
 import { checksSignatures, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
@@ -48,7 +49,14 @@ export async function withRecoveryPoint<Result>(
   const readOptions = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
   const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'keys', ...args);
   const named = selector ?? { reference: findBackup(catalog, reference).id };
-  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, { ...readOptions, now: context.now(), command: commandFor });
+  // `diff` has two sources, and no --revision. --yes confirms only what the typed command writes.
+  const rerun = invocation.definition?.name === 'diff' ? undefined : rerunWithSource(invocation, ['--yes']);
+  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, {
+    ...readOptions,
+    now: context.now(),
+    command: commandFor,
+    rerun,
+  });
   for (const each of chosen.notes) note(each);
   const { backup, revision } = chosen;
   const entireBackup = trust && { backup, segments: [], revision: BigInt(backup.manifest.revision), trust };

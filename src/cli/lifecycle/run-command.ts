@@ -99,6 +99,7 @@ function invocationOf(request: CommandRequest, config: CommandConfig, reporter: 
     output: reporter.commandOutput(),
     json: request.json,
     commands: COMMANDS,
+    definition: request.definition,
     inPod: (request.env['KUBERNETES_SERVICE_HOST'] ?? '') !== '',
     prompt: reporter.commandPrompt(signal),
     context: {

@@ -8,6 +8,7 @@ import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { durationOption } from '../options.ts';
 import { render, verbatim } from '../output/text.ts';
+import { rerunWithSource } from '../rerun.ts';
 import { withChangeStores } from '../restore/change-stores.ts';
 import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { namedSourceOf } from './call.ts';
@@ -58,7 +59,7 @@ export async function openContext(invocation: RecoverInvocation, settings: Clust
   const ask = invocation.json || options.yes === true ? undefined : invocation.prompt;
   return {
     ...withCluster(context, cluster),
-    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), ask },
+    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), ask, rerun: rerunWithSource(invocation) },
     print: (text) => output.err(render(verbatim(text), output.errWidth)),
     waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
   };

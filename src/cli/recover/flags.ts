@@ -18,7 +18,7 @@ export const RECOVER_FLAGS = [
   ['--timeout <duration>', 'how long to wait for other hosts or for pods (default: 30m for hosts)'],
   'Which data:',
   ['--latest', 'go back to the newest verified backup, even if a member has newer data'],
-  ['--at <time>', 'go back to this point in time; between backups, this needs the change log'],
+  ['--at <time>', 'go back to this point in time, or `now` for the end of the change log; between backups, this needs the change log'],
   ['--revision <revision>', 'go back to this revision'],
   FROM_STORE,
   ['--from-data-dir <path>', "use a member's data directory: this host's, a copy from another, or with --statefulset a PVC"],

@@ -6,6 +6,7 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { identifyOwnEtcd } from '../../restore/own-etcd/identify.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
+import { rerunWithSource } from '../rerun.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import { backupsOnDemand } from './base-backups.ts';
 import { withChangeStores } from './change-stores.ts';
@@ -83,6 +84,7 @@ async function loadInputs(
     identities: await loadIdentities(settings),
     access: settings && accessOf(settings),
     isDetected: invocation.loaded.local !== undefined,
+    rerun: rerunWithSource(invocation),
     ask: mayPrompt ? invocation.prompt : undefined,
   };
 }

@@ -13,6 +13,7 @@ import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice
 import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
 import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { printNote } from '../output/terminal.ts';
+import { rerunWithSource } from '../rerun.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
 import type { CommandResult } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';
@@ -43,6 +44,7 @@ export async function exportRecoveryPoint(
       stores: changeStores,
       now: context.now(),
       command: commandFor,
+      rerun: rerunWithSource(invocation),
     });
     if (!namesBackupId({ reference }))
       requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());

@@ -5,6 +5,8 @@ import { memoryStore, type MemoryStore } from '../../../test/support/stores/memo
 import { writeSegment } from '../../../test/support/backups/change-log.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import { encodeRecordStart, encodeTime } from '../../changes/segments/frames.ts';
+import { damageMarkKey } from '../../changes/segments/segments.ts';
+import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import type { Manifest } from '../../format/types.ts';
 import { WardenError } from '../../errors.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
@@ -177,13 +179,85 @@ describe('choosing the point in time', () => {
     expect((await choose({ at: '2026-11-22T10:02:13' })).shortfall).toBeUndefined();
   });
 
-  test('in a gap, the nearest earlier recovery point is used, and a command for each side is shown', async () => {
+  test('a time in a gap is refused with the command for each side, up to the last time at which the log had all writes', async () => {
+    record(101, 130, '08:01:00.000', stores, '08:30:20.000');
+    for (const selector of [{ at: '2026-11-22T09:30Z' }, { at: '2026-11-22T08:30:21Z' }, { reference: '2026-11-22T09:59Z' }])
+      await expect(choose(selector)).rejects.toMatchObject({
+        code: 'refused',
+        message: expect.stringContaining('it lacks the writes after revision 130, last seen at 2026-11-22T08:30:20.000Z'),
+        hint: `for the last point before the gap, run \`restore ${eight!.id} --revision 130\`. For the first point after it, run \`restore ${ten!.id}\``,
+      });
+    expect((await choose({ at: '2026-11-22T08:30:20Z' })).recoveryPoint?.revision).toBe(130n);
+    expect((await choose({ at: '2026-11-22T10:00Z' })).backup.id).toBe(ten!.id);
+  });
+
+  test('a gap is refused although the next backup has its revisions, because their times are unknown', async () => {
+    record(301, 310, '10:01:00.000');
+    const time = '2026-11-22T12:00:00.000Z';
+    seedBackup(stores, { time, compactRevision: '0', revision: '400', marks: [{ time, revision: '400' }] });
+    await expect(choose({ at: '2026-11-22T11:00Z' })).rejects.toMatchObject({ hint: expect.stringContaining(`${ten!.id} --revision 310`) });
+  });
+
+  test('a lost segment is a gap, in the middle of the log and at its end', async () => {
+    record(301, 310, '10:01:00.000');
+    const key = record(311, 320, '10:11:00.000');
+    for (const { objects } of stores) objects.set(damageMarkKey({ key }), objects.get(key)!);
+    const refusal = { code: 'refused', hint: expect.stringContaining(`${ten!.id} --revision 310`) };
+    for (const at of ['2026-11-22T10:15Z', 'now']) await expect(choose({ at })).rejects.toMatchObject(refusal);
+    for (const { objects } of stores) for (const each of [key, damageMarkKey({ key })]) objects.delete(each);
+    record(321, 330, '10:21:00.000');
+    for (const at of ['2026-11-22T10:15Z', '2026-11-22T10:25Z', 'now']) await expect(choose({ at })).rejects.toMatchObject(refusal);
+  });
+
+  test('the end of an idle log is no gap, with or without a later backup', async () => {
+    record(301, 310, '10:01:00.000');
+    expect((await choose({ at: '2026-11-22T11:00Z' })).recoveryPoint?.revision).toBe(310n);
+    backup('12:00:00.000', 310);
+    backup('14:00:00.000', 500);
+    const { backup: base, recoveryPoint } = await choose({ at: '2026-11-22T11:00Z' });
+    expect(String(recoveryPoint?.revision ?? base.manifest.revision)).toBe('310');
+  });
+
+  test('before the window, and after recording was turned off, a time selects the earlier backup', async () => {
+    record(290, 310, '09:50:00.000');
+    const noon = backup('12:00:00.000', 400);
+    backup('14:00:00.000', 500);
+    for (const at of ['2026-11-22T09:00Z', '2026-11-22T09:55Z']) expect((await choose({ at })).backup.id).toBe(eight!.id);
+    expect((await choose({ at: '2026-11-22T13:00Z' })).backup.id).toBe(noon.id);
+  });
+
+  test('a time without a zone that is in a gap only in UTC is refused with the local time', async () => {
+    vi.stubEnv('TZ', 'Europe/Berlin');
+    onTestFinished(() => void vi.unstubAllEnvs());
     record(101, 130, '08:01:00.000');
-    const { recoveryPoint, notes } = await choose({ at: '2026-11-22T09:30' });
-    expect(recoveryPoint?.revision).toBe(130n);
-    expect(notes).toContain(
-      `changes after revision 130 are missing. Nearest recovery points: earlier \`restore ${eight!.id} --revision 130\`, later \`restore ${ten!.id}\``,
-    );
+    await expect(choose({ at: '2026-11-22 09:15' })).rejects.toMatchObject({ hint: expect.stringContaining("'2026-11-22 09:15+01:00'") });
+    expect((await choose({ at: '2026-11-22 09:15' }, [], async () => true)).recoveryPoint?.revision).toBe(115n);
+  });
+
+  test('`now` is the end of the change log, or the newest backup without one', async () => {
+    expect(await choose({ at: 'now' })).toMatchObject({ backup: { id: ten!.id }, recoveryPoint: undefined });
+    // The recorder's clock is ahead of this host's.
+    record(301, 310, '21:01:00.000');
+    const chosen = await choose({ at: ' NOW' });
+    expect(chosen).toMatchObject({ backup: { id: ten!.id }, recoveryPoint: { revision: 310n }, reachedMs: ms('21:10:00.000') });
+    expect(chosen.shortfall).toBeUndefined();
+  });
+
+  test('a revision in the change log has the time of its write, not that of its backup or its upload', async () => {
+    record(101, 130, '08:01:00.000');
+    for (const selector of [{ revision: 120n }, { reference: eight!.id, revision: 120n }])
+      expect((await choose(selector)).reachedMs).toBe(ms('08:20:00.000'));
+  });
+
+  test('a revision that only an imported backup has is refused with its ID', async () => {
+    record(101, 130, '08:01:00.000');
+    const { id } = seedBackup(stores, {
+      time: '2026-11-22T09:00:00.000Z',
+      lineage: IMPORTED_GENERATION,
+      compactRevision: '200',
+      revision: '200',
+    });
+    await expect(choose({ revision: 200n })).rejects.toMatchObject({ message: `revision 200 is only in ${id}, but it was imported` });
   });
 
   test('a revision in a gap is refused with the nearest recovery points, but a backup after the gap is accepted', async () => {
@@ -218,7 +292,7 @@ describe('choosing the point in time', () => {
     record(301, 310, '10:01:00.000');
     const { recoveryPoint, notes } = await choose({ latest: true });
     expect(recoveryPoint).toBeUndefined();
-    expect(notes.join()).toContain(`rerun the command with \`${ten!.id} --revision 310\` instead of --latest`);
+    expect(notes[0]).toMatch(/^NEWER DATA EXISTS: .* revision 310.* `--at now` instead of --latest/);
   });
 
   test('--latest names the time that includes the later changes, or the revision if that time cannot be read', async () => {

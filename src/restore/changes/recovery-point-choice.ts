@@ -1,6 +1,6 @@
 /** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
 import { backupsFor } from '../../catalog/choice/selectors.ts';
-import { isEligible } from '../../catalog/eligible.ts';
+import { defectOf, isEligible } from '../../catalog/eligible.ts';
 import { findBackup } from '../../catalog/find.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import {
@@ -15,16 +15,18 @@ import {
 } from '../../changes/point-in-time.ts';
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
-import { lostSegmentNotes, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { lostSegmentNotes, lostSegments, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import {
   asksForLatest,
+  asksForLogEnd,
   type BackupSelector,
   chooseBackup,
   type ChosenBackup,
   explainChoice,
+  findMarkedBackupWith,
   requestedTimeMs,
   selectorCountOf,
   timeIn,
@@ -32,6 +34,7 @@ import {
 import type { LeftOut } from '../plan/types.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
+import { findReplacement, type Gap, gapError, placementOf } from './gap.ts';
 import { recoveryPointOf } from './recovery-point.ts';
 import { formatUtcAndLocal, inLocalTime, refuseFuture } from './time-zone.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
@@ -59,10 +62,17 @@ export interface ChosenRecoveryPoint extends ChosenBackup {
   readonly shortfall?: string | undefined;
 }
 
+/** With a gap, it is the last point before that gap. */
+interface Candidate extends ChosenRecoveryPoint {
+  readonly gap?: Gap | undefined;
+}
+
 export interface ChooseRecoveryPointOptions extends ReadSegmentOptions {
   readonly now: Date;
   /** Formats a command that uses a backup, for the user to copy. */
   readonly command: (...args: readonly string[]) => string;
+  /** Formats the current command with another source. Default: `command`. */
+  readonly rerun?: ((...source: string[]) => string) | undefined;
   /** Prompts the user for confirmation. Undefined without a terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
@@ -83,9 +93,13 @@ interface History {
 interface AllGenerations {
   readonly catalog: Catalog;
   readonly segments: readonly StoredSegment[];
+  /** The damaged segments that have no usable copy. */
+  readonly lost: readonly StoredSegment[];
+  /** One note for each store whose change log cannot be listed. */
+  readonly missing: readonly string[];
 }
 
-/** @throws WardenError as `chooseBackup`, and `changes-damaged`, `key-missing` */
+/** @throws WardenError as `chooseBackup`, `refused` for a time in a gap, and `changes-damaged`, `key-missing` */
 export async function chooseRecoveryPoint(
   catalog: Catalog,
   selector: BackupSelector,
@@ -93,19 +107,25 @@ export async function chooseRecoveryPoint(
 ): Promise<ChosenRecoveryPoint> {
   const time = timeIn(selector);
   const options = { ...given, trust: trustInChanges(catalog) };
-  if (time === undefined) return choose(catalog, selector, time, options);
+  if (time === undefined) return refuseGap(await choose(catalog, selector, time, options), options);
   refuseFuture(time, options.now);
   const chosen = await choose(catalog, selector, time, options);
   const { chosen: resolved, time: resolvedTime, notes } = await resolveTimeZone(catalog, selector, { time, chosen }, options);
+  refuseGap(resolved, options, notes);
   return {
     ...resolved,
     notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(resolvedTime, options.now))}`, ...notes, ...resolved.notes],
   };
 }
 
+function refuseGap(candidate: Candidate, options: ChooseRecoveryPointOptions, zoneWarnings: readonly string[] = []): ChosenRecoveryPoint {
+  if (candidate.gap === undefined) return candidate;
+  throw gapError(candidate.gap, options.rerun ?? options.command, zoneWarnings);
+}
+
 interface TimeInterpretation {
   readonly time: string;
-  readonly chosen: ChosenRecoveryPoint;
+  readonly chosen: Candidate;
 }
 
 /** If the time has no zone, and local time would select different data, prompts for the intended zone or warns. */
@@ -117,7 +137,7 @@ async function resolveTimeZone(
 ): Promise<TimeInterpretation & { readonly notes: readonly string[] }> {
   const local = inLocalTime(utc.time);
   if (local === undefined) return { ...utc, notes: [] };
-  let chosen: ChosenRecoveryPoint;
+  let chosen: Candidate;
   try {
     refuseFuture(local, options.now);
     chosen = await choose(catalog, { ...selector, ...(selector.at === undefined ? { reference: local } : { at: local }) }, local, {
@@ -137,7 +157,8 @@ async function resolveTimeZone(
   return { ...utc, notes: [warning] };
 }
 
-function dataOf({ backup, recoveryPoint: point, revision }: ChosenRecoveryPoint): string {
+function dataOf({ backup, recoveryPoint: point, revision, gap }: Candidate): string {
+  if (gap !== undefined) return 'a time in a gap of the change log';
   return `revision ${point?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
 }
 
@@ -151,7 +172,7 @@ async function choose(
   selector: BackupSelector,
   time: string | undefined,
   options: ChooseRecoveryPointOptions,
-): Promise<ChosenRecoveryPoint> {
+): Promise<Candidate> {
   const { now, stores, signal } = options;
   const { reference, revision } = selector;
   const asBackup = (notes: readonly string[] = []): ChosenRecoveryPoint => {
@@ -159,22 +180,23 @@ async function choose(
     return { ...chosen, notes: [...notes, ...chosen.notes], recoveryPoint: undefined, timeBracket: undefined };
   };
   const selectorCount = selectorCountOf(selector);
-  if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (time !== undefined && revision !== undefined))
-    return asBackup();
+  const namesTime = time !== undefined || asksForLogEnd(selector);
+  if (selectorCount > 1 || (selectorCount === 0 && revision === undefined) || (namesTime && revision !== undefined)) return asBackup();
   const stored = await readStoredChanges(stores, catalog.cluster, signal);
   const { segments, unreachable } = stored;
   for (const note of lostSegmentNotes(stored)) options.note?.(note);
-  if (segments.length === 0) return asBackup();
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
-  const known = { catalog, segments };
+  const known = { catalog, segments, lost: lostSegments(stored), missing };
+  if (asksForLogEnd(selector)) return withReachedTime(chooseLogEnd(known, asBackup()), options);
+  if (segments.length === 0 && known.lost.length === 0) return asBackup(namesTime ? missing : []);
   const historyOf = (generationId: string, among?: readonly Backup[]): History => historyIn(known, generationId, among);
-  if (time !== undefined) return (await chooseByTime(known, time, historyOf, options)) ?? asBackup(missing);
+  if (time !== undefined) return (await chooseByTime(known, time, options)) ?? asBackup(missing);
   if (asksForLatest(selector)) {
     const chosen = asBackup();
     const history = historyOf(chosen.backup.generationId);
     const later = revision === undefined ? laterChangesNotes(chosen.backup, history) : [];
     const leftOut = later.length === 0 ? undefined : await findLeftOut(known, chosen.backup, history, options);
-    return { ...chosen, notes: [...chosen.notes, ...later], leftOut, substitute: substituteFor(chosen.backup, revision, known) };
+    return { ...chosen, notes: [...later, ...chosen.notes], leftOut, substitute: substituteFor(chosen.backup, revision, known) };
   }
   if (reference !== undefined) {
     const backup = findBackup(catalog, reference);
@@ -184,10 +206,44 @@ async function choose(
       return { ...asBackup(), laterPoint, substitute: substituteFor(backup, revision ?? BigInt(backup.manifest.revision), known) };
     const history = historyOf(backup.generationId, [backup]);
     const restorePath = findRestorePath(revision, history.bases, history.segments);
-    if (restorePath === undefined) throw revisionUnavailable(revision, historyOf(backup.generationId), options);
-    return toRevision(known, restorePath, revision, missing);
+    if (restorePath === undefined) throw revisionUnavailable(revision, known, backup.generationId, options);
+    return withReachedTime(toRevision(known, restorePath, revision, missing), options);
   }
-  return chooseByRevision(known, revision!, historyOf, { ...options, missing, asBackup });
+  return withReachedTime(chooseByRevision(known, revision!, historyOf, { ...options, asBackup }), options);
+}
+
+/** Continues the newest backup with all of its change log. */
+function chooseLogEnd(known: AllGenerations, latest: ChosenRecoveryPoint): Candidate {
+  const { backup } = latest;
+  const history = historyIn(known, backup.generationId, [backup]);
+  const newest = newestPointAfter(backup, history.segments);
+  const revision = BigInt(newest.revision);
+  const beyond = [...known.segments, ...known.lost].findLast((each) => each.generationId === backup.generationId && each.last > revision);
+  const gap = beyond && {
+    reason: `the change log extends to revision ${beyond.last}, but it has a gap after revision ${revision}`,
+    before: newest.args,
+    after: undefined,
+  };
+  const restorePath = findRestorePath(revision, history.bases, history.segments)!;
+  const end = restorePath.segments.length === 0 ? `no change log continues ${backup.id}` : `the change log ends at revision ${revision}`;
+  const chosen = toRevision(known, restorePath, revision, [end, ...known.missing]);
+  return { ...chosen, notes: [...new Set([...chosen.notes, ...latest.notes])], skipped: latest.skipped, gap };
+}
+
+/** A listing shows only when a segment was stored, which is hours after its changes if it was joined. Its marks are exact. */
+async function withReachedTime(candidate: Candidate, options: ReadSegmentOptions): Promise<Candidate> {
+  const { recoveryPoint: point } = candidate;
+  const segment = point?.segments.at(-1);
+  if (point === undefined || segment === undefined) return candidate;
+  try {
+    const marks = await readMarks(segment, { ...options, note: undefined });
+    return { ...candidate, reachedMs: marks.find(({ revision }) => revision >= point.revision)?.timeMs ?? candidate.reachedMs };
+  } catch (error) {
+    options.signal.throwIfAborted();
+    // The replay reports a segment that cannot be read.
+    if (error instanceof WardenError) return candidate;
+    throw error;
+  }
 }
 
 /** @param among defaults to all eligible backups */
@@ -208,7 +264,7 @@ function chooseByRevision(
   known: AllGenerations,
   revision: bigint,
   historyOf: (generationId: string) => History,
-  options: ChooseRecoveryPointOptions & { readonly missing: readonly string[]; readonly asBackup: () => ChosenRecoveryPoint },
+  options: ChooseRecoveryPointOptions & { readonly asBackup: () => ChosenRecoveryPoint },
 ): ChosenRecoveryPoint {
   const counting = backupsFor('generations', known.catalog.backups);
   const generationIds = [...new Set(counting.map((backup) => backup.generationId))].toReversed();
@@ -219,66 +275,67 @@ function chooseByRevision(
       const newer = generationIds
         .slice(0, generationIds.indexOf(generationId))
         .flatMap((each) => findContainingBackup(revision, historyOf(each)) ?? []);
-      return toRevision(known, restorePath, revision, [...options.missing, ...duplicateRevisionNotes(revision, newer[0], options)]);
+      return toRevision(known, restorePath, revision, [...known.missing, ...duplicateRevisionNotes(revision, newer[0], options)]);
     }
   }
   try {
     return options.asBackup();
   } catch (error) {
     if (!(error instanceof WardenError) || !error.code.startsWith('revision-')) throw error;
-    throw revisionUnavailable(revision, historyOf(generationIds[0]!), options);
+    throw revisionUnavailable(revision, known, generationIds[0]!, options);
   }
 }
 
-async function chooseByTime(
-  known: AllGenerations,
-  time: string,
-  historyOf: (generationId: string) => History,
-  options: ChooseRecoveryPointOptions,
-): Promise<ChosenRecoveryPoint | undefined> {
+async function chooseByTime(known: AllGenerations, time: string, options: ChooseRecoveryPointOptions): Promise<Candidate | undefined> {
   const timeMs = requestedTimeMs(time, options.now);
   // If the time of a backup is uncertain, so are the time marks of its revisions.
   const own = backupsFor('point-in-time', known.catalog.backups).filter(({ doubt }) => doubt === undefined);
   const generationId = own.findLast((backup) => backup.timeMs <= timeMs)?.generationId;
   if (generationId === undefined) return undefined;
-  const history = historyOf(generationId);
-  if (history.segments.length === 0) return undefined;
-  const backupMarks = own
-    .filter((backup) => backup.generationId === generationId)
-    .flatMap(({ manifest }) => manifest.marks.map((mark) => ({ timeMs: Date.parse(mark.time), revision: BigInt(mark.revision) })));
-  const marks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
+  const history = historyIn(known, generationId);
+  const lost = known.lost.filter((segment) => segment.generationId === generationId);
+  if (history.segments.length === 0 && lost.length === 0) return undefined;
+
+  const backups = own.filter((backup) => backup.generationId === generationId);
+  const logMarks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
     throw withNewestBackupHint(error, history.bases, timeMs, options);
   });
-  const placed = bracketTime([...backupMarks, ...marks], timeMs);
-  if (placed === undefined) return undefined;
-  const ranges = restorableRanges(history.bases, history.segments);
-  const { before: revision, after } = nearestRestorable(ranges, placed.before.revision);
+  const allMarks = [...marksOf(backups), ...logMarks];
+  const bracket = bracketTime(allMarks, timeMs);
+  if (bracket === undefined) return undefined;
+  const { before: revision, after } = nearestRestorable(restorableRanges(history.bases, history.segments), bracket.before.revision);
   if (revision === undefined) return undefined;
   const restorePath = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history);
   if (restorePath === undefined) return undefined;
-  const next = after === undefined ? own.find((backup) => isEligible(backup) && backup.timeMs > timeMs) : undefined;
-  const gap = after === undefined ? next !== undefined : after > revision + 1n;
+
+  // A lagging member still reports an old revision, so its marks do not show that the cluster was idle.
+  const marks = [...marksOf(backups.filter(isEligible)), ...logMarks];
+  const placement = placementOf({ ...history, timeMs, revision, bracket, marks, lost });
   const requested = new Date(timeMs).toISOString();
-  const nearby = [
-    `earlier \`${commandFor(revision, history, options)}\``,
-    `later \`${next === undefined ? commandFor(after ?? revision, history, options) : options.command(next.id)}\``,
-  ];
-  const shortfall = shortfallOf([...backupMarks, ...marks], timeMs);
-  const chosen = toRevision(
-    known,
-    restorePath,
-    revision,
-    [
-      ...(revision === placed.before.revision
-        ? [`revision ${revision} is the last one known to exist at ${requested}: ${describePrecision(placed)}`]
-        : [
-            `revision ${placed.before.revision} existed at ${requested}, but its changes are lost; revision ${revision} is the nearest earlier revision`,
-          ]),
-      ...(gap ? [`changes after revision ${revision} are missing. Nearest recovery points: ${nearby.join(', ')}`] : []),
-    ],
-    placed,
-  );
+  const precision =
+    revision === bracket.before.revision
+      ? `revision ${revision} is the last one known to exist at ${requested}: ${describePrecision(bracket)}`
+      : `revision ${bracket.before.revision} existed at ${requested}, but its changes are not stored; revision ${revision} is the nearest earlier revision`;
+  const unrecorded = placement === 'unrecorded' ? ['the change log does not cover that time, so later writes may be missing'] : [];
+  const chosen = toRevision(known, restorePath, revision, [precision, ...unrecorded, ...known.missing], bracket);
+
+  const replacement = placement === 'end' ? findReplacement(known.catalog, chosen.backup, timeMs) : undefined;
+  if (placement === 'gap' || replacement !== undefined) {
+    const seenMs = marks.reduce((latest, mark) => (mark.revision === revision ? Math.max(latest, mark.timeMs) : latest), 0);
+    const lastSeen = seenMs === 0 ? '' : `, last seen at ${new Date(seenMs).toISOString()}`;
+    const cause = replacement === undefined ? 'it lacks the writes' : 'the cluster was restored or replaced';
+    const reason = [`${requested} is in a gap of the change log: ${cause} after revision ${revision}${lastSeen}`, ...known.missing];
+    const later = after === undefined ? replacement && [replacement.id] : sourceArgsOf(after, history);
+    return { ...chosen, gap: { reason: reason.join('; '), before: sourceArgsOf(revision, history), after: later } };
+  }
+  const shortfall = shortfallOf(allMarks, timeMs);
   return shortfall === undefined ? chosen : { ...chosen, shortfall, notes: [...chosen.notes, shortfall] };
+}
+
+function marksOf(backups: readonly Backup[]): TimeMark[] {
+  return backups.flatMap(({ manifest }) =>
+    manifest.marks.map((mark) => ({ timeMs: Date.parse(mark.time), revision: BigInt(mark.revision) })),
+  );
 }
 
 /** The stores cannot tell a cluster without writes from a change log that is late. */
@@ -312,6 +369,7 @@ function describePrecision({ before, after }: TimeBracket): string {
 /** Reads the marks of the segment that was being written at this time, and of the next segment if needed. */
 async function readMarksNear(segments: readonly StoredSegment[], timeMs: number, options: ReadSegmentOptions): Promise<TimeMark[]> {
   const chain = coverage(segments).flatMap(({ first, last }) => chooseSegments(segments, first - 1n, last) ?? []);
+  if (chain.length === 0) return [];
   // A segment is stored soon after its last change, unless the store was down.
   const guess = chain.findIndex(({ storedMs }) => storedMs >= timeMs);
   // The search may pass unsigned segments that the restore does not need. The marks that count are verified below.
@@ -378,18 +436,20 @@ function findContainingBackup(revision: bigint, { bases }: History): RestorePath
 }
 
 function commandFor(revision: bigint, history: History, { command }: Pick<ChooseRecoveryPointOptions, 'command'>): string {
+  return command(...sourceArgsOf(revision, history));
+}
+
+function sourceArgsOf(revision: bigint, history: History): string[] {
   const { base } = findRestorePath(revision, history.bases, history.segments) ?? findContainingBackup(revision, history)!;
-  return command(base.backup.id, ...(base.revision === revision ? [] : ['--revision', String(revision)]));
+  return [base.backup.id, ...(base.revision === revision ? [] : ['--revision', String(revision)])];
 }
 
 function laterChangesNotes(backup: Backup, history: History): string[] {
   const own = BigInt(backup.manifest.revision);
   const last = restorableRanges(history.bases, history.segments).at(-1)?.last ?? own;
   if (last <= own) return [];
-  // The user's command has other flags, so suggest only the part that selects the source.
-  const source = commandFor(last, history, { command: (...args) => args.join(' ') });
   return [
-    `NEWER DATA EXISTS: the change log extends to revision ${last}. To include it, rerun the command with \`${source}\` instead of --latest`,
+    `NEWER DATA EXISTS: the change log extends to revision ${last}. To include it, rerun the command with \`--at now\` instead of --latest`,
   ];
 }
 
@@ -401,13 +461,13 @@ async function findLeftOut(known: AllGenerations, backup: Backup, history: Histo
     const segment = history.segments.find((each) => each.last === last);
     const mark = segment && (await readMarks(segment, options)).find(({ revision }) => revision >= last);
     const at = mark && new Date(mark.timeMs).toISOString();
-    const chosen = at === undefined ? undefined : await chooseByTime(known, at, (generationId) => historyIn(known, generationId), options);
-    if (at !== undefined && chosen?.recoveryPoint?.revision === last) return { ...range, args: ['--at', at] };
+    const chosen = at === undefined ? undefined : await chooseByTime(known, at, options);
+    if (at !== undefined && chosen?.recoveryPoint?.revision === last && chosen.gap === undefined) return { ...range, args: ['--at', at] };
   } catch (error) {
     options.signal.throwIfAborted();
     if (!(error instanceof WardenError)) throw error;
   }
-  return { ...range, args: commandFor(last, history, { command: (...args) => args.join(' ') }).split(' ') };
+  return { ...range, args: sourceArgsOf(last, history) };
 }
 
 /** @param revision the requested revision; undefined means the newest */
@@ -419,7 +479,13 @@ function substituteFor({ id, generationId }: Backup, revision: bigint | undefine
   return restorePath === undefined || restorePath.segments.length === 0 ? undefined : { id: restorePath.base.backup.id, revision: wanted! };
 }
 
-function revisionUnavailable(revision: bigint, history: History, options: ChooseRecoveryPointOptions): WardenError {
+function revisionUnavailable(
+  revision: bigint,
+  known: AllGenerations,
+  generationId: string,
+  options: ChooseRecoveryPointOptions,
+): WardenError {
+  const history = historyIn(known, generationId);
   const ranges = restorableRanges(history.bases, history.segments);
   const { before, after } = nearestRestorable(ranges, revision);
   const hints = [
@@ -427,7 +493,11 @@ function revisionUnavailable(revision: bigint, history: History, options: Choose
     ...(after === undefined ? [] : [`later \`${commandFor(after, history, options)}\``]),
   ];
   const code = after === undefined ? 'revision-future' : 'revision-compacted';
-  return new WardenError(code, `neither a verified backup nor the change log contains revision ${revision}`, {
-    hint: hints.length === 0 ? '`etcd-warden list` shows all backups' : `nearest recovery points: ${hints.join(', ')}`,
+  const nearest = hints.length === 0 ? '`etcd-warden list` shows all backups' : `nearest recovery points: ${hints.join(', ')}`;
+  const marked = findMarkedBackupWith(known.catalog, revision);
+  if (marked === undefined)
+    return new WardenError(code, `neither a verified backup nor the change log contains revision ${revision}`, { hint: nearest });
+  return new WardenError(code, `revision ${revision} is only in ${marked.id}, but ${defectOf(marked)}`, {
+    hint: `to use that backup, run \`${options.command(marked.id, '--revision', String(revision))}\`; ${nearest}`,
   });
 }

@@ -72,8 +72,6 @@ export function fixedSourceOf(source: RestoreOptions['source'], { request, chose
   }
   if ('file' in source) return { kind: 'file', path: resolve(source.file), identity: request.source.identity, revision };
   const { id, asOfMs } = request.source.backup!;
-  // A lagging member can be backed up long after the change log has ended.
-  const coveredMs = Math.min(asOfMs, chosen?.reachedMs ?? asOfMs);
-  const time = new Date(chosen?.timeBracket?.before?.timeMs ?? coveredMs).toISOString();
+  const time = new Date(chosen?.timeBracket?.before?.timeMs ?? chosen?.reachedMs ?? asOfMs).toISOString();
   return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };
 }

@@ -73,6 +73,8 @@ export function omissionsOf({ source, only, without }: KeptSource): Omission[] {
 export function laterWritesOf({ source, revision }: KeptSource, now: Date): Omission {
   const unknown = (writes: string): Omission => ({ certainty: 'unknown', message: `${writes}, if there were any` });
   if (source.kind === 'disk') return unknown(`all writes after ${revision === undefined ? 'that data' : `revision ${revision}`}`);
+  // A backup does not record when the revisions in its history were written.
+  if (source.kind === 'backup' && source.revision !== undefined) return unknown(`all writes after revision ${source.revision}`);
   if (source.kind !== 'file') {
     const ageMs = Math.max(0, now.getTime() - Date.parse(source.time));
     return unknown(`all writes of the last ${formatDurationShort(ageMs)}`);

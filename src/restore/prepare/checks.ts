@@ -52,8 +52,8 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
     responding: running.found.listening === true || isBlockedByMember,
     refusals: refusals.filter((refusal) => refusal !== undefined),
     notes: [
-      ...rules.memberNotes,
       ...(opened.chosen?.notes ?? []),
+      ...rules.memberNotes,
       ...rules.locationNotes,
       ...opened.notes,
       ...minor.notes,

@@ -7,6 +7,7 @@ import type { Survivor } from '../from-member/survivor.ts';
 import { requireRevision } from '../../mvcc/state.ts';
 import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
+import { shortList } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
@@ -18,6 +19,8 @@ import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
 import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
+
+const MAX_LISTED_IDS = 3;
 
 export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'> {
   readonly source: RestoreSource;
@@ -100,9 +103,10 @@ async function openBackup(
     note: (message) => void notes.push(message),
     now: context.now(),
     command: (...args) => command('etcd-warden', 'restore', ...args),
+    rerun: inputs.rerun,
     ask: inputs.ask,
   }).catch((error: unknown) => {
-    throw withUnlistedHint(error, inputs);
+    throw withUnlistedHint(withOtherStores(error, catalog, candidates, store), inputs);
   });
   if (!namesBackupId(selector)) requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());
   const passedOver = passedOverNotes(catalog, chosen);
@@ -152,6 +156,15 @@ function withUnlistedHint(error: unknown, inputs: RestoreInputs): unknown {
   const [unlisted] = unlistedWarnings(inputs, inputs.catalog?.backups.at(-1)?.timeMs);
   if (unlisted === undefined) return error;
   return new WardenError(error.code, error.message, { hint: [unlisted, error.hint].filter(Boolean).join('. '), cause: error });
+}
+
+/** With `--store`, a refusal describes only that store. */
+function withOtherStores(error: unknown, all: Catalog, searched: Catalog, store: string | undefined): unknown {
+  if (store === undefined || !(error instanceof WardenError) || error.code !== 'nothing-found') return error;
+  const elsewhere = all.backups.filter(({ id }) => !searched.backups.some((backup) => backup.id === id)).map(({ id }) => id);
+  if (elsewhere.length === 0) return error;
+  const hint = `omit --store to search the other stores too. They have ${shortList(elsewhere.toReversed(), MAX_LISTED_IDS)}`;
+  return new WardenError(error.code, `in store ${store}, ${error.message}`, { hint, cause: error });
 }
 
 function onStore(catalog: Catalog, store: string): Catalog {

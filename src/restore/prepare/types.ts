@@ -60,6 +60,8 @@ export interface RestoreInputs {
   readonly isDetected?: boolean;
   /** The etcd instances of this host, if the caller has just listed them. */
   readonly instances?: readonly EtcdInstance[] | undefined;
+  /** Formats the current command with another source, such as `ID --revision N`. */
+  readonly rerun?: ((...source: string[]) => string) | undefined;
   /** Prompts for confirmation. Undefined if there is no interactive terminal. */
   readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }

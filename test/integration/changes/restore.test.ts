@@ -45,7 +45,7 @@ function put({ key, body }: WrittenSegment, to = 'store'): void {
   writeFileSync(path, body);
 }
 
-test('a revision or a time between two writes is restored to a running etcd with the same data, and a gap is reported', async () => {
+test('a revision or a time between two writes is restored to a running etcd with the same data, and a gap is refused', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const access = cluster.access();
   const [endpoint = ''] = cluster.endpoints;
@@ -117,6 +117,10 @@ test('a revision or a time between two writes is restored to a running etcd with
     '--json',
   );
   expect(JSON.parse(exact.stdout)).toMatchObject({ revision: String(two.last - 1n) });
+  const replace = ['--from', store, '--data-dir', join(directory, 'exact'), '--replace'];
+  expect((await warden('restore', '--latest', ...replace)).stderr).toMatch(/^note: NEWER DATA EXISTS: .* `--at now`/);
+  const end = await warden('restore', '--at', 'now', '--no-bump', '--json', ...replace);
+  expect(JSON.parse(end.stdout)).toMatchObject({ source: { changes: { revision: String(two.last) } } });
   expect((await warden('get', 'latest', 'a', '--from', store, '--revision', String(two.last))).stdout).toContain('two');
   expect((await warden('get', 'latest', 'a', '--put', '--dry-run', '--from', store, '--endpoints', endpoint)).stderr).toContain(
     `a newer value is in the change log: \`etcd-warden get latest a --revision ${two.last} --put --from ${store} --endpoints ${endpoint}\``,
@@ -144,9 +148,20 @@ test('a revision or a time between two writes is restored to a running etcd with
   expect(refused.code).toBe(10);
   expect(refused.stderr).toContain(`earlier \`etcd-warden restore ${first.id} --revision ${two.last} --from `);
   expect(refused.stderr).toContain(`later \`etcd-warden restore ${second.id}`);
-  const plan = await warden('restore', '--at', new Date(Date.parse(second.time) - 1).toISOString(), '--plan', '--from', store);
-  expect(plan.stdout).toContain(`changes after revision ${two.last} are missing`);
-  expect(plan.stdout).toContain(`--revision ${two.last}`);
+
+  const inGap = ['--at', new Date(Date.parse(second.time) - 1).toISOString(), '--from', store];
+  const commands = [
+    ['restore', ...targetIn('gap')],
+    ['export', 'latest', join(directory, 'gap.db')],
+    ['get', 'latest', 'a', '--raw'],
+  ];
+  for (const args of commands) {
+    const { code, stderr } = await warden(...args, ...inGap);
+    expect(code, stderr).toBe(14);
+    const wayOn = /before the gap, run `etcd-warden ([^`]+)`/.exec(stderr)![1]!.split(' ');
+    expect(wayOn).toEqual(expect.arrayContaining([first.id, String(two.last), args.at(-1)]));
+    expect(await warden(...wayOn)).toMatchObject({ code: 0 });
+  }
 });
 
 test('a deleted prefix can be restored with its last values, before and after the next backup', async () => {

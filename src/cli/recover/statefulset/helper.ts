@@ -6,6 +6,7 @@ import { adaptRequest, readMember, type TaskContext } from '../../../recover/sta
 import { READ_THE_SOURCE, TASKS, USE_THE_STORES } from '../../../recover/statefulset/tasks.ts';
 import type { CommandResult } from '../../command.ts';
 import { render } from '../../output/text.ts';
+import { rerunWithSource } from '../../rerun.ts';
 import { hasStores, settingsForFile } from '../../selection.ts';
 import { type Backups, openContext, withReachableStores } from '../context.ts';
 import type { RecoverInvocation } from '../flags.ts';
@@ -41,6 +42,7 @@ async function runTask(invocation: RecoverInvocation, asked: TaskRequest, channe
     const call = { invocation, context: opened, member };
     const context: TaskContext = {
       ...opened,
+      inputs: { ...opened.inputs, rerun: rerunOutside(invocation, asked) },
       member,
       request: await adaptRequest(requestOf(call, false), asked),
       degraded: invocation.options.degraded === true,
@@ -55,6 +57,11 @@ async function runTask(invocation: RecoverInvocation, asked: TaskRequest, channe
     ? withReachableStores(invocation, (warning) => void warnings.push(warning), work)
     : work(settings, { stores: [], catalog: undefined }));
   return json;
+}
+
+/** The flags of this pod mean nothing to the operator. The command outside adds its own. */
+function rerunOutside({ definition }: RecoverInvocation, { options }: TaskRequest): ReturnType<typeof rerunWithSource> {
+  return definition && rerunWithSource({ definition, options, arguments: [], context: {} });
 }
 
 /** The command outside adds the steps and the account. */
