@@ -3,6 +3,7 @@ import { newestFor } from './choice/selectors.ts';
 import { defectOf } from './eligible.ts';
 import { dataLossOf } from './generations/emptied.ts';
 import { acceptedAlternativeTo } from './generations/unaccepted.ts';
+import { discreditedAfter } from './signing/unsigned-marks.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface OtherRestoreChoice {
@@ -13,7 +14,7 @@ export interface OtherRestoreChoice {
 
 /** @returns undefined if `restore --latest` takes this backup */
 export function otherRestoreChoiceOf(
-  catalog: Pick<Catalog, 'backups' | 'cluster' | 'generations'>,
+  catalog: Pick<Catalog, 'backups' | 'cluster' | 'generations' | 'discreditedIds'>,
   backup: Backup,
 ): OtherRestoreChoice | undefined {
   const loss = dataLossOf(catalog, newestFor('data-loss', catalog.backups));
@@ -23,6 +24,11 @@ export function otherRestoreChoiceOf(
   }
 
   const chosen = newestFor('restore', catalog.backups);
+  const discredited = chosen && discreditedAfter(catalog, { id: chosen.id });
+  if (discredited !== undefined) {
+    const message = `\`restore --latest\` would refuse, because only an unsigned record speaks against ${discredited.id}`;
+    return { id: undefined, message };
+  }
   const accepted = chosen && acceptedAlternativeTo(chosen, catalog);
   if (chosen !== undefined && accepted !== undefined) {
     const message = `\`restore --latest\` would refuse, because ${chosen.id} may be of a different cluster than ${accepted.id}`;

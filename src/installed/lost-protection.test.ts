@@ -1,10 +1,11 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { expect, test } from 'vitest';
+import { trustedSigner, untrustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import type { Flags } from '../config/load/given-values.ts';
 import { loadConfig, type LoadInput } from '../config/load/load.ts';
-import { findUncheckedSignatureWarning, withHostProtection } from './lost-protection.ts';
+import { findUncheckedSignatureWarning, withHostProtection, withHostTrust } from './lost-protection.ts';
 
 const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p';
 const CONFIG = `
@@ -101,4 +102,34 @@ test.each([
 ])('an export of %s from %s warns of unchecked signatures: %s', (cluster, from, warns) => {
   const input = inputOf({ from });
   expect(findUncheckedSignatureWarning('export', loadConfig(input), cluster, input) !== undefined).toBe(warns);
+});
+
+const [OURS, OTHERS] = [trustedSigner.publicKey, untrustedSigner.publicKey];
+const TRUSTING = CONFIG.replace('/key.pub', `'${OURS}'`);
+
+test.each([
+  ['main', {}, [OURS]],
+  ['main', { from: '/srv/backups/' }, [OURS]],
+  ['main', { cluster: 'main' }, [OURS]],
+  ['main', { cluster: 'default' }, [OURS]],
+  ['main', { signingTrusted: [''] }, [OURS]],
+  ['main', { signingTrusted: [OTHERS] }, [OTHERS]],
+  ['main', { cluster: 'events' }, []],
+  ['main', { from: '/mnt/usb', cluster: 'main' }, []],
+  ['prod', { from: '/mnt/usb', cluster: 'prod' }, [OURS]],
+])('on a host of the cluster %s, --from its store with %o trusts %j', (name, flags, trusted) => {
+  const input = inputOf({ from: '/srv/backups', ...flags }, TRUSTING.replace('main', name));
+  const [cluster] = Object.values(withHostTrust(loadConfig(input), input).config.clusters);
+  expect(cluster!.signing.trusted).toEqual(trusted);
+  expect(cluster!.signing.key !== undefined).toBe(trusted.includes(OURS));
+});
+
+test.each([
+  [{}, [OURS]],
+  [{ cluster: 'events' }, []],
+])('--from a store that is shared with an unsigned cluster, with %o, trusts %j', (flags, trusted) => {
+  const shared = TRUSTING.replace('clusters: {', "clusters: {events: {endpoints: ['127.0.0.1:2']}, ");
+  const input = inputOf({ from: '/srv/backups', ...flags }, shared);
+  const [cluster] = Object.values(withHostTrust(loadConfig(input), input).config.clusters);
+  expect(cluster!.signing.trusted).toEqual(trusted);
 });

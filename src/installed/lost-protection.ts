@@ -1,6 +1,6 @@
 /** Flags put the default file aside. This keeps the encryption and the signatures that it gives the cluster of this host. */
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { findHostCluster, isReadable, loadDefaultFile, withClusterSettings } from '../config/load/host-config.ts';
+import { findHostCluster, findStoreUsers, isReadable, loadDefaultFile, withClusterSettings } from '../config/load/host-config.ts';
 import type { LoadedConfig, LoadInput } from '../config/load/load.ts';
 import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -57,7 +57,33 @@ function isEvidently(configured: ClusterConfig, name: string, loaded: LoadedConf
 }
 
 /**
- * For a command that restores or exports a backup. Scripts export unattended, so that warning needs more evidence.
+ * Gives a command that reads backups the trusted keys that its flags lack. The signing key comes with them, because the
+ * records that the command stores would otherwise be ignored.
+ */
+export function withHostTrust(loaded: LoadedConfig, input: LoadInput): LoadedConfig {
+  const [used] = Object.values(loaded.config.clusters);
+  if (loaded.config.file !== undefined || used === undefined || used.signing.trusted.length > 0) return loaded;
+  const owners = findBackupOwners(loaded, input);
+  const trusted = [...new Set(owners.flatMap(({ signing }) => signing.trusted))];
+  if (trusted.length === 0) return loaded;
+  const ownerKey = owners.length === 1 ? owners[0]!.signing.key : undefined;
+  const key = used.signing.key ?? (ownerKey !== undefined && isReadable(ownerKey) ? ownerKey : undefined);
+  return withClusterSettings(loaded, { signing: { key, trusted } });
+}
+
+/** Returns the clusters of the default file whose backups the command may read. */
+function findBackupOwners(loaded: LoadedConfig, input: LoadInput): ClusterConfig[] {
+  const { cluster } = loaded.selected;
+  const users = findStoreUsers(loaded, input);
+  if (cluster === undefined) return users;
+  const mayBeNamed = COMMON_NAMES.has(cluster) ? users : Object.values(loadDefaultFile(input)?.clusters ?? {});
+  const named = mayBeNamed.filter(({ name }) => name === cluster);
+  // `backup --to` stores the backups of a configured cluster without its name.
+  return named.length === 0 && cluster === UNNAMED_CLUSTER ? users : named;
+}
+
+/**
+ * For a store that the file does not have, which may hold copies or another etcd's backups. Scripts export unattended, so that warning needs more evidence.
  * @param cluster the name in the store. Backups that were taken without the file have none, and may be of any cluster.
  */
 export function findUncheckedSignatureWarning(

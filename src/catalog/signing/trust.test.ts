@@ -12,6 +12,7 @@ import { drillsOn } from '../../verify/drill-summary.ts';
 import { readStoreIdentity } from '../checks/store-identity.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../read.ts';
+import { otherRestoreChoiceOf } from '../restore-latest.ts';
 import { signObjects } from './sign-existing.ts';
 import { requireSignedMarks } from './unsigned-marks.ts';
 import { digestOf } from '../small-objects.ts';
@@ -124,6 +125,7 @@ describe('with trusted keys', () => {
       await discredit(untrustedSigner);
       for (const reference of ['latest', '2026-11-23'])
         await expect(found(reference)).rejects.toThrow(`${newest!.id} is newer than ${old!.id}`);
+      expect(otherRestoreChoiceOf(await read(), await found(newest!.id))?.message).toContain('would refuse');
       expect((await found('2026-11-21')).id).toBe(old!.id);
       expect(findBackup(await readCatalog(stores, 'prod', { signal }), 'latest').id).toBe(old!.id);
     });

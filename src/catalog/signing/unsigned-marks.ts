@@ -17,19 +17,27 @@ export interface BackupChoice {
   readonly candidates?: readonly Backup[];
 }
 
-/** @throws WardenError `refused` if newer data was skipped only because of unsigned records */
-export function requireSignedMarks(
-  { backups, discreditedIds }: Pick<Catalog, 'backups' | 'discreditedIds'>,
+type MarkedBackups = Pick<Catalog, 'backups' | 'discreditedIds'>;
+
+/** @returns the backup with newer data that was skipped only because of unsigned records */
+export function discreditedAfter(
+  { backups, discreditedIds }: MarkedBackups,
   { id, revision, candidates = backups }: BackupChoice,
-): void {
+): Backup | undefined {
   const chosen = candidates.find((backup) => backup.id === id);
-  if (discreditedIds === undefined || chosen === undefined) return;
+  if (discreditedIds === undefined || chosen === undefined) return undefined;
   const newer = candidates.slice(candidates.indexOf(chosen) + 1);
   const skipped = newer.findLast((backup) => discreditedIds.has(backup.id) && hasOnlyForgeableMarks(backup));
-  if (skipped === undefined) return;
-  const isReached = skipped.generationId === chosen.generationId && BigInt(revision ?? -1) >= BigInt(skipped.manifest.revision);
-  if (isReached) return;
+  if (skipped === undefined || revision === undefined) return skipped;
+  const isReached = skipped.generationId === chosen.generationId && BigInt(revision) >= BigInt(skipped.manifest.revision);
+  return isReached ? undefined : skipped;
+}
 
+/** @throws WardenError `refused` if only unsigned records decide the choice */
+export function requireSignedMarks(catalog: MarkedBackups, choice: BackupChoice): void {
+  const skipped = discreditedAfter(catalog, choice);
+  if (skipped === undefined) return;
+  const { id } = choice;
   const isSuspect = skipped.suspect !== undefined;
   const claim = MARKS[isSuspect ? 'suspect' : 'unverified'].describe(skipped);
   const accepting = isSuspect ? ', which `restore` and `recover` accept with --accept-suspect' : '';

@@ -12,7 +12,7 @@ import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 import { checkOutputPaths } from './output-paths.ts';
 import { loadNamedStores } from '../../config/load/host-store-names.ts';
-import { findUncheckedSignatureWarning, withHostProtection } from '../../installed/lost-protection.ts';
+import { findUncheckedSignatureWarning, withHostProtection, withHostTrust } from '../../installed/lost-protection.ts';
 import { choosePreference } from '../../installed/preferred-access.ts';
 import { emptyValueWarningsOf } from './empty-values.ts';
 
@@ -46,7 +46,8 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input, restoresAndBacksUp);
   const storesBackups = traitsOf(name).writesBackups === true || name === 'copy';
   const inherited = storesBackups ? await withHostProtection(name, onHost, input) : onHost;
-  const loaded = await followService(inherited, input, request);
+  const trusting = traitsOf(name).stores === 'from' ? withHostTrust(inherited, input) : inherited;
+  const loaded = await followService(trusting, input, request);
   // A reload and the suggested commands must use the file too, whatever their directory and environment.
   const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };
   return {

@@ -5,7 +5,7 @@ import type { CommandRequest } from './request.ts';
 
 const MEANINGS: Readonly<Record<string, string>> = {
   recipients: 'no encryption',
-  'signing-trusted': 'that signatures are not checked',
+  'signing-trusted': "that signatures are not checked, unless this host's file has trusted keys for the store",
   'backup-files': 'that no host files are stored',
 };
 

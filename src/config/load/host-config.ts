@@ -58,16 +58,22 @@ export function findHostFile(loaded: LoadedConfig, input: LoadInput): string | u
 }
 
 /** @returns the only cluster of the ignored default file that uses one of the selected stores */
-export function findHostCluster({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
-  const names = [...selected.from, ...selected.to];
-  if (config.file !== undefined || names.length === 0) return undefined;
-  const host = loadDefaultFile(input);
-  if (host === undefined) return undefined;
-  const addresses = new Set(names.map((name) => storeAddressOf(config.stores[name]!)));
-  const clusters = Object.values(host.clusters)
-    .filter(({ name }) => selected.cluster === undefined || name === selected.cluster)
-    .filter(({ backup }) => backup.stores.some((name) => addresses.has(storeAddressOf(host.stores[name]!))));
+export function findHostCluster(loaded: LoadedConfig, input: LoadInput): ClusterConfig | undefined {
+  const { cluster } = loaded.selected;
+  const clusters = findStoreUsers(loaded, input).filter(({ name }) => cluster === undefined || name === cluster);
   return clusters.length === 1 ? clusters[0] : undefined;
+}
+
+/** @returns the clusters of the ignored default file that use one of the selected stores */
+export function findStoreUsers({ config, selected }: LoadedConfig, input: LoadInput): ClusterConfig[] {
+  const names = [...selected.from, ...selected.to];
+  if (config.file !== undefined || names.length === 0) return [];
+  const host = loadDefaultFile(input);
+  if (host === undefined) return [];
+  const addresses = new Set(names.map((name) => storeAddressOf(config.stores[name]!)));
+  return Object.values(host.clusters).filter(({ backup }) =>
+    backup.stores.some((name) => addresses.has(storeAddressOf(host.stores[name]!))),
+  );
 }
 
 /** Flags must keep working while the file is invalid. */
