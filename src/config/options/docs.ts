@@ -23,7 +23,7 @@ Start with the example \`config/etcd-warden.yaml\`. Then check it:
 
 ## Configuration file and precedence
 
-etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, unless you [name one of its stores](#store-names). \`--from\` with the address of such a store still uses its age identity. A command warns if, without that file, it stores the cluster's data unencrypted or unsigned, or restores it without checking signatures. \`backup\`, \`run\`, \`import\` and \`export\` recognize that cluster by its stores, its endpoints, or a name other than \`default\` and \`main\`. Without a file, flags and environment variables describe one cluster and one store:
+etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, unless you [name one of its stores](#store-names). \`--from\` with the address of such a store still uses its age identity and its [trusted keys](signing.md#unsigned-backups). A command warns if, without that file, it stores the cluster's data unencrypted or unsigned, or restores it without checking signatures. \`backup\`, \`run\`, \`import\` and \`export\` recognize that cluster by its stores, its endpoints, or a name other than \`default\` and \`main\`. Without a file, flags and environment variables describe one cluster and one store:
 
     etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
     etcd-warden list --from s3://etcd-backups/production
