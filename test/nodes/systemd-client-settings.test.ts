@@ -6,6 +6,7 @@ import { warden } from '../support/nodes/recovery.ts';
 import { ETCD_PKI, startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
+import { until } from '../support/processes.ts';
 
 const REMINDER = "the daemon's configuration needs the change too";
 const UNSURE = 'may be unable to connect';
@@ -49,6 +50,27 @@ test('a member that is the only endpoint and does not catch up is no success whi
   const result = await restart([], '--start-timeout', '1s');
   await a.sh(`${rules('del')}; rm /etc/systemd/system/etcd.service.d/type.conf; systemctl daemon-reload; systemctl restart etcd`);
   expect(result).toMatchObject({ code: 1, output: expect.stringContaining('restart no other member') });
+});
+
+test.for([
+  ['listens at another port than it advertises', () => [urls('http', 2397)[0]!]],
+  ['advertises another port than it listens at', () => [urls('http', 2397)[1]!]],
+  ['advertises the address of another member', () => [`advertise-client-urls=http://${b.address}:2379`]],
+  ['serves TLS at an address that it advertises without', () => [urls('https')[0]!, ...SERVER_FILES]],
+] as const)('a member that %s is no success, and gets its old settings back', async ([, settings]) => {
+  const before = await a.read('/etc/default/etcd');
+  const { code, output } = await restart(settings(), '--start-timeout', '8s');
+  expect({ code, output }).toMatchObject({ code: 1, output: expect.stringMatching(/at its advertised address.*were put back/) });
+  expect(await a.read('/etc/default/etcd')).toBe(before);
+  await until(() => a.succeeds(`etcdctl --endpoints http://${a.address}:2379 endpoint health`), 'the old address');
+});
+
+test('a new certificate is refused before the stop if it does not name the advertised address, or has another CA', async () => {
+  const misnamed = await restart([...urls('https'), 'advertise-client-urls=https://other.test:2379', ...SERVER_FILES, ...CLIENT_AUTH]);
+  expect(misnamed).toMatchObject({ code: 14, output: expect.stringContaining('does not name other.test') });
+  await a.write('/root/clients-ca.crt', createCa('the CA of the clients').certificate);
+  const foreign = await restart([...urls('https'), ...SERVER_FILES], ...PLAIN, '--cacert', '/root/clients-ca.crt');
+  expect(foreign).toMatchObject({ code: 14, output: expect.stringContaining('is not signed by /root/clients-ca.crt') });
 });
 
 test('turning on TLS with client certificates succeeds, and reminds of the daemon', async () => {

@@ -9,7 +9,7 @@ import type { Identity } from '../../etcd/cluster/cluster-selection.ts';
 import { MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { probeFailureOf } from '../../etcd/error-causes.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { ClusterAccess } from '../../etcd/types.ts';
+import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
 import { listClientUrls } from '../../platform/instances/connection.ts';
 import { usualCertificatesOf } from '../../platform/instances/launch.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
@@ -22,6 +22,8 @@ const STATES = ['caught-up', 'behind', 'absent', 'rejected'] as const;
 export interface DirectResult {
   readonly state: (typeof STATES)[number];
   readonly message: string;
+  /** Who has responded: the expected member, or another one of its cluster. */
+  readonly responder?: 'member' | 'peer';
 }
 
 export interface ExpectedMember {
@@ -37,6 +39,16 @@ export async function findDirectAccesses(
   configured: ClusterAccess,
   signal: AbortSignal,
 ): Promise<ClusterAccess[]> {
+  return findAccessesAt(await listClientUrls({ ...instance, effective: launch }), launch, configured, signal);
+}
+
+/** Like {@link findDirectAccesses}, for the given URLs. */
+export async function findAccessesAt(
+  urls: readonly string[],
+  launch: Launch,
+  configured: ClusterAccess,
+  signal: AbortSignal,
+): Promise<ClusterAccess[]> {
   const own = { certFile: configured.tls?.certFile, keyFile: configured.tls?.keyFile };
   const usual = usualCertificatesOf((flag) => launch.tlsFiles?.[flag]);
   const local = [...usual, ...launch.certificates].map(({ cert, key }) => ({ certFile: cert, keyFile: key }));
@@ -47,7 +59,7 @@ export async function findDirectAccesses(
         return [{ ...withoutLogin(configured), endpoints: [url], tls, discover: false }];
     return [];
   }
-  const found = await Promise.all((await listClientUrls({ ...instance, effective: launch })).map(accessAt));
+  const found = await Promise.all(urls.map(accessAt));
   signal.throwIfAborted();
   return found.flat();
 }
@@ -69,9 +81,19 @@ export async function checkDirectly(
 /** A learner serves only its status. With authentication, a voter may serve all but its status. */
 async function checkMember(client: MemberClient, expected: ExpectedMember, signal: AbortSignal): Promise<DirectResult> {
   const status = await client.status(signal).catch((error: unknown) => (isDenied(error) ? undefined : Promise.reject(asError(error))));
+  const identity = status ?? (await client.identity(signal));
+  if (isExpected(identity, expected)) return { ...(await checkProgress(client, status, expected, signal)), responder: 'member' };
+  const isPeer = hex(identity.clusterId) === expected.identity?.clusterId;
+  return { state: 'absent', message: `a different member responds at ${client.endpoint}`, ...(isPeer && { responder: 'peer' }) };
+}
+
+async function checkProgress(
+  client: MemberClient,
+  status: MemberStatus | undefined,
+  expected: ExpectedMember,
+  signal: AbortSignal,
+): Promise<DirectResult> {
   const { endpoint } = client;
-  if (!isExpected(status ?? (await client.identity(signal)), expected))
-    return { state: 'absent', message: `a different member responds at ${endpoint}` };
   if (status?.leader === 0n) return { state: 'absent', message: `the member at ${endpoint} has no leader yet` };
   if (status?.role === 'learner') {
     const lag = (status.raftIndex > expected.raftIndex ? status.raftIndex : expected.raftIndex) - status.raftAppliedIndex;

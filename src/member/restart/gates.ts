@@ -37,7 +37,7 @@ export function restartGates(facts: RestartFacts): MemberGate[] {
     ),
     ...refusal('wrong-data', dataProblem, '`etcd-warden doctor` shows what to do'),
     ...refusal('change-under-way', hold, 'finish the recovery, replacement or restore that stopped it; `etcd-warden doctor` shows how'),
-    ...refusal('out-of-reach', obstacle, 'run this command as root'),
+    ...refusal('out-of-reach', obstacle, 'fix that, and run this command as root'),
     quorumGate(facts),
   ];
 }

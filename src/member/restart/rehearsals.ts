@@ -1,8 +1,11 @@
-/** Tries what the next start needs while etcd still runs: the images of a static pod, and our TLS handshake. */
+/** Tries what the next start needs while etcd still runs: the images of a static pod, a new certificate, and our TLS handshake. */
 import type { JobContext } from '../../context.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterAccess, Member } from '../../etcd/types.ts';
+import { certificatesIn, isIssuedBy } from '../../platform/instances/certificates.ts';
+import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
+import { settingOf } from '../../platform/settings.ts';
 import { needsClientCertificate, rehearseHandshake } from '../../platform/start/handshake.ts';
 import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletSockets } from '../../platform/start/kubelet.ts';
@@ -29,6 +32,31 @@ export async function checkImages(
     context.signal.throwIfAborted();
     return [gateOf(error, 'refused')];
   }
+}
+
+/** Refuses a certificate that clients would reject at an advertised address, if it is new there and we have a CA for it. */
+export async function checkNewCertificate({ running, next }: Launches, tls: Tls | undefined, signal: AbortSignal): Promise<MemberGate[]> {
+  const { 'trusted-ca-file': clientCa, ...serverFiles } = next.tlsFiles ?? {};
+  const isReplaced = settingOf(running, 'cert-file') !== settingOf(next, 'cert-file');
+  const urls = next.clientUrls.filter((url) => url.startsWith('https:') && (isReplaced || !running.clientUrls.includes(url)));
+  if (urls.length === 0 || tls?.insecureSkipVerify === true) return [];
+  // etcd's CA for clients often signs its own certificate too, but need not.
+  const caFile = tls?.caFile ?? ((await isSignedBy(serverFiles['cert-file'], clientCa)) ? clientCa : undefined);
+  if (caFile === undefined) return [];
+  // Whether etcd accepts our certificate is another question.
+  const serverOnly = { ...next, settings: [], tlsFiles: serverFiles };
+  try {
+    for (const url of urls) await rehearseHandshake(serverOnly, url, { caFile, serverName: tls?.serverName }, signal);
+    return [];
+  } catch (error) {
+    signal.throwIfAborted();
+    return [gateOf(error, 'refused')];
+  }
+}
+
+async function isSignedBy(certFile = '', caFile = ''): Promise<boolean> {
+  const [served = '', cas = ''] = await Promise.all([readText(certFile), readText(caFile)]);
+  return isIssuedBy(certificatesIn(served), certificatesIn(cas));
 }
 
 /**

@@ -20,6 +20,7 @@ import { isSet } from '../../platform/settings.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { lastingAccessOf, otherEndpointsOf } from '../lasting-access.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
+import { findRequiredAddresses, waitForAddresses } from './advertised.ts';
 import { hasQuorumWith, memberIn, probeOrError, waitForCatchUp } from './catch-up.ts';
 import { changedClientFlags, clientGates } from './client-gates.ts';
 import { checkDirectly, findDirectAccesses } from './direct-check.ts';
@@ -27,7 +28,7 @@ import { type RestartFacts, restartGates } from './gates.ts';
 import { findLocalEtcd, type LocalChoice } from './local-etcd.ts';
 import { readNextStart } from './next-start.ts';
 import { peersHaveQuorum } from './peer-quorum.ts';
-import { checkHandshake, checkImages } from './rehearsals.ts';
+import { checkHandshake, checkImages, checkNewCertificate } from './rehearsals.ts';
 import { startGates } from './start-gates.ts';
 
 export interface RestartRequest extends LocalChoice {
@@ -90,6 +91,8 @@ export async function planRestart(request: RestartRequest, context: JobContext):
     const checked = [...stopGates, ...startGates(member, request.changes, start)];
     if (refusedBy(checked).length > 0) return checked;
     const launches = { running: effective, next: launch };
+    const certificateGates = await checkNewCertificate(launches, access.tls, signal);
+    if (certificateGates.length > 0) return [...checked, ...certificateGates];
     const direct = await findDirectAccesses(instance, launch, access, signal);
     const handshakeGates = await checkHandshake(launches, member.own, { tls: access.tls, direct }, signal);
     const changeGates = clientGates({ name, ...launches, changes: request.changes, mayConnect: direct.length > 0 });
@@ -114,18 +117,25 @@ export async function planRestart(request: RestartRequest, context: JobContext):
     const view = await probeOrError(access, signal);
     const isNew = ({ verdict }: MemberGate): boolean => verdict === 'overridden' && !gates.some((each) => each.verdict === verdict);
     stopIfRefused((await evaluate(view)).map((each) => (isNew(each) ? { ...each, verdict: 'refused' } : each)));
+    const next = await readNextLaunch();
+    const addresses = await findRequiredAddresses({ instance, next, own: ownIn(view), configured: access }, signal);
     const catchUp = {
       name,
       label: service.name,
       identity,
       access: view instanceof Error ? access : lastingAccessOf(access, otherEndpointsOf(view, ownIn(view))),
-      direct: await findDirectAccesses(instance, await readNextLaunch(), access, signal),
+      direct: await findDirectAccesses(instance, next, access, signal),
       before: view,
       hadQuorum: await hasQuorum(view),
       checkPeerQuorum: () => peersHaveQuorum(instance, access, signal),
       timeoutMs: request.timeoutMs,
     };
-    return restartWith(service, request.changes, context, (findFailure) => waitForCatchUp(catchUp, findFailure, context));
+    return restartWith(service, request.changes, context, async (findFailure) => {
+      const pending = await waitForCatchUp(catchUp, findFailure, context);
+      // Without a quorum, etcd serves no clients at any address.
+      if (pending === undefined) await waitForAddresses(addresses, catchUp, context);
+      return pending;
+    });
   }
   async function run(): Promise<string | undefined> {
     if (first instanceof Error || !first.quorum || !cluster.coordinate) return runLocked();
