@@ -42,8 +42,10 @@ describe('etcd bugs', () => {
     for (const version of ['3.4.38', '3.5.23', '3.6.5', '3.7.0']) expect(issuesOf(version, 'defragmentation', 'quiet')).toEqual([]);
   });
 
-  test('fully patched releases still have one bug, which only 3.7 fixes', () => {
-    for (const version of ['3.4.45', '3.5.35', '3.6.16']) expect(bugsOf(version).map(({ issue }) => issue)).toEqual(['#18667']);
+  test('fully patched releases still have one bug that only 3.7 fixes, and 3.4 has another', () => {
+    const issuesIn = (version: string): string[] => bugsOf(version).map(({ issue }) => issue);
+    for (const version of ['3.5.35', '3.6.16']) expect(issuesIn(version)).toEqual(['#18667']);
+    expect(issuesIn('3.4.45')).toEqual(['#18667', '#21694']);
     expect(bugsOf('3.7.3')).toEqual([]);
   });
 

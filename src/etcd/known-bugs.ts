@@ -17,6 +17,8 @@ export interface Affected {
    */
   readonly promotion?: 'avoid' | 'impossible-alone';
   readonly learnerSnapshot?: 'impossible';
+  /** `member update` clears the learner flag in the member list: remove the learner, and add it again. */
+  readonly learnerUpdate?: 'avoid';
   readonly quota?: 'ignore';
 }
 
@@ -168,6 +170,15 @@ export const ETCD_BUGS: readonly EtcdBug[] = [
     ranges: [['0.0.0', '3.4.28']],
     what: 'sends no snapshots while it is a learner',
     affects: { learnerSnapshot: 'impossible' },
+  },
+  {
+    issue: '#21694',
+    ranges: [
+      ['0.0.0', '3.5.31'],
+      ['3.6.0', '3.6.12'],
+    ],
+    what: 'lists a learner as a voter after `member update`, although it does not vote',
+    affects: { learnerUpdate: 'avoid' },
   },
   {
     issue: '#20790',

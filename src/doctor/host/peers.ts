@@ -15,6 +15,7 @@ import { readText } from '../../platform/instances/files.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { type MemberResponse, probeAddresses } from '../../backup/succession/member-responses.ts';
 import { raceTimeout, withTimeout } from '../../util/timeouts.ts';
+import { findUpdateBug } from '../members/peer-steps.ts';
 import { isExcluded } from '../members/presence.ts';
 import { compareNames } from '../../util/values.ts';
 import { findLostUrl, isHttp, probeOtherSigns, type Voter, votersInSettings, withOtherSigns } from './addresses.ts';
@@ -105,9 +106,11 @@ export async function probeOthers(
   const inQuorum = [...memberResponses.filter(hasLeader), ...(view === undefined ? [] : healthyOf(view))].flatMap(
     ({ endpoint }) => endpoint ?? [],
   );
+  const versions = [...memberResponses, ...(view?.members ?? [])].flatMap(({ status }) => status?.version ?? []);
   return {
     others,
     lostUrl,
+    updateBug: findUpdateBug(known.find(isOwn)?.isLearner === true, versions),
     isExcluded: view?.members.some((member) => isOwn(member) && isExcluded(member)) === true,
     quorumAccess: inQuorum.length === 0 ? undefined : { endpoints: [...new Set(inQuorum)], tls: connection, user: options.user },
     haveQuorum: view !== undefined && isOwnCluster(hex(view.clusterId)) ? view.quorum : memberResponses.some(hasLeader),

@@ -64,6 +64,8 @@ export interface Peers {
   readonly isExcluded?: boolean;
   /** The peer URL of this member in the member list, if it no longer leads here. */
   readonly lostUrl?: string | undefined;
+  /** Why `member update` would harm this member. */
+  readonly updateBug?: string | undefined;
   /** How etcdctl reaches the members that have a leader. */
   readonly quorumAccess?: Pick<ClusterAccess, 'endpoints' | 'tls' | 'user'> | undefined;
   /** Whether their member list says that this member has run. Undefined if none returns the list. */

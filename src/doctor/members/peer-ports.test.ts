@@ -31,6 +31,25 @@ test.each<[string, ClosedPeerPort, string]>([
   expect(adviceFor(port)).toEqual([expect.stringContaining(expected)]);
 });
 
+test.each([
+  ['3.4.40', 'remove this learner'],
+  ['3.5.30', 'remove this learner'],
+  ['3.5.31', 'member update'],
+  ['3.6.11', 'remove this learner'],
+  ['3.6.12', 'member update'],
+])('beside etcd %s, the advice for a learner that has moved is to %s', (version, advice) => {
+  const withVersion = (each: typeof member, release: string) => ({ ...each, status: { ...each.status!, version: release } });
+  const learner = withVersion({ ...member, learner: true }, '3.7.0');
+  const mixed = clusterViewOf([learner, withVersion({ ...memberView(2n), peerUrls: [ANY] }, version)]);
+  for (const port of [local(NEW, NEW, false), local(OLD, OLD, false)]) {
+    const steps = JSON.stringify(
+      peerPortConditions(mixed, [{ ...port, member: learner }], (_, ...args) => args.join(' '))[0]!.finding.steps,
+    );
+    expect(steps).toContain(advice);
+    expect(steps.includes('--peer-urls=')).toBe(advice === 'member update');
+  }
+});
+
 test('a host behind NAT need not reach its own peer URL', () => {
   expect(adviceFor(local(ANY, OLD, false))).toEqual([]);
 });

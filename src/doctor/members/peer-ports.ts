@@ -2,7 +2,7 @@
  * Compares the member list with the settings of this host, and with the peer ports that respond. A member that no peer
  * can connect to keeps working over its own connections, until it needs a snapshot. Pure.
  */
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -15,7 +15,7 @@ import { memberLocation } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import type { CommandBuilders } from '../rolling/command-builders.ts';
 import type { Finding } from '../types.ts';
-import { firewallStep, laterUpdateStep, memberUpdateStep } from './peer-steps.ts';
+import { findUpdateBug, firewallStep, laterUpdateStep, memberUpdateStep, type MovedMember } from './peer-steps.ts';
 import { type Condition, RESTART_GRACE_MS } from './types.ts';
 import { memberText } from '../../util/names.ts';
 
@@ -34,7 +34,7 @@ export interface ClosedPeerPort {
 
 export function peerPortConditions(view: ClusterView, closed: readonly ClosedPeerPort[], etcdctl: CommandBuilders['etcdctl']): Condition[] {
   return closed.flatMap((port) => {
-    const finding = movedFinding(view, port, etcdctl) ?? (view.members.length > 1 ? closedFinding(port) : undefined);
+    const finding = movedFinding(view, port, etcdctl) ?? (view.members.length > 1 ? closedFinding(view, port) : undefined);
     return finding === undefined ? [] : [{ key: `peer ${hex(port.member.id)}`, graceMs: RESTART_GRACE_MS, finding }];
   });
 }
@@ -54,11 +54,16 @@ function movedFinding(view: ClusterView, { member, local }: ClosedPeerPort, etcd
     code: 'peer-url-stale',
     subject: labelOf(member),
     measured: `the member list has the peer URL ${listed} for ${memberText(labelOf(member))}, but it listens at ${advertised}`,
-    steps: [memberUpdateStep(hex(member.id), effective.peerUrls, throughQuorum)],
+    steps: [memberUpdateStep(movedMemberOf(view, member), effective.peerUrls, throughQuorum)],
   };
 }
 
-function closedFinding(port: ClosedPeerPort): Finding | undefined {
+function movedMemberOf(view: ClusterView, { id, learner }: Member): MovedMember {
+  const versions = statusesOf(view).map(({ version }) => version);
+  return { id: hex(id), updateBug: findUpdateBug(learner, versions) };
+}
+
+function closedFinding(view: ClusterView, port: ClosedPeerPort): Finding | undefined {
   const { member, state, local } = port;
   if (local === undefined || (local.hasAddress && state === 'unknown')) return unreachableFinding(port);
   const listening = settingOf(local.instance.effective, 'listen-peer-urls') ?? 'http://localhost:2380';
@@ -72,7 +77,7 @@ function closedFinding(port: ClosedPeerPort): Finding | undefined {
     code: 'peer-url-stale',
     subject: labelOf(member),
     measured: `the member list has the peer URL ${member.peerUrls.join(',')} for ${memberText(labelOf(member))}, but ${fault}`,
-    steps: [correct, laterUpdateStep(hex(member.id))],
+    steps: [correct, laterUpdateStep(movedMemberOf(view, member))],
   };
 }
 
