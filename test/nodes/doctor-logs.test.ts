@@ -58,6 +58,16 @@ test('--log reports a kill', async () => {
   expect(await explainJournal('short')).toMatchObject([{ code: 'crashed', measured: expect.stringContaining('9/KILL') }]);
 });
 
+test.each([
+  ['log-outputs', 'Environment=ETCD_LOGGER=zap ETCD_LOG_OUTPUTS=/var/lib/etcd/own.log'],
+  ['StandardOutput=', 'StandardOutput=append:/var/log/etcd.log'],
+])('doctor finds the reason of a failed start in the file of %s', async (_, directive) => {
+  await restartWith(`${directive}\nEnvironment=ETCD_AUTO_COMPACTION_MODE=periodic ETCD_AUTO_COMPACTION_RETENTION=1d`);
+  const { output } = await warden(host, ['doctor']);
+  await restartWith('');
+  expect(output).toContain('error parsing CompactionRetention');
+});
+
 test('doctor warns of force-new-cluster until it is gone from the settings, without a restart', async () => {
   await restartWith('Environment=ETCD_FORCE_NEW_CLUSTER=true');
   expect(await membersFindings()).toMatchObject([{ code: 'force-new-cluster-set', measured: expect.stringContaining(DROP_IN) }]);

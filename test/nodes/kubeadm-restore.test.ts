@@ -143,6 +143,20 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
     expect(output).toContain(`${node.name} was replaced`);
   });
 
+  test('beside a copy of the manifest, a backup works, doctor names the copy, and nothing stops etcd', async () => {
+    const node = cluster.nodes[1];
+    const copy = '/etc/kubernetes/manifests/etcd.yaml.bak';
+    await node.sh(`cp /etc/kubernetes/manifests/etcd.yaml ${copy}; etcd-warden backup --to /var/tmp/beside-copy`);
+    const named = expect.stringContaining(copy);
+    expect(await warden(node, ['doctor'])).toMatchObject({ output: named });
+    expect(await warden(node, ['member', 'restart', '--set', 'snapshot-count=5000'])).toMatchObject({ code: 14, output: named });
+    expect(await warden(node, ['recover', '--latest', '--from', '/var/tmp/beside-copy', '--yes'])).toMatchObject({
+      code: 14,
+      output: named,
+    });
+    await node.sh(`rm ${copy}`);
+  });
+
   test('restart a member with a new setting, and take back one with which its pod crashes', async () => {
     const node = cluster.nodes[1];
     const manifest = '/etc/kubernetes/manifests/etcd.yaml';

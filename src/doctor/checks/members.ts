@@ -45,9 +45,11 @@ export const members: DoctorCheck = {
     const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
     const { disks, gaps, unchecked } = await readMemberDisks(cluster, view, context);
     const measured = [measuredOf(view), ...unreadSettingsText(view, local), ...diskLimitsOf(disks)].join('; ');
+    // A copy of the manifest harms only an operator's next edit, so the daemon stays silent.
+    const hazards = restartHazards(local).filter(({ code }) => by === 'operator' || code !== 'manifest-copy');
     const report = reportOf('members', {
       measured,
-      findings: [...recoveries, ...findings, ...evaluateDisks(disks), ...restartHazards(local)],
+      findings: [...recoveries, ...findings, ...evaluateDisks(disks), ...hazards],
       gaps: [...gapsOf(view), ...gaps],
     });
     // The grace period starts again with each restart of the daemon.

@@ -66,6 +66,23 @@ const commandsWith = (part: Partial<HostFacts>): string =>
     .steps.flatMap(({ commands }) => commands)
     .join('\n');
 
+describe('a log that was not read', () => {
+  const instance = instanceWith([], { files: [{ kind: 'unit', path: 'etcd.service', text: 'StandardError=append:/var/log/etcd.log' }] });
+
+  test('leads to its file, and not only to a start', () => {
+    expect(causeWith({ instance, unitState: 'failed' })).toMatchObject({ message: 'etcd.service is stopped, and its log was not read' });
+    expect(commandsWith({ instance, unitState: 'failed' })).toMatch(/^etcd-warden doctor --log \/var\/log\/etcd.log\n/);
+  });
+
+  test('does not make a crash of an exit status', () => {
+    const { log } = failedWith('crashed', { text: 'Main process exited, code=exited, status=1/FAILURE' });
+    expect(causeWith({ unitState: 'failed', log: { ...log!, isUnexplained: true } })).toMatchObject({
+      code: 'start-failed',
+      fix: expect.stringContaining("find etcd's own log"),
+    });
+  });
+});
+
 describe('the cause', () => {
   test.each<[string, string, Partial<HostFacts>]>([
     ['a full disk, and not the kubelet that it stopped', 'disk-full', { ...POD, pod: KUBELET_DOWN, obstacles: obstacle('disk-full') }],

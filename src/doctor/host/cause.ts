@@ -22,6 +22,7 @@ import {
   manualStep,
   peerSteps,
   peerText,
+  readLogStep,
   recoverStep,
   remedyStep,
   RUN_AGAIN,
@@ -78,7 +79,11 @@ function blockedOf({ others }: Peers): Peer[] {
 function withPeerFixes(fixes: readonly Step[], { peers, instance: { identity } }: HostFacts): Step[] {
   const closed = reachesTooFew(peers) ? blockedOf(peers).map(({ url }) => url) : [];
   const needsUpdate = identity !== undefined && peers.lostUrl !== undefined && !haveHostsMoved(peers);
-  return [...(closed.length > 0 ? [firewallStep(closed)] : []), ...fixes, ...(needsUpdate ? [laterUpdateStep(identity.memberId)] : [])];
+  return [
+    ...(closed.length > 0 ? [firewallStep(closed)] : []),
+    ...fixes,
+    ...(needsUpdate ? [laterUpdateStep({ id: identity.memberId, updateBug: peers.updateBug })] : []),
+  ];
 }
 
 /** A member that starts with force-new-cluster forms a cluster of its own, so no start is printed while it is set. */
@@ -283,6 +288,15 @@ const exited: Rule = (facts) => {
   const code = (cause && EXIT_CODES[cause]) ?? exit.code;
   const how = code === 'out-of-memory' ? 'ran out of memory' : times > 1 ? `has failed ${times} times` : 'has failed';
   const fix = code === 'crashed' || code === 'waiting-for-peers' ? [] : [remedyStep(cause ? START_REMEDIES[cause] : FINDINGS[code].act)];
+  // An exit status without a line of etcd is no crash: etcd may have given its reason in a log that was not read.
+  const isSilent = facts.log?.isUnexplained === true && /\bcode=exited\b/.test(text);
+  if (isSilent)
+    return {
+      code: 'start-failed',
+      message: `${instance.label} ${how}, and its log has no reason: ${text}`,
+      steps: [readLogStep(facts)],
+      starts: true,
+    };
   const steps = code === 'settings-invalid' ? withSettingsFiles(fix, instance) : fix;
   return { code, message: `${instance.label} ${how}: ${text}`, steps, starts: true };
 };
@@ -304,6 +318,10 @@ const stopped: Rule = (facts) => {
   if (obstacles.some(({ code }) => code === 'unit-disabled'))
     return { code: 'unit-disabled', message: `${label} is stopped, and does not start at boot`, steps: [], starts: true };
   const message = pod === undefined ? `${label} is stopped` : `the kubelet runs, but ${label} does not`;
+  const isSupervised = unitState !== undefined || pod !== undefined;
+  const mayHaveFailed = isSupervised && log === undefined && unitState !== 'inactive';
+  if (mayHaveFailed)
+    return { code: 'etcd-stopped', message: `${message}, and its log was not read`, steps: [readLogStep(facts)], starts: true };
   return { code: 'etcd-stopped', message, steps: [], starts: true };
 };
 
@@ -337,9 +355,10 @@ const moved: Rule = ({ instance: { label, identity, effective }, peers }) => {
   if (lostUrl === undefined || identity === undefined || quorumAccess === undefined) return undefined;
   const message = `${label} runs, but its peer URL in the member list, ${lostUrl}, no longer leads to it`;
   const hasNewUrl = !effective.peerUrls.includes(lostUrl) && !areLocal(effective.peerUrls);
+  const member = { id: identity.memberId, updateBug: peers.updateBug };
   const steps = hasNewUrl
-    ? [memberUpdateStep(identity.memberId, effective.peerUrls, (...args) => etcdctl(quorumAccess, ...args))]
-    : [manualStep('correct the URLs in its settings, and restart etcd'), laterUpdateStep(identity.memberId)];
+    ? [memberUpdateStep(member, effective.peerUrls, (...args) => etcdctl(quorumAccess, ...args))]
+    : [manualStep('correct the URLs in its settings, and restart etcd'), laterUpdateStep(member)];
   return { code: 'peer-url-stale', message, steps };
 };
 

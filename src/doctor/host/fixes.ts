@@ -1,6 +1,7 @@
 /** Builds the steps that several causes share. Pure. */
 import { majority } from '../../etcd/cluster/voters.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { logFilesOf } from '../../platform/service/log-files.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
@@ -32,6 +33,13 @@ export function startStep({ instance: { platform, unit = 'etcd', label }, proces
   const start = isActive ? row.restart(unit) : row.revive(unit);
   const title = `${isActive ? 'restart' : 'start'} ${platform === 'kubeadm' ? 'the etcd pod' : label}; it keeps its data`;
   return start.length === 0 ? manualStep(title) : { title, commands: [...before, ...start] };
+}
+
+export function readLogStep({ instance }: HostFacts): Step {
+  const [file] = logFilesOf(instance);
+  if (file === undefined)
+    return manualStep("find etcd's own log, which says why it does not run", '`etcd-warden doctor --log FILE` explains it');
+  return { title: "read etcd's log file", commands: [command('etcd-warden', 'doctor', '--log', file)], decision: true };
 }
 
 export function recoverStep(title: string, ...args: readonly string[]): Step {

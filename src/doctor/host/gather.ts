@@ -14,9 +14,10 @@ import { readText } from '../../platform/instances/files.ts';
 import { listProcesses } from '../../platform/instances/processes.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { logFilesOf, withLogFiles } from '../../platform/service/log-files.ts';
 import { readPodLog } from '../../platform/service/pod-log.ts';
 import { locateManifest } from '../../platform/service/static-pods.ts';
-import { unitService } from '../../platform/service/systemd.ts';
+import { readJournal } from '../../platform/service/systemd.ts';
 import { readStartFacts } from '../../platform/start/facts.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { runTool } from '../../platform/start/tools.ts';
@@ -135,7 +136,7 @@ async function readPod({ unit, manifest, next }: EtcdInstance, signal: AbortSign
   const isRuntimeDown = runtimeState !== 'active' && !runs(binary) && settings.some((text) => text !== undefined);
   const down = isRuntimeDown ? runtime : kubeletState !== 'active' && !runs('kubelet') ? 'kubelet' : undefined;
   const hasFailed = down !== undefined && (isRuntimeDown ? runtimeState : kubeletState) !== 'inactive';
-  const lines = hasFailed ? await unitService(down).readLog(signal) : [];
+  const lines = hasFailed ? await readJournal(down, undefined, signal) : [];
   return {
     movedTo: path === manifest ? undefined : path,
     isManifestInvalid: next?.settings.length === 0 && (await readText(path ?? '')) !== undefined,
@@ -153,16 +154,20 @@ async function readDisk(paths: DataPaths, database: Promise<DatabaseFacts | unde
   return { ...data, lock, changedMs: changedMs instanceof Error ? 0 : changedMs, release: (await database)?.release };
 }
 
-async function readLastRun({ platform, unit, manifest }: EtcdInstance, signal: AbortSignal): Promise<LastRun | undefined> {
+/** @returns undefined if no log was found, or if etcd logs to a file that cannot be read */
+async function readLastRun(instance: EtcdInstance, signal: AbortSignal): Promise<LastRun | undefined> {
+  const { platform, unit, manifest, next = instance.effective } = instance;
   const { rancher } = PLATFORM_TABLE[platform];
   const podText = platform === 'rke2' ? 'metadata: { namespace: kube-system, name: etcd }' : manifest && (await readText(manifest));
   const service = platform === 'systemd' ? unit : rancher?.unit;
   const [inJournal = [], inPod, inContainer] = await Promise.all([
-    service === undefined ? undefined : unitService(service).readLog(signal),
+    service === undefined ? undefined : readJournal(service, undefined, signal),
     podText === undefined ? undefined : readPodLog(podText),
     platform === 'docker' ? runTool(['docker', 'logs', '--tail', '400', '--', unit!], signal) : undefined,
   ]);
-  const lines = inPod?.lines ?? (inContainer?.code === 0 ? inContainer.stderr.split('\n') : inJournal);
+  const ofService = inPod?.lines ?? (inContainer?.code === 0 ? inContainer.stderr.split('\n') : inJournal);
+  const { lines, isUnread } = await withLogFiles(ofService, logFilesOf({ ...instance, next }), signal);
+  if (isUnread) return undefined;
   return lines.some(Boolean) ? lastRunOf(lines, Date.now()) : undefined;
 }
 

@@ -1,8 +1,11 @@
 /** Warns of settings that do no harm until etcd restarts. Pure. */
+import { dirname } from 'node:path';
+import { describeCopies } from '../../platform/instances/manifest-copies.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { configFileOf, isSet } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
 
@@ -12,13 +15,30 @@ export function restartHazards({ members }: Pick<LocalMembers, 'members'>): Find
     // RKE2 and k3s rewrite etcd's settings at each start, and `--cluster-reset` leaves the flag there until then.
     const isRegenerated = PLATFORM_TABLE[platform].rancher !== undefined;
     const isForced = !isRegenerated && isSet(next?.complete === true ? next : effective, 'force-new-cluster');
-    return [...(isForced ? [forcedFinding(name, instance)] : []), ...(conflict === undefined ? [] : [movedFinding(name, conflict)])];
+    return [
+      ...copyFindings(name, instance),
+      ...(isForced ? [forcedFinding(name, instance)] : []),
+      ...(conflict === undefined ? [] : [movedFinding(name, conflict)]),
+    ];
   });
 }
 
 /** Puts what must be fixed first before steps that restart members. */
 export function withPrecautions(steps: readonly Step[], hazards: readonly Finding[]): Step[] {
   return steps.length === 0 ? [] : [...hazards.flatMap((hazard) => hazard.steps ?? []), ...steps];
+}
+
+function copyFindings(name: string, { manifest, manifestCopies }: EtcdInstance): Finding[] {
+  if (manifest === undefined || manifestCopies === undefined) return [];
+  const directory = dirname(manifest);
+  const step = {
+    title: `check that ${manifest} has the right settings, and move its copy out of ${directory}`,
+    where: name,
+    commands: [command('mv', '--backup=numbered', ...manifestCopies, `${dirname(directory)}/`)],
+    notes: ['the kubelet may then restart etcd once'],
+    decision: true,
+  };
+  return [{ code: 'manifest-copy', subject: name, measured: describeCopies(manifest, manifestCopies), steps: [step] }];
 }
 
 function movedFinding(name: string, measured: string): Finding {

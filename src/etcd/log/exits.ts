@@ -36,6 +36,11 @@ export class Exits {
     return this.#last && { ...this.#last, times: this.#last.times + (this.#earlier.get(keyOf(this.#last))?.times ?? 0) };
   }
 
+  /** Whether the log has only systemd's word on the last exit, and no reason. */
+  get isUnexplained(): boolean {
+    return this.#isUnexplained;
+  }
+
   /** Returns the different exits, the latest first. */
   list(): Exit[] {
     const { last } = this;
@@ -154,7 +159,7 @@ function isFromEtcd({ stage }: Fault): boolean {
   return stage === 'error' || stage === 'fatal';
 }
 
-function hasKnownCause({ code, cause }: Pick<Fault, 'code' | 'cause'>): boolean {
+export function hasKnownCause({ code, cause }: Pick<Fault, 'code' | 'cause'>): boolean {
   return cause !== undefined || (code !== 'crashed' && code !== 'start-failed');
 }
 

@@ -6,6 +6,8 @@ import { EventReader } from './reader.ts';
 export interface LastRun {
   /** Why etcd last exited or could not start. It is history if `followedBy` is `success`. A clean stop is no exit. */
   readonly exit: Exit | undefined;
+  /** Only systemd has reported that exit, and without a reason. */
+  readonly isUnexplained?: boolean;
   /** Why the last process could not connect to its peers. */
   readonly peerTls: readonly PeerTlsError[];
   /** Whether the last process exchanged requests with members of a different cluster. */
@@ -27,5 +29,5 @@ export function lastRunOf(lines: readonly string[], nowMs = 0): LastRun {
     if (event.kind === 'settings' && event.version) hasForeignContact = false;
     else hasForeignContact ||= event.kind === 'other-cluster';
   }
-  return { exit: exits.last, peerTls: peerTls.list(reader.period.endMs), hasForeignContact };
+  return { exit: exits.last, isUnexplained: exits.isUnexplained, peerTls: peerTls.list(reader.period.endMs), hasForeignContact };
 }

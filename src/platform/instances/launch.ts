@@ -41,6 +41,7 @@ export async function readLaunch(command: EtcdCommand): Promise<Launch> {
     ...(opaque === undefined ? directoriesOf(used, view, gap) : unknownDirectories(opaque)),
     certificates: certificatesOf(value, command),
     tlsFiles: tlsFilesOf(ETCD_TLS_FLAGS, value, view),
+    logFiles: logFilesIn(value('log-outputs') ?? '', view),
     binary: command.binary,
     image: command.image,
   };
@@ -90,6 +91,14 @@ export function directoriesIn({ toHost, toReadable }: FileView, data: string, wa
 function absoluteIn({ cwd }: FileView, path: string, convert: (path: string) => string | undefined): string | undefined {
   if (unknownIn(path) !== undefined || (cwd === undefined && !isAbsolute(path))) return undefined;
   return convert(resolve(cwd ?? '/', path));
+}
+
+/** etcd takes every other value of `log-outputs` for a path, or for a `file:` URL. */
+const LOG_STREAMS = /^(?:|default|systemd\/journal|(?:\/dev\/)?std(?:err|out))$/;
+
+function logFilesIn(outputs: string, view: FileView): string[] {
+  const written = outputs.split(',').filter((output) => !LOG_STREAMS.test(output));
+  return written.flatMap((output) => absoluteIn(view, output.replace(/^file:\/\//, ''), view.toHost) ?? []);
 }
 
 const TLS_FILE_FLAGS = ['cert-file', 'key-file', 'trusted-ca-file', 'client-cert-file', 'client-key-file'];

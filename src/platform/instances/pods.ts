@@ -10,6 +10,7 @@ import { HELD, MANIFESTS, PARKED } from '../static-pods.ts';
 import { inImage } from './command-line.ts';
 import { listNames, readText, viewThrough, type Volume } from './files.ts';
 import { readLaunch, unknownLaunch } from './launch.ts';
+import { findManifestCopies, originalOf } from './manifest-copies.ts';
 import type { FileView, FoundDefinition, Launch } from './types.ts';
 
 export interface ManifestFile {
@@ -45,6 +46,7 @@ export async function listStaticPods(root: string): Promise<FoundDefinition[]> {
       const name = basename(manifest);
       const isKubeadm = manifest === `${MANIFESTS}/etcd.yaml`;
       if (!isKubeadm && (name.startsWith('kube-') || text?.includes('etcd') !== true)) return [];
+      const copies = await findManifestCopies(manifest, text ?? '', root);
       const launches = text === undefined ? [] : await readPodLaunches(text, root);
       const unreadable = text === undefined ? `this user may not read ${manifest}` : `${manifest} does not show the settings of etcd`;
       // The steps for kubeadm move NAME.yaml out of its usual directory.
@@ -52,12 +54,21 @@ export async function listStaticPods(root: string): Promise<FoundDefinition[]> {
       return (launches.length === 0 && isKubeadm ? [unknownLaunch(unreadable)] : launches).map((next) => ({
         label: `the static pod ${manifest}`,
         manifest,
+        ...(copies.length > 0 && { manifestCopies: copies }),
         next,
         ...(unit === undefined ? { platform: 'plain' } : { platform: 'kubeadm', unit }),
       }));
     }),
   );
-  return found.flat();
+  const pods = found.flat();
+  // A manifest that is moved out knows its copies, but they do not know it.
+  const isCopy = ({ manifest = '' }: FoundDefinition): boolean =>
+    pods.some(({ manifest: other = '', manifestCopies = [] }) => manifestCopies.includes(manifest) && !isOriginal(manifest, other));
+  return pods.filter((pod) => !isCopy(pod));
+}
+
+function isOriginal(manifest: string, other: string): boolean {
+  return originalOf([manifest, other]) === manifest;
 }
 
 /** Returns a launch for each container of the pod that runs etcd. */

@@ -41,6 +41,8 @@ export interface Definition {
   readonly unit?: string;
   /** The path from which the kubelet reads the manifest, even while it is moved out to stop etcd. */
   readonly manifest?: string;
+  /** Other files that define the same pod. Absent if there are none. */
+  readonly manifestCopies?: readonly string[];
   /** The files of a systemd unit, in override order. */
   readonly files?: readonly SettingsFile[];
   /** The settings of the next start. Undefined for a process that has no unit, manifest or container definition. */
@@ -84,6 +86,8 @@ export interface Launch extends UsedSettings {
   readonly certificates: readonly Certificates[];
   /** The files that etcd loads for TLS, by flag, as paths of the host. */
   readonly tlsFiles?: Readonly<Record<string, string>>;
+  /** The files in `log-outputs`, as paths of the host. */
+  readonly logFiles?: readonly string[];
   /** The binary that the command starts. Undefined if that is uncertain, and for a running process. */
   readonly binary?: string | undefined;
   /** The container image that holds the binary. */

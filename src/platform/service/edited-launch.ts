@@ -1,7 +1,8 @@
-/** Predicts the next start of etcd after a change of its settings, so that it can be checked while etcd still runs. Pure. */
+/** Predicts the next start of etcd after a change of its settings, and compares a started process with it. Pure. */
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import type { Launch } from '../instances/types.ts';
 import { configFileOf, type Setting, settingOf } from '../settings.ts';
+import { unknownIn } from '../statefulset/unknown-values.ts';
 import type { SettingChange } from './settings-text.ts';
 
 const URL_FIELDS = new Map<string, readonly [field: keyof Launch, fallback: string]>([
@@ -18,6 +19,16 @@ export function withChange(launch: Launch, change: SettingChange): Launch {
   if (urlField === undefined) return edited;
   const [field, fallback] = urlField;
   return { ...edited, [field]: (change.value ?? fallback).split(',') };
+}
+
+/** Returns the settings that a process lacks, or has in another form than its definition. What is unknown does not differ. */
+export function differingFlagsOf(defined: Launch, running: Launch): string[] {
+  if (!defined.complete || !running.complete) return [];
+  // The entry point of an image may add flags, and Kubernetes adds environment variables.
+  const added = defined.binary === undefined ? [] : running.settings.filter(({ source }) => source === 'flag');
+  const names = new Set([...defined.settings, ...added].map(({ name }) => name));
+  const isKnown = (name: string): boolean => unknownIn(settingOf(defined, name) ?? '') === undefined;
+  return [...names].filter((name) => isKnown(name) && settingOf(defined, name) !== settingOf(running, name));
 }
 
 /** The new value always counts as a flag too, because the binary can check a flag without starting. */

@@ -1,11 +1,9 @@
 /** Reads the log that the kubelet keeps for a static pod. */
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { textOf } from '../../kubernetes/json.ts';
-import type { Pod } from '../../kubernetes/objects.ts';
 import { listNames } from '../instances/files.ts';
+import { readPodName } from '../instances/manifest-copies.ts';
 import { readManifestFiles } from '../instances/pods.ts';
-import { parseYaml } from '../settings.ts';
 
 const LOG_BYTES = 256 * 1024;
 
@@ -40,6 +38,6 @@ export async function readPodLog(manifest: string, root = '/'): Promise<PodLog |
 }
 
 async function prefixOf(manifest: string): Promise<string> {
-  const pod = ((await parseYaml(manifest)) ?? {}) as Pod;
-  return `${textOf(pod.metadata?.namespace) || 'default'}_${textOf(pod.metadata?.name)}-`;
+  const { namespace, name } = await readPodName(manifest);
+  return `${namespace}_${name}-`;
 }

@@ -32,7 +32,7 @@ export async function startWatched(service: EtcdService, signal: AbortSignal): P
     if (performance.now() - polledMs < EXIT_POLL_MS) return undefined;
     polledMs = performance.now();
     const exit = await service.findExit(sinceMs, inner);
-    if (exit === undefined) return undefined;
+    if (exit === undefined) return findMismatch(service, inner);
     await wait(LOG_DELAY_MS, inner);
     const reason = lastRunOf(await service.readLog(inner, sinceMs)).exit?.text;
     return new WardenError('surprise', `${service.name} ${exit}${reason === undefined ? '' : `: ${reason}`}`, {
@@ -41,15 +41,24 @@ export async function startWatched(service: EtcdService, signal: AbortSignal): P
   };
 }
 
+async function findMismatch(service: EtcdService, signal: AbortSignal): Promise<WardenError | undefined> {
+  const ignored = (await service.findIgnoredSettings?.(signal)) ?? [];
+  if (ignored.length === 0) return undefined;
+  return new WardenError('surprise', `etcd runs with other settings than ${service.name} has: ${ignored.join(', ')}`, {
+    hint: 'remove the other definition of this pod that the kubelet reads, then run the same command again',
+  });
+}
+
 /**
  * @param url a client URL, which responds only with a quorum, or a peer URL, which responds once the data is loaded
  * @throws WardenError `surprise` with the last error of etcd, or `timeout`
  */
 export async function waitUntilServing(service: EtcdService, url: string, findFailure: StartWatch, signal: AbortSignal): Promise<void> {
   return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_MS, signal }, async ({ isOverdue }) => {
-    if (await isServing(url, signal)) return;
-    const failure = await findFailure(signal);
+    const isUp = await isServing(url, signal);
+    const failure = isUp ? await findMismatch(service, signal) : await findFailure(signal);
     if (failure !== undefined) throw failure;
+    if (isUp) return;
     if (isOverdue()) {
       // Only a static pod can lack a log.
       const hasLog = (await service.readLog(signal)).length > 0;

@@ -3,11 +3,14 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { podOf } from '../../../test/support/fake-host.ts';
+import { readPodLaunches } from '../instances/pods.ts';
 import { heldPathOf } from '../static-pods.ts';
+import { differingFlagsOf } from './edited-launch.ts';
 import { applyEdits, tryEdits } from './edits.ts';
 import { readPodLog } from './pod-log.ts';
 import { membershipChanges } from './settings-text.ts';
-import { staticPodService } from './static-pods.ts';
+import { findPodsObstacle, staticPodService } from './static-pods.ts';
 
 const FIXTURES = join(import.meta.dirname, '../../../test/fixtures');
 const { signal } = new AbortController();
@@ -42,10 +45,10 @@ test('the log comes from the newest pod, even if an older pod was restarted more
   write('etcd-cp1_new', 0, 'first start', 2000);
   write('etcd-cp1_new', 1, 'second start', 3000);
   write('etcd-events-cp1_new', 0, 'of the other etcd', 4000);
-  const podOf = (name: string): string => `metadata: { name: ${name}, namespace: kube-system }`;
-  writeFileSync(join(root, 'etc/kubernetes/manifests/etcd-events.yaml'), podOf('etcd-events'));
-  expect(await readPodLog(podOf('etcd'), root)).toEqual({ writtenMs: 3_000_000, lines: ['second start'] });
-  expect(await readPodLog(podOf('other'), root)).toBeUndefined();
+  const podNamed = (name: string): string => `metadata: { name: ${name}, namespace: kube-system }`;
+  writeFileSync(join(root, 'etc/kubernetes/manifests/etcd-events.yaml'), podNamed('etcd-events'));
+  expect(await readPodLog(podNamed('etcd'), root)).toEqual({ writtenMs: 3_000_000, lines: ['second start'] });
+  expect(await readPodLog(podNamed('other'), root)).toBeUndefined();
 });
 
 test('a manifest that was recreated while its pod was stopped does not overwrite the original', async () => {
@@ -55,6 +58,29 @@ test('a manifest that was recreated while its pod was stopped does not overwrite
   expect(await service.findObstacle(signal)).toMatch(/^both .* exist/);
   await expect(service.stop(signal)).rejects.toThrow(/^both .* exist/);
   expect(readFileSync(heldPathOf(manifest), 'utf8')).toBe('original');
+});
+
+test.each(['etcd', 'kube-apiserver'])('the pod %s is not stopped beside a copy of its manifest', async (name) => {
+  const path = join(root, `etc/kubernetes/manifests/${name}.yaml`);
+  for (const each of [path, `${path}.bak`]) writeFileSync(each, `metadata: { name: ${name}, namespace: kube-system }`);
+  expect(await findPodsObstacle([path], signal)).toContain(`also defined in ${path}.bak`);
+  await expect(staticPodService(path, root).stop(signal)).rejects.toThrow(`${path}.bak`);
+  expect(readdirSync(join(root, 'etc/kubernetes'))).toEqual(['manifests']);
+});
+
+test('a process differs from its manifest in a changed, a missing and an added flag, but not in a computed one', async () => {
+  const launchOf = async (...flags: string[]) => {
+    const env = [{ name: 'IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }];
+    return (await readPodLaunches(podOf(['etcd', '--data-dir=/var/lib/etcd', ...flags], '/srv', { env }), root))[0]!;
+  };
+  const defined = await launchOf('--name=a', '--quota-backend-bytes=1', '--listen-peer-urls=http://$(IP):2380');
+  const listens = '--listen-peer-urls=http://10.0.0.1:2380';
+  expect(differingFlagsOf(defined, await launchOf('--name', 'a', '--quota-backend-bytes=1', listens))).toEqual([]);
+  expect(differingFlagsOf(defined, await launchOf('--name=b', '--force-new-cluster', listens))).toEqual([
+    'name',
+    'quota-backend-bytes',
+    'force-new-cluster',
+  ]);
 });
 
 test('the settings behind a shell are not edited', async () => {

@@ -10,16 +10,19 @@ import { exists, findWriteObstacle, moveFile } from '../../data-dir/files.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { wait } from '../../util/waiting.ts';
 import { isInOwnNetwork } from '../instances/endpoints.ts';
-import { isSameFile } from '../instances/files.ts';
+import { isSameFile, readText } from '../instances/files.ts';
 import { listRunningInstances } from '../instances/list.ts';
+import { describeCopies, findManifestCopies } from '../instances/manifest-copies.ts';
 import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../instances/pods.ts';
 import { listProcesses } from '../instances/processes.ts';
-import type { Launch } from '../instances/types.ts';
+import type { EtcdInstance, Launch } from '../instances/types.ts';
 import { serviceCommands } from '../platform-table.ts';
 import { givenSettings, settingOf } from '../settings.ts';
 import { versionOfImage } from '../start/version.ts';
 import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestPathOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
 import { isErrno } from '../../util/errno.ts';
+import { differingFlagsOf } from './edited-launch.ts';
+import { withLogFiles } from './log-files.ts';
 import { type PodLog, readPodLog } from './pod-log.ts';
 import { runHostCommand } from './run-command.ts';
 import { cannotSetError, isApplied, withPodFlag } from './settings-text.ts';
@@ -55,6 +58,8 @@ async function readManifest(pod: string): Promise<{ readonly path: string; reado
 
 async function findMoveObstacle(pod: string): Promise<string | undefined> {
   const [manifest, held] = [manifestPathOf(pod), heldPathOf(pod)];
+  const copies = await findManifestCopies(manifest, (await readText(manifest)) ?? (await readText(held)) ?? '');
+  if (copies.length > 0) return `${describeCopies(manifest, copies)}: move it out of ${dirname(manifest)}`;
   if (!(await exists(manifest))) return undefined;
   if (await exists(held)) return `both ${manifest} and ${held} exist: compare them, and remove the wrong one`;
   for (const directory of [dirname(manifest), dirname(held)]) {
@@ -188,11 +193,20 @@ export function staticPodService(unit: string, dataDir?: string): EtcdService {
     throw new WardenError('refused', `${manifest} does not have exactly one container that runs etcd`);
   }
   const readLaunch = async (): Promise<Launch> => launchIn((await readManifest(unit)).text);
-  async function findPids(signal: AbortSignal): Promise<number[]> {
+  async function findRunning(signal: AbortSignal): Promise<EtcdInstance[]> {
     const wanted = dataDir ?? (await readLaunch()).dataDir ?? '';
     const running = await listRunningInstances(signal);
     const isOwn = await Promise.all(running.map(async ({ effective: own }) => own.dataDir && isSameFile('/', own.dataDir, wanted)));
-    return running.flatMap(({ pid }, index) => (isOwn[index] === true && pid !== undefined ? [pid] : []));
+    return running.filter((_, index) => isOwn[index] === true);
+  }
+  const findPids = async (signal: AbortSignal): Promise<number[]> => (await findRunning(signal)).flatMap(({ pid }) => pid ?? []);
+  async function findIgnoredSettings(signal: AbortSignal): Promise<string[]> {
+    const [process] = await findRunning(signal);
+    return process?.running === undefined ? [] : differingFlagsOf(await readLaunch(), process.running);
+  }
+  async function readLog(signal: AbortSignal, sinceMs = 0): Promise<readonly string[]> {
+    const launch = await readLaunch().catch(() => undefined);
+    return (await withLogFiles((await readLogSince(sinceMs))?.lines ?? [], launch?.logFiles ?? [], signal, sinceMs)).lines;
   }
   async function readLogSince(sinceMs: number): Promise<PodLog | undefined> {
     const found = await readManifest(unit).catch(() => undefined);
@@ -230,6 +244,7 @@ export function staticPodService(unit: string, dataDir?: string): EtcdService {
       await startPods([unit], signal);
     },
     findExit,
-    readLog: async (_, sinceMs = 0) => (await readLogSince(sinceMs))?.lines ?? [],
+    findIgnoredSettings,
+    readLog,
   };
 }

@@ -10,6 +10,7 @@ import { configFileOf } from '../settings.ts';
 import { createDirectories } from '../start/create-directories.ts';
 import { readEtcdVersion } from '../start/facts.ts';
 import { versionOfImage } from '../start/version.ts';
+import { logFilesOf, withLogFiles } from './log-files.ts';
 import { runHostCommand } from './run-command.ts';
 import type { EtcdService } from './types.ts';
 import { planUnitEdits } from './unit-edits.ts';
@@ -123,12 +124,15 @@ export function unitService(name: string, environmentFile?: string): EtcdService
       if (!isLooping && (shown['Job'] || (await isUnitStarted(unit, signal)))) return undefined;
       return `${exitTextOf(shown)}${isLooping ? ', and systemd keeps restarting it' : ''}`;
     },
-    readLog: (signal, sinceMs) => readJournal(unit, sinceMs, signal),
+    async readLog(signal, sinceMs) {
+      const [journal, definition] = await Promise.all([readJournal(unit, sinceMs, signal), readUnit(unit, '/', signal, {})]);
+      return (await withLogFiles(journal, definition === undefined ? [] : logFilesOf(definition), signal, sinceMs)).lines;
+    },
   };
 }
 
 /** Returns the last lines. With both `--since` and `--lines`, an older journalctl, such as that of RHEL 8, would return the first. */
-async function readJournal(unit: string, sinceMs: number | undefined, signal: AbortSignal): Promise<string[]> {
+export async function readJournal(unit: string, sinceMs: number | undefined, signal: AbortSignal): Promise<string[]> {
   const read = (...range: string[]): Promise<string | undefined> =>
     runHostCommand('journalctl', ['--unit', unit, '--no-pager', '--all', '--output', 'cat', ...range], signal).catch(() => undefined);
   const recent = sinceMs === undefined ? undefined : await read('--since', `@${sinceMs / 1000}`);

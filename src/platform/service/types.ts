@@ -45,6 +45,8 @@ export interface EtcdService {
    * @returns a predicate, such as `has exited with status 1`; undefined while etcd is starting or running
    */
   findExit(sinceMs: number, signal: AbortSignal): Promise<string | undefined>;
+  /** Returns the settings in which the running process differs from its definition. A kubelet may run another file. */
+  findIgnoredSettings?(signal: AbortSignal): Promise<readonly string[]>;
   /** Returns the end of the log, oldest line first, or an empty list if there is no log. */
   readLog(signal: AbortSignal, sinceMs?: number): Promise<readonly string[]>;
 }

@@ -20,7 +20,7 @@ export const HOST_FINDINGS = {
   'etcd-stopped': {
     verdict: 'bad',
     title: 'etcd is stopped',
-    why: 'Nothing on this host is known to prevent a start.',
+    why: 'Nothing that could be read on this host prevents a start. If its log was not read, that log may have a reason.',
     act: 'Start etcd.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },

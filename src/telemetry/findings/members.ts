@@ -120,7 +120,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'warn',
     title: 'the member list has an outdated peer URL',
     why: "Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.",
-    act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/troubleshooting.md.',
+    act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/troubleshooting.md. Before etcd 3.5.31 and 3.6.12, remove a learner and add it again instead: the update would list it as a voter.',
     behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'endpoint-silent': {
@@ -200,6 +200,13 @@ export const MEMBER_FINDINGS = {
     why: 'If that directory is empty or old, the member fails to start, or starts without its current data.',
     act: 'Correct the settings, or move the data while etcd is stopped.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
+  },
+  'manifest-copy': {
+    verdict: 'warn',
+    title: 'two files define the etcd pod',
+    why: 'The kubelet reads every file in its directory that is not hidden, such as `etcd.yaml.bak`. It may run the copy, so an edit of the manifest has no effect. `recover`, `member restart` and `member replace` refuse to stop such a pod.',
+    act: 'Move the copy out of that directory.',
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'member-disk-low': {
     verdict: 'warn',

@@ -1,0 +1,75 @@
+/** Reads the log of an etcd that writes it to a file, instead of to the journal or the log of its container. */
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { text } from 'node:stream/consumers';
+import { hasKnownCause } from '../../etcd/log/exits.ts';
+import { lastRunOf } from '../../etcd/log/last-run.ts';
+import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import type { Definition } from '../instances/types.ts';
+
+const TAIL_BYTES = 256 * 1024;
+const DISK_TIMEOUT_MS = 2_000;
+/** The time of a file comes from a coarser clock than ours. */
+const FILE_CLOCK_LAG_MS = 20;
+
+export interface MemberLog {
+  /** The oldest first. */
+  readonly lines: readonly string[];
+  /** Set if etcd logs to files, and none of them could be read. */
+  readonly isUnread: boolean;
+}
+
+interface Tail {
+  readonly writtenMs: number;
+  readonly lines: readonly string[];
+}
+
+/** Returns the files in `log-outputs`, and those to which a unit sends the output of etcd. Pure. */
+export function logFilesOf({ next, files = [] }: Pick<Definition, 'next' | 'files'>): string[] {
+  const unitText = files.flatMap((file) => (file.kind === 'unit' || file.kind === 'drop-in' ? file.text : [])).join('\n');
+  const redirected = ['StandardError', 'StandardOutput'].flatMap((directive) => {
+    // `systemctl show` omits the path. The last assignment counts.
+    const [, target = ''] = Array.from(unitText.matchAll(new RegExp(`^\\s*${directive}\\s*=(.*)$`, 'gm'))).at(-1) ?? [];
+    return /^(?:file|append|truncate):(\/.*)$/.exec(target.trim())?.[1] ?? [];
+  });
+  return [...new Set([...(next?.logFiles ?? []), ...redirected])];
+}
+
+/**
+ * Chooses the log that explains the last start. The service manager sees what happens before etcd opens its file, and
+ * how the process ends, so its log counts if it shows a known cause.
+ * @param ofService the journal of the unit, or the log of the container
+ * @param sinceMs a file that is older says nothing
+ */
+export async function withLogFiles(
+  ofService: readonly string[],
+  files: readonly string[],
+  signal: AbortSignal,
+  sinceMs = 0,
+): Promise<MemberLog> {
+  const unchanged = { lines: ofService, isUnread: false };
+  const serviceExit = files.length === 0 ? undefined : lastRunOf(ofService).exit;
+  const hasFailed = serviceExit !== undefined && serviceExit.followedBy !== 'success';
+  if (files.length === 0 || (hasFailed && hasKnownCause(serviceExit))) return unchanged;
+  const tails = (await Promise.all(files.map((path) => readTail(path, signal)))).filter((tail) => tail !== undefined);
+  if (tails.length === 0) return { ...unchanged, isUnread: true };
+  const recent = tails.filter(({ writtenMs }) => writtenMs >= sinceMs - FILE_CLOCK_LAG_MS).toSorted((a, b) => b.writtenMs - a.writtenMs);
+  const endsWithError = recent.find(({ lines }) => lastRunOf(lines).exit?.followedBy === 'nothing');
+  // A kill or a panic leaves no line in the file.
+  if (endsWithError === undefined && hasFailed) return unchanged;
+  return { ...unchanged, lines: (endsWithError ?? recent[0])?.lines ?? ofService };
+}
+
+/** @returns undefined for a file that is missing, unreadable, or on a disk that hangs */
+async function readTail(path: string, signal: AbortSignal): Promise<Tail | undefined> {
+  async function read(): Promise<Tail | undefined> {
+    const stats = await stat(path);
+    // Opening a FIFO would wait for a writer.
+    if (!stats.isFile()) return undefined;
+    const tail = await text(createReadStream(path, { start: Math.max(stats.size - TAIL_BYTES, 0), end: stats.size }));
+    return { writtenMs: stats.mtimeMs, lines: tail.split('\n').filter(Boolean) };
+  }
+  const tail = await withDiskTimeout(path, read, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
+  signal.throwIfAborted();
+  return tail;
+}
