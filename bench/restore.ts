@@ -65,7 +65,7 @@ function compareFromDisk(
       ...besideOther(withFlags(database === '170MiB' ? LIMITS.smallToTool : LIMITS.toTool), other),
       ...selectVariants(
         {
-          etcdutl: withFlags(Infinity, '--builder', 'etcdutl'),
+          etcdutl: withFlags(Infinity, '--builder', 'etcdutl', '--no-bump'),
           defragmented: withFlags(LIMITS.rewritingToTool, '--defragmented'),
           only: withFlags(LIMITS.rewritingToTool, '--only', '/fill/'),
         },

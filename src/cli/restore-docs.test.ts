@@ -50,7 +50,7 @@ describe('the commands of a plan', () => {
     plannedInput({
       platform,
       content: { ...FULL_CONTENT, bump: 'none' },
-      tokenGiven: true,
+      givenToken: 'mine',
       source: plannedSource({ kind: 'file', name: './a.db', stores: [] }),
     }),
   ]);

@@ -86,7 +86,7 @@ async function restoreAndVerifyIn(
       source,
       cluster,
       targets: [{ member: 'drill', dataDir, walDir: undefined }],
-      content: { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' },
+      content: { revision: undefined, only: [], without: [], defragmented: false, bump: 'if-kubernetes' },
       minor: etcd?.minor ?? request.minor,
       builder: 'native',
       etcdutl: undefined,

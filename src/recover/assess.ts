@@ -10,14 +10,12 @@ import { hasV2Data } from '../data-dir/v2-data.ts';
 import { lacksV2Data } from '../restore/prepare/v2-data.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
-import { DEFAULT_REVISION_BUMP } from '../restore/build/database/revision-bump.ts';
 import { previewPrepared } from '../restore/flows/preview.ts';
-import { searchKeys } from '../restore/flows/search-keys.ts';
-import { raftLogLossOf, revisionReached } from '../restore/loss/prepared.ts';
+import { findLeftOutNotes } from '../restore/flows/left-out-keys.ts';
+import { raftLogLossOf } from '../restore/loss/prepared.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
 import { hostOf } from '../util/net/host.ts';
-import { maxOf } from '../util/values.ts';
 import { fillsQuota, configuredQuotaOf } from '../platform/quota-setting.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
@@ -30,6 +28,7 @@ import { readPrivateChanges } from './host/private-address.ts';
 import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/service.ts';
 import { checkLogin } from './login.ts';
 import { checkQuota } from './quota.ts';
+import { chooseRevisions, type Revisions } from './revisions.ts';
 import { checkDiskSpace } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
 import { chooseSource, type ChosenSource, newestBackupIn, type SourceRequest } from './source.ts';
@@ -45,17 +44,11 @@ export interface Proposal {
   readonly ranked: RankedSources | undefined;
   /** What going back would undo. Undefined for a member's data. */
   readonly preview: Preview | undefined;
-  readonly revisions: {
-    /** That of the source, or an estimate if a raft log has yet to be applied. */
-    readonly source: bigint;
-    /** The highest one that clients are known to have seen. */
-    readonly seen: bigint;
-    readonly bump: bigint | undefined;
-  };
+  readonly revisions: Revisions;
   /** How many raft log entries are lost because no etcd binary can apply them. */
   readonly droppedEntries: number;
   readonly raftLogLoss: readonly Omission[];
-  /** What the choice of a backup or a time has found. They are among the notes too. */
+  /** What the choice of a backup or a time has found, and what happens to leader keys. They are among the notes too. */
   readonly sourceNotes: readonly string[];
   /** The files with settings that will change. */
   readonly edits: readonly string[];
@@ -85,10 +78,11 @@ export async function proposeRebuild(
     if (planned !== undefined && !hasNamedSource(request)) refuseUncomparedData(planned.member, member, context);
     const loginWarnings = await checkLoginTo(prepared, member, context);
     const quotaWarnings = planned === undefined ? await checkQuota(chosen, member, request.options.store, context) : [];
-    const revisions = revisionsOf(situation, prepared, context);
+    const revisions = chooseRevisions(situation, chosen, request.options, context.inputs.catalog);
     const isFull = planned === undefined && (await fillsQuotaOf(member, prepared, context));
     const destination = { member, planned, logDirectory: request.applier.directory, isFull };
-    await checkSpaceFor(chosen, destination);
+    const rewritesHere = prepared.leases.leaderKeys === 'omit' && member.pod === undefined;
+    await checkSpaceFor(chosen, destination, rewritesHere ? scratchDirectory(context.config) : undefined);
     const dropsBumpedHistory = isFull && revisions.bump !== undefined && (await canRewrite(chosen, destination, context));
 
     // Describe the rebuild for the journal, the decision and the screen.
@@ -97,9 +91,9 @@ export async function proposeRebuild(
     const origin = await describeOrigin(situation, prepared);
     const preview = await previewSource(chosen, access, request, context);
     const dataWarnings = await readDataWarnings(prepared, planned, context);
-    const keys = await searchKeys({ ...request.options, source: chosen.selector, canCancel: true }, prepared, context.inputs, context);
+    const leftOutNotes = await findLeftOutNotes({ ...request.options, source: chosen.selector }, prepared, context.inputs, context);
     return {
-      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), keysToDelete: keys.keysToDelete, dropsBumpedHistory },
+      rebuild: { ...newRebuild(request, chosen, { revisions, planned, losesV2 }), dropsBumpedHistory },
       planned,
       origin,
       databaseBytes: prepared.request.source.databaseBytes,
@@ -108,7 +102,7 @@ export async function proposeRebuild(
       revisions,
       droppedEntries: droppedEntriesOf(prepared),
       raftLogLoss: raftLogLossOf(prepared, { inPod: member.pod !== undefined }),
-      sourceNotes: choiceNotesOf(prepared),
+      sourceNotes: [...choiceNotesOf(prepared), ...prepared.leases.notes],
       edits: service.edits,
       notes: prepared.notes,
       warnings: [
@@ -116,8 +110,8 @@ export async function proposeRebuild(
         ...service.warnings,
         ...loginWarnings,
         ...quotaWarnings,
-        ...keys.warnings,
-        ...keys.leftOutNotes,
+        ...prepared.leases.warnings,
+        ...leftOutNotes,
         ...dataWarnings,
       ],
     };
@@ -223,6 +217,7 @@ function newRebuild(
     bump: revisions.bump?.toString(),
     only: content.only.map(String),
     without: content.without.map(String),
+    omitsLeaderKeys: content.leaderKeys === 'omit',
     defragmented: content.defragmented,
     acceptSuspect,
     etcdVersion: prepared.minor.minor,
@@ -294,15 +289,4 @@ async function describeOrigin({ current, stored, probe }: Situation, { summary, 
   const listed = isNeeded ? (summary?.members ?? []).map(listedFrom) : [];
   const { members } = await probe.describe(stored?.clusterId ?? current.clusterId ?? clusterId, listed);
   return { clusterId, members };
-}
-
-/** The default bump starts from the highest known revision, because an earlier restore may have bumped beyond the source. */
-function revisionsOf({ revision, stored }: Situation, prepared: PreparedRestore, { inputs }: RecoverContext): Proposal['revisions'] {
-  const { request } = prepared;
-  const source = revisionReached(prepared);
-  const newest = inputs.catalog?.backups.at(-1)?.manifest.revision ?? 0;
-  const seen = maxOf(revision, stored?.revision ?? 0n, BigInt(newest), source);
-  const { bump } = request.content;
-  const automatic = bump === 'auto' && request.source.kubernetes === true ? DEFAULT_REVISION_BUMP + seen - source : undefined;
-  return { source, seen, bump: typeof bump === 'object' ? bump.by : automatic };
 }

@@ -1,7 +1,7 @@
 /** The steps that are left to the operator after a recovery. Pure. */
+import { displayKey } from '../inspect/display/text.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
-import { deleteKeysSteps, etcdctlOnHost } from '../restore/plan/delete-keys.ts';
 import { NEWER_OBJECTS_NOTE, restartCaches } from '../restore/plan/restart-caches.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { hostOf } from '../util/net/host.ts';
@@ -9,7 +9,6 @@ import { memberArgument } from '../util/names.ts';
 import { command } from '../util/quote.ts';
 import { shortList } from '../util/plural.ts';
 import { sequence } from '../util/script.ts';
-import { accessAt, type RecoverContext } from './context.ts';
 import { locationOf, othersOf } from './decide/members.ts';
 import { hasApiServer } from './decide/order.ts';
 import type { OldMember } from './decide/types.ts';
@@ -39,13 +38,11 @@ export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flag
   );
 }
 
-/** The steps between the start of etcd and the return of its clients. */
-export function stepsBeforeClients(
-  { keysToDelete }: Pick<Rebuild, 'keysToDelete'>,
-  { localUrl }: LocalMember,
-  { cluster }: Pick<RecoverContext, 'cluster'>,
-): Step[] {
-  return deleteKeysSteps(keysToDelete, etcdctlOnHost('this host', accessAt({ cluster }, localUrl)));
+/** A recovery that an earlier release has started builds what was confirmed then, with these keys. */
+export function keptLeaderWarnings({ keysToDelete = [] }: Pick<Rebuild, 'keysToDelete'>): string[] {
+  if (keysToDelete.length === 0) return [];
+  const names = keysToDelete.map((key) => displayKey(Buffer.from(key))).join(', ');
+  return [`this recovery keeps the old value of ${names}. Keep the clients stopped until you have deleted each with etcdctl del`];
 }
 
 export interface Aftermath {

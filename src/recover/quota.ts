@@ -2,7 +2,7 @@
 import { WardenError } from '../errors.ts';
 import { knownQuotaOf, sufficientQuotaOf } from '../platform/quota-setting.ts';
 import { isWanted } from '../restore/build/database/records.ts';
-import { readSourceKeys } from '../restore/flows/source-keys.ts';
+import { readSourceKeys } from '../restore/prepare/source-keys.ts';
 import { hasKeysOutsideDatabase } from '../restore/prepare/leases.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatBytes } from '../util/units.ts';
@@ -69,9 +69,11 @@ async function measureLiveBytes(
   try {
     return await withTimeout(MEASURE_TIMEOUT_MS, context.signal, async (signal) => {
       let bytes = 0;
-      const keys = readSourceKeys({ source: selector, store }, prepared, context.inputs, { ...context, signal });
+      const { source, content } = prepared.request;
+      const data = { source, chosen: prepared.chosen, revision: content.revision };
+      const keys = readSourceKeys({ source: selector, store }, data, context.inputs, { ...context, signal });
       for await (const { key, valueBytes = 0 } of keys) {
-        if (isWanted(key, prepared.request.content)) bytes += key.length + valueBytes + RECORD_OVERHEAD_BYTES;
+        if (isWanted(key, content)) bytes += key.length + valueBytes + RECORD_OVERHEAD_BYTES;
       }
       return bytes;
     });

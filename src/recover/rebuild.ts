@@ -6,6 +6,7 @@ import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { checkRestored } from '../restore/check/check.ts';
+import { omittedLeadersText } from '../restore/build/database/leader-keys.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
@@ -122,6 +123,7 @@ export async function buildMember(
   const warnings: string[] = [];
   let record: RestoreRecord;
   let leftOutKeys = 0;
+  let omittedLeaders: string | undefined;
   const { current } = await readAttempts(member);
   if (current?.record !== undefined && current.clusterId === journal.successor) {
     record = current.record;
@@ -144,6 +146,7 @@ export async function buildMember(
       const performed = await performRestore(prepared, { stores: [], loss: journal.loss, isRecovery: true }, context);
       record = performed.built.record;
       leftOutKeys = performed.built.database.leftOutKeys ?? 0;
+      omittedLeaders = omittedLeadersText(performed.built.database.omittedLeaderKeys);
       warnings.push(...performed.warnings, ...lossSentences(survivor?.reconstruction));
     } finally {
       await prepared.close();
@@ -154,6 +157,7 @@ export async function buildMember(
   const notes = [
     `built cluster ${journal.successor} at revision ${revision}, with ${count(keyCount, 'key')}`,
     ...(leftOutKeys === 0 ? [] : [`left out ${count(leftOutKeys, 'key')}`]),
+    ...(omittedLeaders === undefined ? [] : [omittedLeaders]),
     ...(kept.length === 0 ? [] : [`the old data is in ${kept.join(' and ')}`]),
     ...warnings.map((warning) => ({ warning })),
   ];
@@ -172,7 +176,14 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
   let freed: readonly StepNote[] = [];
   try {
     await startAndWait(member, access.endpoints[0], signal);
-    result = await checkRestored({ compareRecord, access, signal, progress, timeoutMs: START_TIMEOUT_MS });
+    result = await checkRestored({
+      compareRecord,
+      access,
+      keyPrefix: context.cluster.keyPrefix,
+      signal,
+      progress,
+      timeoutMs: START_TIMEOUT_MS,
+    });
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
       journal.ownKeyCount ??= await countOwnKeys(access, context);
       journal.apiServers ??= await listApiServers(access, signal);

@@ -1,5 +1,5 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { newestAcceptedBackup, acceptedBackups } from '../catalog/eligible.ts';
 import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
@@ -13,9 +13,10 @@ import { chooseBackup } from '../restore/choose-backup.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../restore/from-member/data-dir-source.ts';
 import { lastPoint } from '../restore/from-member/inspect.ts';
-import { fixedSourceOf, revisionReached } from '../restore/loss/prepared.ts';
+import { fixedSourceOf } from '../restore/loss/prepared.ts';
 import { unlistedWarnings } from '../restore/prepare/passed-over.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare/prepare.ts';
+import { revisionReached } from '../restore/prepare/revision-reached.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { FixedSource } from '../restore/loss/source.ts';
@@ -76,8 +77,10 @@ export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options,
     defragmented,
     dropsBumpedHistory,
     bump: bump === undefined ? 'none' : { by: BigInt(bump) },
+    leaderKeys: rebuild.omitsLeaderKeys === true ? 'omit' : 'keep',
   };
-  return { ...optionsFor(member, options, from), token, etcdVersion, content, acceptSuspect };
+  const purpose = { kind: 'recovery', isConfirmed: true } as const;
+  return { ...optionsFor(member, options, from), purpose, token, etcdVersion, content, acceptSuspect };
 }
 
 function restoreSourceOf(source: FixedSource, applier: LogApplier): Source {
@@ -265,7 +268,9 @@ async function openAndRead(
   const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst } } : source;
   const running = memberResponses.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
   const etcdVersion = options.etcdVersion ?? member.etcdVersion ?? running;
-  const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion }, context.inputs, context);
+  const isMemberData = 'file' in source && isOwnDatabase(resolve(source.file), member);
+  const content = isMemberData ? { ...options.content, leaderKeys: 'keep' as const } : options.content;
+  const prepared = await prepareRestore({ ...optionsFor(member, options, scanned), etcdVersion, content }, context.inputs, context);
   try {
     const corrupt = prepared.summary?.head.alarms.find(({ type }) => type === 'CORRUPT');
     if ('member' in source && corrupt !== undefined && !options.acceptSuspect)
@@ -285,10 +290,14 @@ async function openAndRead(
   }
 }
 
-function fix(source: Source, prepared: PreparedRestore, { dataDir }: LocalMember): FixedSource {
+function isOwnDatabase(path: string, { dataDir }: LocalMember): boolean {
+  return isWithin(path, join(dataDir, 'member'));
+}
+
+function fix(source: Source, prepared: PreparedRestore, member: LocalMember): FixedSource {
   const fixed = fixedSourceOf(source, prepared);
   // An etcd that keeps crashing writes to its own database at each start.
-  if (fixed.kind === 'file' && isWithin(fixed.path, join(dataDir, 'member'))) return { ...fixed, identity: undefined };
+  if (fixed.kind === 'file' && isOwnDatabase(fixed.path, member)) return { ...fixed, identity: undefined };
   return fixed;
 }
 

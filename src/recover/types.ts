@@ -13,12 +13,13 @@ export interface Rebuild extends ConfirmedRebuild {
   /** The old cluster has data of the v2 API, which no source contains. */
   readonly losesV2?: boolean;
   readonly token: string;
-  /** Undefined for `--no-bump`, and for data without Kubernetes keys. */
+  /** Undefined for `--no-bump`, and if no client can have seen a later revision. */
   readonly bump: string | undefined;
   /** The prefixes of `--only` and `--without`. */
   readonly only: readonly string[];
   readonly without: readonly string[];
-  /** The leader keys that the operator has to delete before clients return. */
+  readonly omitsLeaderKeys?: boolean;
+  /** Only in journals of 1.10.0 and earlier: the leader keys that the operator was told to delete. */
   readonly keysToDelete?: readonly string[];
   readonly defragmented: boolean;
   /** The source fills the quota, and after the bump etcd would refuse to compact until a client has written. */

@@ -7,6 +7,7 @@ import { restoreRecordsIn } from '../catalog/generations/announcements.ts';
 import { successionsOf } from '../catalog/generations/successions.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { refused, WardenError } from '../errors.ts';
+import { DEFAULT_REVISION_BUMP } from './build/database/revision-bump.ts';
 
 export interface EarlierRestoreOptions {
   /** The ID of the cluster that this restore creates, in hex. */
@@ -16,6 +17,8 @@ export interface EarlierRestoreOptions {
   readonly running: boolean;
   /** The user chose the token, and therefore the cluster ID. */
   readonly tokenGiven: boolean;
+  /** With it, another attempt would start at the same revision, and be refused. */
+  readonly isDefaultBump?: boolean;
   readonly now: Date;
 }
 
@@ -24,10 +27,11 @@ const SAME_RESTORE_WINDOW_MS = 3_600_000;
 
 export function findEarlierRestore(
   { backups, facts, everyRestore = facts }: Pick<Catalog, 'backups' | 'facts' | 'everyRestore'>,
-  { clusterId, attempt, running, tokenGiven, now }: EarlierRestoreOptions,
+  { clusterId, attempt, running, tokenGiven, isDefaultBump, now }: EarlierRestoreOptions,
 ): { readonly refusal?: WardenError; readonly notes: readonly string[] } {
   if (running || tokenGiven) return { notes: [] };
-  const hint = `use --attempt ${attempt + 1} on every host, so that \`restore\` creates a cluster with different IDs`;
+  const flag = isDefaultBump === true ? `--bump-revision ${2n * DEFAULT_REVISION_BUMP}` : `--attempt ${attempt + 1}`;
+  const hint = `use ${flag} on every host, so that \`restore\` creates a cluster with different IDs`;
   const evidence = evidenceOfRun({ backups, facts }, clusterId);
   if (evidence !== undefined) {
     const message = `this restore creates cluster ${clusterId}, which has already run: ${evidence}`;

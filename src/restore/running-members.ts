@@ -147,7 +147,7 @@ export function evaluateRunningMembers(
   if (started !== undefined)
     return refuse(
       `${started} was already started in cluster ${newId}, which the same restore created and which is still running`,
-      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', memberArgument(started))}\`. To create a different cluster, give \`restore\` a different --attempt`,
+      `a restore would lose the writes that ${started} has acknowledged to the other members since then. Add it as a new member: \`${command('etcd-warden', 'member', 'replace', memberArgument(started))}\`. To create a different cluster, give \`restore\` a higher --bump-revision, or with --no-bump a different --attempt`,
     );
   return {
     foreign: foreignEndpoints.map(({ endpoint }) => endpoint),

@@ -82,7 +82,7 @@ test('kubespray: the backups have the certificates of the etcd unit, and the key
   expect(log).not.toMatch(/lack|not stored/);
 });
 
-test('autobase: recover checks the binary behind a shell, and says how to leave out the leader key of Patroni', async () => {
+test('autobase: recover checks the binary behind a shell, and omits the leader key of Patroni', async () => {
   const inShell = (command: string): string => `/bin/bash -c "GOMAXPROCS=$(nproc) ${command}"`;
   const host = await addHost('autobase', inShell(BINARY));
   await startEtcd([host]);
@@ -91,7 +91,7 @@ test('autobase: recover checks the binary behind a shell, and says how to leave 
   );
   await host.sh('etcd-warden backup --to /var/store');
   const source = ['--latest', '--from', '/var/store'];
-  expect.soft(await recover(host, [...source, '--dry-run'])).toMatch(/the leader key .*--without \/service\/pg\/leader/);
+  expect.soft(await recover(host, [...source, '--dry-run'])).toMatch(/omitting the leader key \/service\/pg\/leader/);
 
   await setCommand(host, inShell(`${BINARY} --no-such-flag`));
   expect(await recover(host, [...source, '--dry-run'], { code: 14 })).toContain(`which ${BINARY} does not know`);
@@ -99,21 +99,17 @@ test('autobase: recover checks the binary behind a shell, and says how to leave 
   expect(await recover(host, source, { code: 14 })).toContain('cannot execute /opt/gone/etcd (ENOENT)');
 
   await setCommand(host, inShell(BINARY));
-  expect(await recover(host, [...source, '--without', '/service/pg/leader'])).not.toContain('Patroni');
+  expect(await recover(host, source)).toContain('omitted the leader key /service/pg/leader');
   expect((await host.sh('etcdctl get --prefix --keys-only /service/')).trim()).toBe('/service/pg/config');
 
-  // The flag would now drop another key too.
+  // A key that only starts with the leader key stays.
   await host.sh(
     `etcdctl put /service/pg/leaderboard 1; etcdctl put /service/pg/leader pg1 --lease "$(etcdctl lease grant 900 | cut -d ' ' -f 2)"`,
   );
   await host.sh('etcd-warden backup --to /var/store');
   const ofRunningMember = await recover(host, ['--from-data-dir', '/var/lib/etcd/default', '--dry-run']);
-  expect(ofRunningMember).toContain('/service/pg/leader. Do not delete');
-  expect(ofRunningMember).not.toContain('etcdctl del');
-  const screen = await recover(host, source);
-  expect(screen).toContain('SKIP THIS if a client has run');
-  expect(screen).not.toContain('--without');
-  expect(screen).toContain('STOP THE CLIENTS');
-  await host.sh(/(?:env (?:-u \S+ )+)?etcdctl del \/service\/pg\/leader(?: --\S+(?: \/\S+)?)+/.exec(screen)![0]);
+  expect(ofRunningMember).toContain('keeping the leader key /service/pg/leader');
+  expect(ofRunningMember).toContain('Revisions continue');
+  await recover(host, source);
   expect((await host.sh('etcdctl get --prefix --keys-only /service/pg/leader')).trim()).toBe('/service/pg/leaderboard');
 });

@@ -88,7 +88,7 @@ test('a plan and a recovery take a backup that a restore has used before', async
   await victim.etcd.etcdctl(host, 'del', 'key');
   await backUp(host);
   const plan = JSON.parse(await host.sh(['etcd-warden', 'restore', ...source, '--plan', '--json'])) as { steps: PlanStep[] };
-  expect(plan.steps.find(({ name }) => name === 'restore')?.commands.join()).toContain('--attempt 2');
+  expect(plan.steps.find(({ name }) => name === 'restore')?.commands.join()).toMatch(/--bump-revision 2\d{9}/);
   await recover(host, source);
   expect(await victim.read(host, 'key')).toBe('saved');
 });

@@ -29,7 +29,7 @@ test('after several restores, the printed commands bring back the original clust
   const onAll = (lineOf: (index: number) => string): Promise<string[]> => Promise.all(hosts.map((host, index) => host.sh(lineOf(index))));
   const restoreAll = async (attempt: number): Promise<ReturnType<typeof wayBackIn>[]> => {
     await onAll(() => 'systemctl stop etcd');
-    return (await onAll((index) => `${restore} --member m${index + 1} --attempt ${attempt}`)).map(wayBackIn);
+    return (await onAll((index) => `${restore} --member m${index + 1} --bump-revision ${attempt * 1e9}`)).map(wayBackIn);
   };
 
   const [first] = await restoreAll(1);

@@ -50,7 +50,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   Retention: RETENTION_FLAGS,
   Notifications: RECEIVER_FLAGS,
   'Reading a data directory': ['from-wal-dir', 'onto', 'salvage', 'etcd'],
-  'Building the database': ['mark-compacted', 'no-bump', 'only', 'without', 'defragmented', 'builder', 'etcdutl'],
+  'Building the database': ['mark-compacted', 'no-bump', 'keep-leader-keys', 'only', 'without', 'defragmented', 'builder', 'etcdutl'],
   'Selecting keys': ['namespace', 'all-namespaces', 'etcd-prefix', 'base64-key'],
   'Showing keys': ['values', 'full', 'show-secrets', 'depth', 'separator'],
   'Plan and lock': ['dry-run', 'no-coordinate'],

@@ -76,8 +76,6 @@ export interface Screen {
   readonly details?: Text;
   readonly warnings: readonly string[];
   readonly steps: readonly { readonly name: string; readonly title: string }[];
-  /** What the operator must do between the start of etcd and the return of its clients. The result repeats it first. */
-  readonly beforeClients?: readonly Step[];
   readonly json: Readonly<Record<string, unknown>>;
 }
 
@@ -103,7 +101,7 @@ function stepLinesOf({ action, steps }: Screen, isDryRun: boolean): string[] {
 }
 
 function screenText(screen: Screen, isDryRun: boolean): Text {
-  const { first, headline, facts, loss, details, warnings, beforeClients = [] } = screen;
+  const { first, headline, facts, loss, details, warnings } = screen;
   const lostAt = facts.findLastIndex(([name]) => name === 'found' || name === 'data') + 1;
   const rows = facts.toSpliced(lostAt, 0, lostRow(loss));
   const plan = stepLinesOf(screen, isDryRun);
@@ -115,7 +113,6 @@ function screenText(screen: Screen, isDryRun: boolean): Text {
     '',
     details,
     labelled('warning', warnings),
-    beforeClients.length > 0 && ['', 'STOP THE CLIENTS before you go on. After the recovery:', briefStepsText(beforeClients)],
   ];
 }
 
@@ -214,7 +211,7 @@ export interface Ending {
 }
 
 export function resultOf(call: Subject, screen: Screen, { steps, warnings }: ProcedureOutcome, ending: Ending): CommandResult {
-  const next = [...(screen.beforeClients ?? []), ...ending.next];
+  const { next } = ending;
   return {
     exitCode: ending.isPartial ? ERRORS.partial.exit : 0,
     json: {

@@ -61,7 +61,7 @@ export const RECOVER_FLAGS = [
   ['--initial-advertise-peer-urls <urls>', 'with --plan: as in `restore`'],
   ['--attempt <number>', 'with --plan: as in `restore`'],
   'New database:',
-  ['--bump-revision <count>', 'bump revisions by this number (default: 1000000000 above the highest known revision, for Kubernetes)'],
+  ['--bump-revision <count>', 'bump revisions by this number (default: 1000000000 above the highest known revision)'],
   ['--etcd-version <version>', 'etcd release that will use the data (default: that of the running member, else of the data)'],
   ...DATABASE_FLAGS,
 ] as const;

@@ -7,6 +7,7 @@ import type { OldCluster, RebuildDecision } from '../../recover/decide/types.ts'
 import { serviceOf } from '../../recover/host/service.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
 import { describeMove, describeRebuild } from '../../recover/kubeadm/rebuild-text.ts';
+import { keptLeaderWarnings } from '../../recover/next-steps.ts';
 import type { PreparedRebuild, PreparedResume } from '../../recover/run/rebuild.ts';
 import type { NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
@@ -91,7 +92,7 @@ export function continuingScreen(decision: RebuildDecision, journal: RebuildJour
       ['nodes', hasApiServer(member) ? EVICTION : undefined],
     ],
     loss,
-    warnings,
+    warnings: [...warnings, ...keptLeaderWarnings(rebuild)],
     steps,
     json: { oldClusters: clusters.map(clusterJson), source: { ...sourceJson(source), revision: revision ?? null } },
   };
@@ -152,16 +153,20 @@ function goesBack({ revisions: { source, seen, bump = 0n } }: Proposal): boolean
   return source + bump < seen;
 }
 
+function revisionsText(proposal: Proposal): string {
+  const { source, seen, bump, isComplete } = proposal.revisions;
+  const advice = 'restart the clients that watch or cache keys';
+  if (goesBack(proposal)) return `REVISIONS GO BACK from ${seen} to ${source + (bump ?? 0n)}: ${advice}`;
+  if (bump !== undefined) return `Revisions are bumped by ${bump}`;
+  if (isComplete === true) return 'Revisions continue, because the data has every write';
+  const condition = proposal.rebuild.source.kind === 'disk' ? 'another member was ahead' : 'there were later writes';
+  return `Revisions go back only if ${condition}; then ${advice}`;
+}
+
 function clientsText({ member }: Pick<Call, 'member'>, proposal: Proposal): Text {
-  const { source, seen, bump } = proposal.revisions;
   const stopped = [...(member.pods.length > 0 ? ['the control plane of this host'] : []), ...(member.units ?? []), ...member.dependents];
   const scope = stopped.length === 0 ? 'recover cannot stop them' : `recover stops only ${stopped.join(', ')}`;
-  const advice = 'restart the clients that watch or cache keys, or add --bump-revision';
-  const revisions = goesBack(proposal)
-    ? `REVISIONS GO BACK from ${seen} to ${source + (bump ?? 0n)}: ${advice}`
-    : bump !== undefined
-      ? `Revisions are bumped by ${bump}`
-      : `Revisions go back only if ${proposal.rebuild.source.kind === 'disk' ? 'another member was ahead' : 'there were later writes'}; then ${advice}`;
+  const revisions = revisionsText(proposal);
   // On kubeadm, the steps say that the control plane is stopped.
   const stopsAllClients = member.platform === 'kubeadm' && member.pods.length > 0;
   return stopsAllClients ? revisions : `${scope}: others can write as soon as etcd has started. ${revisions}`;

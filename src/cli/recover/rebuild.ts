@@ -5,7 +5,7 @@ import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, RebuildDecision } from '../../recover/decide/types.ts';
 import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
-import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild, stepsBeforeClients } from '../../recover/next-steps.ts';
+import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';
 import type { CommandResult } from '../command.ts';
@@ -21,10 +21,9 @@ export async function rebuild(given: Call, decision: RebuildDecision, request: R
   const prepared = await prepareRebuild(given, decision, request, command);
   const call = { ...given, member: prepared.member };
   const { clusters, undeclared } = decision;
-  const beforeClients = stepsBeforeClients(prepared.proposal.rebuild, call.member, call.context);
   const shown = rebuildScreen(call, decision, prepared);
   const rerun = rerunWarnings(finishedRebuildOf(given.journal, given.member), command);
-  const screen = { ...shown, warnings: [...shown.warnings, ...rerun], beforeClients };
+  const screen = { ...shown, warnings: [...shown.warnings, ...rerun] };
   const answer = await confirmScreen(call, screen, {
     what: `recover the cluster on ${memberText(call.member.name)}`,
     undeclared,
@@ -71,8 +70,7 @@ export async function resume(
 ): Promise<CommandResult> {
   const prepared = await prepareResume(call, decision, journal, request);
   const { clusters, undeclared } = decision;
-  const beforeClients = stepsBeforeClients(journal.rebuild, journal.member, call.context);
-  const screen = { ...continuingScreen(decision, journal, prepared), beforeClients };
+  const screen = continuingScreen(decision, journal, prepared);
   const answer = await confirmScreen(call, screen, {
     what: `continue the recovery on ${memberText(journal.member.name)}`,
     clusters,

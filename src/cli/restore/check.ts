@@ -42,7 +42,14 @@ export async function check(invocation: RestoreInvocation): Promise<CommandResul
       ? await findRestoreRecord({ records: await loadRecords(invocation, cluster.restore.dataDir), access, signal, progress, timeoutMs })
       : await readRecord(path);
   const remainingMs = Math.max(0, timeoutMs - (performance.now() - started));
-  const compared = await checkRestored({ compareRecord: record, access, signal, progress, timeoutMs: remainingMs });
+  const compared = await checkRestored({
+    compareRecord: record,
+    access,
+    keyPrefix: cluster.keyPrefix,
+    signal,
+    progress,
+    timeoutMs: remainingMs,
+  });
   const dataDir = path?.endsWith(RECORD_SUFFIX) === true ? path.slice(0, -RECORD_SUFFIX.length) : invocation.options.dataDir;
   const configured = context.config.file === undefined ? [] : cluster.endpoints;
   const [result, oldMembers] = await Promise.all([

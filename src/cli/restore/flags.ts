@@ -3,7 +3,8 @@ import { FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_BACKUP, SALVAGE, ACCEPT
 
 export const DATABASE_FLAGS = [
   ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
-  ['--no-bump', 'do not bump revisions'],
+  ['--no-bump', 'do not bump revisions: older ones stay readable, but clients that watch or cache keys need a restart'],
+  ['--keep-leader-keys', "keep a backup's keys that have a lease and end with /leader, such as the lock of Patroni"],
   ['--only <prefix>', 'restore only keys with this prefix; can be repeated', 'repeatable'],
   ['--without <prefix>', 'exclude keys with this prefix; can be repeated', 'repeatable'],
   ['--defragmented', 'write the database without free pages'],
@@ -63,7 +64,7 @@ export const RESTORE_FLAGS = [
   ['--image <image>', 'with --manifest: etcd-warden image for the Jobs (default: the image in the manifest)'],
   ['--credentials <secret>', 'with --manifest: the Secret with the store credentials; docs/configuration.md lists its keys'],
   'New database:',
-  ['--bump-revision <count>', 'bump revisions by this number, and mark older ones as compacted (default: 1000000000 for Kubernetes)'],
+  ['--bump-revision <count>', 'bump revisions by this number, and mark older ones as compacted (default: 1000000000)'],
   ['--etcd-version <version>', 'etcd release that will use the data (default: the release in the backup)'],
   ...DATABASE_FLAGS,
 ] as const;

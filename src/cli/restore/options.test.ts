@@ -28,6 +28,7 @@ describe('restore flags', () => {
       walDir: undefined,
       directory: process.cwd(),
       content: { only: [], without: [], defragmented: false, bump: 'auto' },
+      keepsHistory: false,
       etcdVersion: undefined,
       builder: 'auto',
       etcdutl: undefined,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { screenLinesOf } from '../../step.ts';
-import { plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { FULL_CONTENT, plannedInput, plannedSource } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from '../../restore/plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../../restore/plan/types.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
@@ -25,12 +25,14 @@ describe('the plan text', () => {
       stored on   disk (/var/backups/etcd)
       platform    systemd: etcd.service is in /lib/systemd/system
       etcd        3.6: the backup is of 3.6.16
-      token       restore-11a379cb7a5eaa83b256a882 (derived from the backup, the initial cluster and
+      token       restore-7ecf56801fee7befe775a37e (derived from the backup, the initial cluster and
                   attempt 1)
-      cluster ID  8d1edecfa8453111
-      members     m1 91f863d6e6547fec http://10.0.0.1:2380
-      revisions   not bumped: the backup contains no Kubernetes keys. If other clients cache revisions,
-                  use --bump-revision.
+      cluster ID  64ed4a1951f00c5
+      members     m1 ab843dd527c03b27 http://10.0.0.1:2380
+      revisions   bumped by 1000000000, from 12345 to 1000012345: clients that watch or cache keys miss
+                  changes when the revision goes backward. All older revisions are marked as compacted, so
+                  a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in
+                  Kubernetes) and relists. The bump cannot be undone.
 
       warning: the backup is older than the requested time, and is missing all later changes
       warning: the client URLs are guessed from the peer ports: change them if needed
@@ -76,7 +78,7 @@ describe('the plan text', () => {
           --advertise-client-urls=http://10.0.0.1:2379
           --initial-advertise-peer-urls=http://10.0.0.1:2380
           --initial-cluster=m1=http://10.0.0.1:2380
-          --initial-cluster-token=restore-11a379cb7a5eaa83b256a882
+          --initial-cluster-token=restore-7ecf56801fee7befe775a37e
           --initial-cluster-state=existing
 
          note: an existing host keeps its listen URLs. Only on a new or reinstalled host, or for a new
@@ -162,13 +164,13 @@ describe('the plan text', () => {
       stores: [],
       encrypted: true,
     });
-    expect(text({ source, tokenGiven: true }).split('\n').slice(0, 3)).toEqual([
+    expect(text({ source, givenToken: 'mine' }).split('\n').slice(0, 3)).toEqual([
       'file        /srv/snap\\x1b[31m.db',
       'revision    7',
       'size        256 MiB, encrypted',
     ]);
-    expect(text({ source, tokenGiven: true })).toContain('(as specified)');
-    expect(render(planText({ ...planRestore(plannedInput({ tokenGiven: true })), tokenGenerated: true }), 100)).toContain(
+    expect(text({ source, givenToken: 'mine' })).toContain('(as specified)');
+    expect(render(planText({ ...planRestore(plannedInput({ givenToken: 'mine' })), tokenGenerated: true }), 100)).toContain(
       '(generated for this plan)',
     );
     expect(text({ source: { ...source, revision: undefined } })).not.toContain('revision    7');
@@ -179,18 +181,20 @@ describe('the plan text', () => {
     expect(text({ source: plannedSource({ askedTime: '2026-11-22T09:00:00.123Z' }) })).toContain('1h after the requested time');
   });
 
-  test('shows by how much revisions are bumped, and under which condition', () => {
+  test('shows by how much revisions are bumped, and why', () => {
     expect(text({ source: plannedSource({ kubernetes: true }) })).toContain(
-      'revisions   bumped by 1000000000, from 12345 to 1000012345: the backup contains',
+      'revisions   bumped by 1000000000, from 12345 to 1000012345: API servers',
     );
     expect(text({ source: plannedSource({ kubernetes: undefined, revision: undefined }) })).toContain(
-      'revisions   bumped by 1000000000, if the backup contains Kubernetes keys',
+      'revisions   bumped by 1000000000: clients that watch',
     );
   });
 
   test('shows how to restore without etcd-warden, or why that is impossible', () => {
-    expect(text()).toContain('On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`');
-    expect(text({ source: plannedSource({ kubernetes: true }) })).toContain('etcdutl cannot restore the member: the restore bumps');
+    expect(text({ content: { ...FULL_CONTENT, bump: 'none' } })).toContain(
+      'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`',
+    );
+    expect(text()).toContain('etcdutl cannot restore the member: the restore bumps');
     expect(text({}, 'm1=http://10.0.0.1:2380')).not.toContain('On a host without etcd-warden');
   });
 });

@@ -86,7 +86,7 @@ function revisionText({ revision, compactRevision }: RestorePlan['source']): str
 function bumpText({ raised, by, from, to, why }: RestorePlan['revisions']): string {
   if (raised === 'no') return `not bumped: ${why}`;
   const range = from === undefined || to === undefined ? '' : `, from ${from} to ${to}`;
-  return `bumped${by === undefined ? '' : ` by ${by}`}${range}${raised === 'yes' ? ':' : ','} ${why}`;
+  return `bumped${by === undefined ? '' : ` by ${by}`}${range}: ${why}`;
 }
 
 /** Formats the instructions for hosts without etcd-warden. */

@@ -7,6 +7,7 @@ import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
 import { remainingSteps } from '../../restore/plan/remaining.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
+import { omittedLeadersText } from '../../restore/build/database/leader-keys.ts';
 import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
 import type { Rollback } from '../../restore/rollback.ts';
 import type { Store } from '../../store/types.ts';
@@ -28,6 +29,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
   const details = [
     dataText(database, prepared, now),
     leftOutKeys > 0 && `left out ${count(leftOutKeys, 'key')}`,
+    omittedLeadersText(database.omittedLeaderKeys),
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
     targets.map(oldDataText),
@@ -147,6 +149,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
     databaseBytes: database.bytes,
     ...pick(database, 'revision', 'compactRevision', 'hash', 'keyCount', 'raisedFrom', 'kubernetes', 'droppedAlarms', 'orphanedLeases'),
     leftOutKeys: database.leftOutKeys ?? 0,
+    omittedLeaderKeys: database.omittedLeaderKeys?.names() ?? [],
     targets: targets.map((target) => ({ ...target, walDir: target.walDir ?? null, ...rollbackJson(rollbacks.get(target.member)) })),
     announced,
     notes: performed.isUnrecorded ? [...prepared.notes, UNRECORDED] : prepared.notes,

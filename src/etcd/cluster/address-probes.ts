@@ -45,6 +45,7 @@ export interface EndpointObservation {
   readonly members?: PeerObservation['members'];
   /** The value of `quota-backend-bytes`, which etcd reports since 3.6.6. */
   readonly dbSizeQuota?: number | undefined;
+  readonly revision?: bigint;
 }
 
 export interface ProbeLimits {
@@ -200,9 +201,18 @@ async function probeEndpoint(access: ClusterAccess, address: string, signal: Abo
     );
     const peerUrls = list?.members.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
     const started = list?.members.flatMap((member) => (member.clientUrls.length > 0 ? member.peerUrls : [])) ?? [];
-    const { endpoint, clusterId, dbSizeQuota } = status;
+    const { endpoint, clusterId, dbSizeQuota, revision } = status;
     const listed = list?.members ?? [];
-    return { endpoint, clusterId, peerUrls, started, voters: startedVoters(listed), members: startedMembers(listed), dbSizeQuota };
+    return {
+      endpoint,
+      clusterId,
+      peerUrls,
+      started,
+      voters: startedVoters(listed),
+      members: startedMembers(listed),
+      dbSizeQuota,
+      revision,
+    };
   } catch {
     return undefined; // the peer URLs are probed too
   }

@@ -38,6 +38,13 @@ test('a nightly job that keeps a week is respected', () => {
   expect(takeoverHour((hour) => ({ ...nightly(hour), autoCompaction: 'off' }))).toBeUndefined();
 });
 
+test('the bump of a restore does not suspend the compaction that etcd-warden did before', () => {
+  const bumped = (hour: number) => ({ revision: 1_000_000_020n + revisionAt(hour), compactRevision: 1_000_000_020n });
+  expect(takeoverHour(bumped, { past: { ...EMPTY_PAST, compaction: OWN } })).toBe(1);
+  const foreign = { atMs: NOW_MS, revision: 15n, isRepeated: false };
+  expect(takeoverHour(bumped, { past: { ...EMPTY_PAST, compaction: OWN, foreign } })).toBeGreaterThan(24);
+});
+
 test('a cluster that nothing compacts is taken over: at once if its settings show that, and otherwise after four days', () => {
   expect(takeoverHour(() => ({ autoCompaction: 'off' }))).toBe(1);
   expect(takeoverHour(() => ({}))).toBe(96);

@@ -26,6 +26,9 @@ const OVERDUE_CYCLES = 2.25;
 /** The cycle of etcd's compactor in the mode `revision`. */
 const REVISION_CYCLE_MS = 5 * 60_000;
 
+/** Half of the default bump of a restore, which may start from a revision before our last compaction. */
+const MIN_BUMP = 500_000_000n;
+
 const OVERRIDE = { hint: 'set `maintenance.compaction: on` to compact anyway' };
 const OWN_SETTING = 'maintenance.keep';
 
@@ -157,8 +160,20 @@ function wasRoutine(compaction: ClusterState['past']['compaction']): boolean {
   return compaction !== undefined && compaction.oneOff !== true;
 }
 
-function isCompactedByOther({ compactRevision = 0n, past }: ClusterState): boolean {
-  return compactRevision > (past.compaction?.revision ?? 0n);
+function isCompactedByOther(state: ClusterState): boolean {
+  const { compactRevision = 0n, past } = state;
+  return compactRevision > (past.compaction?.revision ?? 0n) && !isBumpedSinceOwnCompaction(state);
+}
+
+/**
+ * A restore that bumps the revision marks the history as compacted, and brings back the record of our last compaction.
+ * Each revision takes a raft entry, so a jump beyond the raft index is no work of another compactor.
+ */
+function isBumpedSinceOwnCompaction({ compactRevision = 0n, past: { compaction, foreign }, members }: ClusterState): boolean {
+  if (compaction === undefined || !wasRoutine(compaction)) return false;
+  if (foreign !== undefined && foreign.revision > compaction.revision) return false;
+  const jump = compactRevision - compaction.revision;
+  return jump >= MIN_BUMP && members.every(({ raftIndex }) => raftIndex < jump);
 }
 
 type Timeline = Pick<ClusterState, 'marks' | 'revision' | 'nowMs'>;

@@ -53,7 +53,15 @@ export async function checkMembers(built: NewMembers, context: RoomContext, late
 async function verifyMembers({ rebuild, record }: NewMembers, context: RoomContext, lateMs: number): Promise<Verified> {
   const { cluster, signal, progress } = context;
   // A client may have raised NOSPACE by now. That says nothing about the data.
-  const options = { compareRecord: record, access: accessOf(cluster), signal, progress, timeoutMs: lateMs, ignoresNoSpace: true };
+  const options = {
+    compareRecord: record,
+    access: accessOf(cluster),
+    keyPrefix: cluster.keyPrefix,
+    signal,
+    progress,
+    timeoutMs: lateMs,
+    ignoresNoSpace: true,
+  };
   return poll({ timeoutMs: START_TIMEOUT_MS, intervalMs: 0, signal }, async ({ isOverdue }) => {
     const result = await checkRestored({ ...options, mayHaveStaleDns: true });
     const responded = result.members.filter(({ endpoint }) => endpoint !== undefined);

@@ -14,6 +14,7 @@ import { toolName } from '../../version.ts';
 import { cannotBuild, chooseBuilder, type ChosenBuilder } from './builder/choose.ts';
 import { buildWithEtcdutl } from './builder/etcdutl.ts';
 import { buildDatabase } from './database/build.ts';
+import { excludesKeys } from './database/records.ts';
 import { checkLocations, checkUnchanged } from './directory/check.ts';
 import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
 import { findVolumeWarnings, resolveLocation, type TargetLocation } from './directory/location.ts';
@@ -32,10 +33,10 @@ export interface BuiltMembers extends BuildResult {
  * @throws WardenError `usage` for an unknown member; `refused` and `disk-full` before anything is written
  */
 export async function buildMembers(request: BuildRequest, context: RestoreContext, onSwap?: OnSwap): Promise<BuiltMembers> {
-  const { cluster, minor, source } = request;
+  const { cluster, minor } = request;
   const { signal, logger } = context;
   requireMembers(request);
-  const preferred = await chooseBuilder({ ...request, kubernetes: source.kubernetes === true, alarms: false }, signal);
+  const preferred = await chooseBuilder({ ...request, alarms: false }, signal);
   const locations = await prepareLocations(request, context);
   const chosen = await checkDiskSpace(locations, preferred, request, signal);
 
@@ -228,7 +229,7 @@ function builtTargetOf({ location, result }: PublishedTarget): BuildResult['targ
 
 function recordOf({ source, cluster, attempt, content, minor }: BuildRequest, database: BuiltDatabase, time: Date): RestoreRecord {
   const manifest = source.backup?.manifest;
-  const filtered = content.revision !== undefined || content.only.length > 0 || content.without.length > 0;
+  const filtered = content.revision !== undefined || excludesKeys(content);
   return {
     schema: RESTORE_RECORD_SCHEMA,
     tool: toolName,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { deriveToken, formatInitialCluster, newCluster, parseInitialCluster } from './identity.ts';
+import { deriveToken, extendGivenToken, formatInitialCluster, newCluster, parseInitialCluster } from './identity.ts';
 import type { Content } from './types.ts';
 
 const FULL_CONTENT: Content = { revision: undefined, only: [], without: [], defragmented: false, bump: 'auto' };
@@ -72,10 +72,29 @@ describe('the token', () => {
       tokenFor({ content: { ...FULL_CONTENT, bump: 'none' } }),
       tokenFor({ content: { ...FULL_CONTENT, bump: { by: 5n } } }),
       tokenFor({ content: { ...FULL_CONTENT, revision: 7n } }),
+      tokenFor({ content: { ...FULL_CONTENT, leaderKeys: 'omit' } }),
       tokenFor({ content: { ...FULL_CONTENT, only: [Buffer.from('a')] } }),
       tokenFor({ content: { ...FULL_CONTENT, without: [Buffer.from('a')] } }),
     ];
     expect(new Set(tokens).size).toBe(tokens.length);
+  });
+
+  test('names a default bump, unless release 1.10.0 is certain to make it too', () => {
+    const explicit = { ...FULL_CONTENT, bump: { by: 1_000_000_000n } };
+    for (const kubernetes of [false, undefined]) expect(tokenFor({ kubernetes })).toBe(tokenFor({ content: explicit }));
+    expect(tokenFor({ kubernetes: true })).not.toBe(tokenFor({ content: explicit }));
+    const only = [Buffer.from('/app/')];
+    expect(tokenFor({ kubernetes: true, content: { ...FULL_CONTENT, only } })).toBe(tokenFor({ content: { ...explicit, only } }));
+  });
+
+  test('of the operator gets a suffix only where the members could otherwise differ', () => {
+    const given = (part: Partial<Parameters<typeof deriveToken>[0]>): string =>
+      extendGivenToken('mine', { identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, ...part });
+    expect(given({})).toBe('mine-bump-1000000000');
+    expect(given({ content: { ...FULL_CONTENT, bump: 'none', leaderKeys: 'omit' } })).toBe('mine-no-leader-keys');
+    expect(given({ content: { ...FULL_CONTENT, bump: { by: 5n }, leaderKeys: 'keep' } })).toBe('mine');
+    expect(given({ kubernetes: true })).toBe('mine');
+    expect(given({ initialCluster: parseInitialCluster('m1=http://10.0.0.1:2380') })).toBe('mine');
   });
 
   test('does not depend on whether the database is defragmented', () => {

@@ -10,6 +10,8 @@ import { usageError } from '../../errors.ts';
 import { byBytes, parsePeerUrl } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import { refuseControlCharacters } from './control-characters.ts';
+import { hasPrefixes } from './database/records.ts';
+import { DEFAULT_REVISION_BUMP } from './database/revision-bump.ts';
 import type { Content, NewCluster } from './types.ts';
 
 /** Sorted peer URLs by member name. */
@@ -23,6 +25,8 @@ export interface TokenParts {
   readonly attempt: number;
   /** Members with different content must not form one cluster. */
   readonly content: Content;
+  /** Whether the source is known to contain Kubernetes keys. */
+  readonly kubernetes?: boolean | undefined;
 }
 
 /**
@@ -72,9 +76,16 @@ export function formatInitialCluster(members: InitialCluster): string {
     .join(',');
 }
 
-export function deriveToken({ identity, initialCluster, attempt, content }: TokenParts): string {
-  const parts = ['etcd-warden restore', identity, formatInitialCluster(initialCluster), String(attempt), ...contentParts(content)];
+export function deriveToken({ identity, initialCluster, attempt, content, kubernetes }: TokenParts): string {
+  const members = formatInitialCluster(initialCluster);
+  const parts = ['etcd-warden restore', identity, members, String(attempt), ...contentParts(content), ...defaultParts(content, kubernetes)];
   return `restore-${createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24)}`;
+}
+
+/** Adds a suffix to the operator's token, if another host could build different data from the same flags. */
+export function extendGivenToken(token: string, { initialCluster, content, kubernetes }: TokenParts): string {
+  if (initialCluster.size === 1) return token;
+  return [token, ...defaultParts(content, kubernetes).map((part) => part.replace('=', '-'))].join('-');
 }
 
 export function newCluster(initialCluster: InitialCluster, token: string): NewCluster {
@@ -105,6 +116,19 @@ function contentParts({ revision, only, without, bump }: Content): string[] {
     ...(revision === undefined ? [] : [`revision=${revision}`]),
     ...prefixes('only', only),
     ...prefixes('without', without),
-    ...(bump === 'auto' ? [] : [bump === 'none' ? 'no-bump' : `bump=${bump.by}`]),
+    ...(bump === 'none' ? ['no-bump'] : []),
+    ...(typeof bump === 'object' ? [`bump=${bump.by}`] : []),
+  ];
+}
+
+/**
+ * Names the defaults that release 1.10.0 does not apply, so that a member which it has built cannot join. That release
+ * bumps only if Kubernetes keys remain, which an older revision or a prefix leaves open until the build.
+ */
+function defaultParts(content: Content, kubernetes: boolean | undefined): string[] {
+  const keepsKubernetesKeys = kubernetes === true && content.revision === undefined && !hasPrefixes(content);
+  return [
+    ...(content.bump === 'auto' && !keepsKubernetesKeys ? [`bump=${DEFAULT_REVISION_BUMP}`] : []),
+    ...(content.leaderKeys === 'omit' ? ['no-leader-keys'] : []),
   ];
 }

@@ -7,6 +7,7 @@ import type { NewMember } from '../../etcd/types.ts';
 import type { Proof, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/owner.ts';
+import type { KeySample } from './key-sample.ts';
 
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
@@ -27,10 +28,12 @@ export interface Content {
   readonly without: readonly Buffer[];
   /** Write a new, defragmented database even if a copy would be enough. */
   readonly defragmented: boolean;
-  /** With a bump by a number, omit the history at once. No client can read it, and etcd keeps it until a later compaction. */
+  /** With a bump, omit the history at once. No client can read it, and etcd keeps it until a later compaction. */
   readonly dropsBumpedHistory?: boolean | undefined;
-  /** `auto` bumps the revisions if the backup contains Kubernetes keys, because Kubernetes clients cache revisions. */
-  readonly bump: 'auto' | 'none' | { readonly by: bigint };
+  /** `auto` is the default bump. `if-kubernetes` makes it only for Kubernetes data, and is for drills, which no client sees. */
+  readonly bump: 'auto' | 'if-kubernetes' | 'none' | { readonly by: bigint };
+  /** What happens to the leader keys of database/leader-keys.ts. Undefined if the data has none. */
+  readonly leaderKeys?: 'omit' | 'keep' | undefined;
 }
 
 /** Receives the bytes of a database in file order, without the trailer. */
@@ -111,6 +114,7 @@ export interface BuiltDatabase {
   readonly orphanedLeases: number;
   /** The number of keys that `only` and `without` exclude. */
   readonly leftOutKeys?: number;
+  readonly omittedLeaderKeys?: KeySample;
   /** Prefixes in `only` and `without` that match no key. */
   readonly unmatched?: readonly Buffer[];
   readonly builder: Builder;

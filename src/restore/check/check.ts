@@ -12,7 +12,7 @@ import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
 import type { RestoreContext } from '../build/types.ts';
-import { readExpirations } from './expired-keys.ts';
+import { type BackgroundChanges, readBackgroundChanges } from './background-changes.ts';
 import { type ComparedMember, compareHash } from './hash.ts';
 import { probeRestoredCluster, requireWorkingTls, type RestoredClusterProbe, type ObservedMember } from './probe.ts';
 import { compareMembers, type Comparison, nameOf } from './members.ts';
@@ -24,6 +24,8 @@ export interface CheckOptions {
   readonly access: ClusterAccess;
   readonly signal: AbortSignal;
   readonly progress: RestoreContext['progress'];
+  /** Writes to the keys of etcd-warden below this prefix do not count as those of a client. */
+  readonly keyPrefix?: string;
   /** How long to wait for late members. Defaults to one minute. */
   readonly timeoutMs?: number;
   /** The HashKV timeout for each member. The default allows for a slow disk. */
@@ -104,9 +106,9 @@ function evaluateMismatches(differing: readonly ComparedMember[], state: CheckSt
 
 /** @param past why the members can no longer be compared with the restore record */
 async function compareWithEachOther(past: string, options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
-  const { compareRecord, access, signal, hashTimeoutMs: timeoutMs } = options;
+  const { compareRecord, access, hashTimeoutMs: timeoutMs } = options;
   const [first] = state.comparison.present.values();
-  const since = first && (await readExpirations(compareRecord, first, access, signal));
+  const since = first && (await readBackgroundChanges(compareRecord, first, options));
   if (since !== undefined && since.keyCount !== compareRecord.keyCount)
     return checkResult(
       'differs',
@@ -116,11 +118,7 @@ async function compareWithEachOther(past: string, options: CheckOptions, state: 
   const { verdict, message, members } = await compareHashes(state.probe, { access, context: options, timeoutMs });
   const compared = { ...state, hashed: members };
   if (since !== undefined && (verdict === 'agree' || members.length === 1)) {
-    const expired =
-      since.expired === 1
-        ? '1 key has changed since the restore, because its lease expired'
-        : `${since.expired} keys have changed since the restore, because their leases expired`;
-    const why = `only ${expired}. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
+    const why = `${changesText(since)}. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
     return checkResult('restored', [members.length === 1 ? why : `${why}; ${message}`], compared);
   }
   const outcome = { agree: 'agreed', differ: 'differs', unclear: hasOnlyTransientErrors(members) ? 'inconclusive' : 'waiting' } as const;
@@ -128,6 +126,16 @@ async function compareWithEachOther(past: string, options: CheckOptions, state: 
   const cause = hasWrites ? 'clients have written since the restore' : 'the history was compacted since the restore';
   const why = `${cause}, so the members were only compared with each other: ${past}`;
   return checkResult(outcome[verdict], [why, message], compared);
+}
+
+function changesText({ expired, hasOwnWrites }: BackgroundChanges): string {
+  if (expired === 0) return 'only the keys of etcd-warden have changed since the restore';
+  const besides = hasOwnWrites ? 'besides the keys of etcd-warden, ' : '';
+  const reason =
+    expired === 1
+      ? '1 key has changed since the restore, because its lease'
+      : `${expired} keys have changed since the restore, because their leases`;
+  return `${besides}only ${reason} expired`;
 }
 
 function checkResult(

@@ -35,7 +35,6 @@ export function planInputOf(
   const { request, minor, builder, platform, everyTarget } = prepared;
   // If no peer URL belongs to this host, names may resolve differently here, so it is unknown which members are local.
   const hasLocalMember = everyTarget.some(({ here }) => here);
-  const hasConfiguredCredentials = context.config.file !== undefined && inputs.isDetected !== true;
   const { peers, endpoints } = prepared.running.found;
   const stagingDir = newStagingDir();
   const source = planSource(options, prepared, inputs);
@@ -45,7 +44,7 @@ export function planInputOf(
     stagingDir,
     source: isSavedFirst ? { ...source, name: savedDataIn(stagingDir) } : source,
     cluster: request.cluster,
-    tokenGiven: options.token !== undefined,
+    givenToken: options.token,
     attempt: request.attempt,
     // Every host must apply the same changes.
     content: { ...request.content, revision: prepared.chosen?.recoveryPoint?.revision ?? request.content.revision },
@@ -74,7 +73,6 @@ export function planInputOf(
     signingFlags: flags.signing,
     backupFlags: flags.backup,
     configured: context.config.file !== undefined,
-    configuredCredentials: hasConfiguredCredentials ? { tls: inputs.access?.tls, user: inputs.access?.user } : undefined,
     accessFlags: [...flags.access, ...(platform.local === undefined ? [] : flags.detectedTls)],
   };
 }

@@ -20,7 +20,7 @@ import { type PlanFlags, planInputOf } from './plan-input.ts';
 import { quotaWarningsOf } from './quota.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
-import { NO_KEY_FINDINGS, searchKeys } from './search-keys.ts';
+import { findLeftOutNotes } from './left-out-keys.ts';
 import { refuseForeignData } from '../old-data.ts';
 import { compareNames } from '../../util/values.ts';
 
@@ -84,10 +84,10 @@ export async function runPlan(
     const memberWarnings = replacesHostDirectories
       ? [...omittedMemberWarnings(input), ...formerMemberWarnings(input), ...absentMembersOf(prepared, input, inputs)]
       : [];
-    const keys = isRancher ? NO_KEY_FINDINGS : await searchKeys({ ...options, canCancel: true }, prepared, inputs, context);
+    const keyWarnings = isRancher ? [] : [...prepared.leases.warnings, ...(await findLeftOutNotes(options, prepared, inputs, context))];
     const sourceWarnings = [...prepared.warnings, ...v2WarningsOf(prepared)];
-    const warnings = [...sourceWarnings, ...memberWarnings, ...old.warnings, ...backupWarnings, ...keys.warnings, ...keys.leftOutNotes];
-    const plan = await completePlan({ ...input, keysToDelete: keys.keysToDelete }, [...quotaWarningsOf(options, prepared), ...warnings]);
+    const warnings = [...sourceWarnings, ...memberWarnings, ...old.warnings, ...backupWarnings, ...keyWarnings];
+    const plan = await completePlan(input, [...quotaWarningsOf(options, prepared), ...warnings]);
 
     if ('member' in options.source && prepared.survivor !== undefined) {
       const commands = planning.survivorCommands(prepared.platform, input.stagingDir);

@@ -3,7 +3,7 @@ import type { JobContext } from '../../context.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import type { Preview, PreviewInputs } from '../preview/preview.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
-import { searchKeys } from './search-keys.ts';
+import { findLeftOutNotes } from './left-out-keys.ts';
 
 export type PreviewOptions = Pick<PreviewInputs, 'keyPrefix' | 'names' | 'timeoutMs'>;
 
@@ -15,9 +15,9 @@ export async function runPreview(
 ): Promise<Preview> {
   const prepared = await prepareRestore(options, inputs, context);
   try {
-    const keys = await searchKeys({ ...options, canCancel: true }, prepared, inputs, context);
-    const warnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...keys.warnings];
-    for (const text of [...(prepared.chosen?.notes ?? []), ...warnings, ...keys.leftOutNotes]) note(text);
+    const leftOutNotes = await findLeftOutNotes(options, prepared, inputs, context);
+    const warnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.notes, ...prepared.leases.warnings];
+    for (const text of [...(prepared.chosen?.notes ?? []), ...warnings, ...leftOutNotes]) note(text);
     return await previewPrepared(prepared, inputs, { ...preview, store: options.store }, context);
   } finally {
     await prepared.close();

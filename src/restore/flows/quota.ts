@@ -42,7 +42,7 @@ function mayShrink({ request, chosen }: PreparedRestore): boolean {
  * NOSPACE for all, so the smallest quota counts.
  * @returns undefined if it is unknown
  */
-function expectedQuotaOf({ purpose }: Options, { platform, running }: PreparedRestore): number | undefined {
+export function expectedQuotaOf({ purpose }: Options, { platform, running }: PreparedRestore): number | undefined {
   const inPods = purpose.kind === 'pod-plan';
   const configured = inPods ? [parseQuota(purpose.quotaSetting ?? '')] : (platform.local ?? []).map(({ quotaBytes }) => quotaBytes);
   const oldMembers = running.found.endpoints.filter(({ endpoint }) => !running.foreign.includes(endpoint));

@@ -16,10 +16,11 @@ import { findNotReplaced, type NotReplaced, recoverCommandOf } from './not-repla
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
 import { planInputOf } from './plan-input.ts';
+import { withRoomBelowQuota } from './full-database.ts';
 import { quotaWarningsOf } from './quota.ts';
 import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
-import { searchKeys } from './search-keys.ts';
+import { findLeftOutNotes } from './left-out-keys.ts';
 import { refuseForeignData } from '../old-data.ts';
 
 /** A data directory that is newer than the requested backup. It is kept, but the cluster would be rolled back. */
@@ -75,10 +76,11 @@ export async function runRestore(
     throwFirstRefusal(prepared, run);
     for (const text of [...prepared.notes, ...warnings]) run.note(text);
 
-    const keys = await searchKeys({ ...options, canCancel: run.isPrompted && old.paths.length > 0 }, prepared, inputs, context);
-    const dataWarnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...keys.warnings];
+    const canCancel = run.isPrompted && old.paths.length > 0;
+    const leftOutNotes = canCancel ? await findLeftOutNotes(options, prepared, inputs, context) : [];
+    const dataWarnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.warnings];
     const host = await readHostState(prepared, context.signal);
-    const planInput = { ...planInputOf(options, prepared, inputs, run.flags, context), host, keysToDelete: keys.keysToDelete };
+    const planInput = { ...planInputOf(options, prepared, inputs, run.flags, context), host };
     const plan = await completePlan(planInput, [...old.warnings, ...warnings]);
 
     // Before existing data is moved aside, show which writes that gives up, and prompt.
@@ -90,11 +92,15 @@ export async function runRestore(
       run.showLoss(loss, newer);
       refuseForeignData(old.doubts, { isNamed: options.dataDir !== undefined, isPrompted: run.isPrompted });
       // The result has these warnings too, but only now can the operator still cancel.
-      if (run.isPrompted) for (const text of [...quotaWarningsOf(options, prepared), ...dataWarnings, ...keys.leftOutNotes]) run.warn(text);
+      if (run.isPrompted) for (const text of [...quotaWarningsOf(options, prepared), ...dataWarnings, ...leftOutNotes]) run.warn(text);
       await run.confirm(old, source.name);
     }
 
-    const done = await performRestore(prepared, { stores: inputs.stores, loss, onSwap: run.onSwap }, context);
+    const done = await performRestore(
+      await withRoomBelowQuota(options, prepared),
+      { stores: inputs.stores, loss, onSwap: run.onSwap },
+      context,
+    );
     const ended = await endUnfinishedRecoveries(prepared);
     const toSave = await findRestoreSaveWarnings(old.paths, loss);
     const notReplaced = await findNotReplaced(options, prepared, old, planInput);

@@ -5,6 +5,7 @@ import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { plural } from '../../util/plural.ts';
 import type { LossAccount, Omission } from './account/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
+import { revisionReached } from '../prepare/revision-reached.ts';
 import { readAccount } from './compare.ts';
 import { readDiskCopy } from './copies.ts';
 import { type FixedSource, isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from './source.ts';
@@ -54,13 +55,6 @@ export function raftLogLossOf({ survivor }: PreparedRestore, { inPod = false } =
     messages.push(`the last ${entries}, because ${noEtcd.reason}. To keep them, ${fix} of the same release`);
   }
   return messages.map((message) => ({ certainty: 'lost', message }));
-}
-
-/** Returns the revision of the source. For a raft log it is an estimate: nearly every entry creates one revision. */
-export function revisionReached({ request, summary, chosen, survivor }: PreparedRestore): bigint {
-  const applied = BigInt((survivor?.log?.unapplied ?? 0) - (survivor?.lostEntries ?? 0));
-  const ofDatabase = summary?.head.revision ?? BigInt(chosen?.backup.manifest.revision ?? 0);
-  return chosen?.recoveryPoint?.revision ?? request.content.revision ?? ofDatabase + applied;
 }
 
 export function fixedSourceOf(source: RestoreOptions['source'], { request, chosen, survivor }: PreparedRestore): FixedSource {

@@ -8,7 +8,7 @@ import { isWithin } from '../../util/mounts.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
-import { quote } from '../../util/quote.ts';
+import { optionalFlag, quote } from '../../util/quote.ts';
 import { described, or, pipe, withInput } from '../../util/script.ts';
 import { command } from './shell.ts';
 import { exportToStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
@@ -87,7 +87,7 @@ export function restoreArgv(
     '--data-dir',
     target.dataDir,
     ...(target.walDir === undefined ? [] : ['--wal-dir', target.walDir]),
-    ...(input.tokenGiven ? ['--initial-cluster-token', cluster.token] : []),
+    ...optionalFlag('--initial-cluster-token', input.givenToken),
     ...(attempt === 1 ? [] : ['--attempt', String(attempt)]),
     ...contentArgs(content),
     '--etcd-version',
@@ -213,20 +213,22 @@ function stagedFile({ source, stagingDir }: PlanInput): string {
   return `${stagingDir}/${basename(source.name)}`;
 }
 
-export function contentArgs({ revision, only, without, defragmented, bump }: PlanInput['content']): string[] {
+export function contentArgs({ revision, only, without, defragmented, bump, leaderKeys }: PlanInput['content']): string[] {
   return [
     ...(revision === undefined ? [] : ['--revision', revision.toString()]),
     ...only.flatMap((prefix) => ['--only', prefix.toString()]),
     ...without.flatMap((prefix) => ['--without', prefix.toString()]),
     ...(defragmented ? ['--defragmented'] : []),
-    ...(bump === 'auto' ? [] : bump === 'none' ? ['--no-bump'] : ['--bump-revision', bump.by.toString()]),
+    ...(bump === 'none' ? ['--no-bump'] : []),
+    ...(typeof bump === 'object' ? ['--bump-revision', bump.by.toString()] : []),
+    ...(leaderKeys === 'keep' ? ['--keep-leader-keys'] : []),
   ];
 }
 
-function whyNotEtcdutl({ content, source }: PlanInput): string | undefined {
+function whyNotEtcdutl({ content }: PlanInput): string | undefined {
   if (content.revision !== undefined) return 'etcdutl can restore only the latest revision of a snapshot';
   if (content.only.length > 0 || content.without.length > 0) return 'etcdutl always restores all keys';
-  if (content.bump === 'none' || (content.bump === 'auto' && source.kubernetes === false)) return undefined;
-  const when = content.bump === 'auto' && source.kubernetes === undefined ? ' if the backup contains Kubernetes keys' : '';
-  return `the restore bumps revisions${when}, and to do that etcdutl adds a record that the other members do not have`;
+  if (content.leaderKeys === 'omit') return 'etcdutl cannot omit leader keys';
+  if (content.bump === 'none') return undefined;
+  return 'the restore bumps revisions unless it has --no-bump, and to do that etcdutl adds a record that the other members do not have';
 }

@@ -1,7 +1,6 @@
 /** Adapts the steps to an etcd in a Docker container, and to a restore that runs in a container itself. This module is pure. */
 import { isGeneric } from '../../platform/instances/match.ts';
 import { quote } from '../../util/quote.ts';
-import type { Etcdctl } from './delete-keys.ts';
 import { command } from './shell.ts';
 import type { MemberPlan, PlanInput } from './types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
@@ -45,17 +44,6 @@ export function unreachableContainerNotes({ targets }: PlanInput): string[] {
   return isUnreachable
     ? ["it is unknown how this host reaches the container: run the check in etcd's network, as in docs/tutorial-compose.md"]
     : [];
-}
-
-/** The advertised URLs are valid in the container, and etcd's images have etcdctl. */
-export function inEtcdContainer({ unit, targets }: PlanInput, onHost: Etcdctl): Etcdctl {
-  if (unit === undefined || !targets.some(({ container }) => container !== undefined)) return onHost;
-  const hasFiles = onHost.flags.some((flag) => /^--(?:cacert|cert|key)\b/.test(flag));
-  return {
-    ...onHost,
-    commandOf: (args) => command('docker', 'exec', '-i', unit, 'etcdctl', ...args),
-    ...(hasFiles && { notes: ['change the paths of the certificates to those in the container'] }),
-  };
 }
 
 /** Returns the shell words that lead a command to one container of the cluster, if possible to one that runs now. */

@@ -219,8 +219,8 @@ describe('the restore command for each host', () => {
 
   test('includes a token that was given, but not a derived token', () => {
     expect(planOf(plannedInput()).members[0]?.restore).not.toContain('--initial-cluster-token');
-    const given = planOf(plannedInput({ tokenGiven: true }));
-    for (const { restore } of given.members) expect(restore).toContain(`--initial-cluster-token ${given.token}`);
+    const given = planOf(plannedInput({ givenToken: 'mine' }));
+    for (const { restore } of given.members) expect(restore).toContain('--initial-cluster-token mine ');
     expect(given.tokenFrom).toBe('given');
   });
 
@@ -355,15 +355,16 @@ describe('copying the backup to the other hosts', () => {
 });
 
 describe('a host without etcd-warden', () => {
+  const content = { ...FULL_CONTENT, bump: 'none' } as const;
   const procedure = (changes: Partial<PlanInput>): ReturnType<typeof memberOf>['etcdutl'] =>
-    memberOf(planOf(plannedInput(changes)), 'm2').etcdutl;
+    memberOf(planOf(plannedInput({ content, ...changes })), 'm2').etcdutl;
   const commands = (changes: Partial<PlanInput>): readonly string[] => {
     const found = procedure(changes);
     return found.possible ? found.commands : [];
   };
 
   test('restores the same member with etcdutl, using the same token', () => {
-    const { token } = planOf(plannedInput());
+    const { token } = planOf(plannedInput({ content }));
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
         "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID" || { echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2; echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; cat > /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db'",
@@ -414,13 +415,9 @@ describe('a host without etcd-warden', () => {
     ['an older revision', { content: { ...FULL_CONTENT, revision: 11000n } }, 'latest revision'],
     ['only some keys', { content: { ...FULL_CONTENT, only: [Buffer.from('/a')] } }, 'all keys'],
     ['all keys but some', { content: { ...FULL_CONTENT, without: [Buffer.from('/a')] } }, 'all keys'],
-    ['with a revision bump', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, 'the restore bumps revisions, and'],
-    ['Kubernetes keys', { source: plannedSource({ kubernetes: true }) }, 'the restore bumps revisions, and'],
-    [
-      'a backup that may contain Kubernetes keys',
-      { source: plannedSource({ kubernetes: undefined }) },
-      'if the backup contains Kubernetes keys',
-    ],
+    ['with a revision bump', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, 'the restore bumps revisions'],
+    ['with the default bump', { content: FULL_CONTENT }, '--no-bump'],
+    ['without the leader keys', { content: { ...content, leaderKeys: 'omit' } }, 'leader keys'],
   ] satisfies [string, Partial<PlanInput>, string][])('cannot restore %s', (_, changes, reason) => {
     expect(procedure(changes)).toEqual({ possible: false, reason: expect.stringContaining(reason) });
   });
@@ -629,7 +626,7 @@ describe('the revision bump', () => {
     source: plannedSource({ kubernetes, revision }),
   });
 
-  test('applies to Kubernetes data, and reports both revisions and the reason', () => {
+  test('applies to all data, and reports both revisions and the reason', () => {
     expect(revisions(of(true))).toEqual({
       raised: 'yes',
       by: '1000000000',
@@ -637,13 +634,12 @@ describe('the revision bump', () => {
       to: '1000012345',
       why: expect.stringContaining('ErrCompacted'),
     });
-    expect(revisions(of(undefined))).toMatchObject({ raised: 'if-kubernetes', to: '1000012345' });
+    for (const kubernetes of [false, undefined]) expect(revisions(of(kubernetes))).toMatchObject({ raised: 'yes', to: '1000012345' });
     expect(revisions({ source: { ...plannedSource({ kubernetes: true }), revision: undefined } })).toEqual({
       raised: 'yes',
       by: '1000000000',
       why: expect.any(String),
     });
-    expect(revisions(of(false))).toEqual({ raised: 'no', why: expect.stringContaining('no Kubernetes keys') });
   });
 
   test('uses the requested amount, starting from the restored revision', () => {
@@ -654,10 +650,10 @@ describe('the revision bump', () => {
     });
   });
 
-  test('is skipped with --no-bump, with a warning for Kubernetes', () => {
+  test('is skipped with --no-bump, with a warning', () => {
     const content = { ...FULL_CONTENT, bump: 'none' } as const;
     expect(revisions({ content, ...of(true) }).why).toContain('restart all of them');
-    expect(revisions({ content, ...of(false) })).toEqual({ raised: 'no', why: '--no-bump was given.' });
+    expect(revisions({ content, ...of(false) })).toEqual({ raised: 'no', why: expect.stringContaining('restart all of them') });
   });
 
   test('is not done by RKE2 and k3s, so every caching client is restarted', () => {

@@ -29,7 +29,7 @@ export function planRestore(input: PlanInput): RestorePlan {
     source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
     attempt: input.attempt,
     token: cluster.token,
-    tokenFrom: input.tokenGiven ? 'given' : 'derived',
+    tokenFrom: input.givenToken === undefined ? 'derived' : 'given',
     clusterId: cluster.clusterId.toString(16),
     initialCluster: initialClusterOf(cluster),
     etcd: { minor: input.minor, reason: input.minorReason },
@@ -50,6 +50,7 @@ function planHosts(input: PlanInput, revisions: PlannedRevisionBump): PlanParts 
 }
 
 const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
+const WATCHER_REASON = 'clients that watch or cache keys miss changes when the revision goes backward';
 const BUMP_EFFECT =
   'All older revisions are marked as compacted, so a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in Kubernetes) and relists. The bump cannot be undone.';
 
@@ -60,22 +61,11 @@ function planRevisionBump({ source, content, platform }: PlanInput): PlannedRevi
       why: `the ${platform} restore procedure does not bump revisions. ${REVISION_CACHE_REASON}, so they must be restarted.`,
     };
   const { bump } = content;
-  const { kubernetes } = source;
-  if (bump === 'none') {
-    const danger = kubernetes === false ? '' : ` ${REVISION_CACHE_REASON}: restart all of them before you rely on the cluster.`;
-    return { raised: 'no', why: `--no-bump was given.${danger}` };
-  }
-  if (bump === 'auto' && kubernetes === false)
-    return { raised: 'no', why: 'the backup contains no Kubernetes keys. If other clients cache revisions, use --bump-revision.' };
-  const by = bump === 'auto' ? DEFAULT_REVISION_BUMP : bump.by;
+  const reason = source.kubernetes === true ? REVISION_CACHE_REASON : WATCHER_REASON;
+  if (bump === 'none')
+    return { raised: 'no', why: `--no-bump was given, but ${reason}: restart all of them before you rely on the cluster.` };
+  const by = typeof bump === 'object' ? bump.by : DEFAULT_REVISION_BUMP;
   const from = content.revision ?? (source.revision === undefined ? undefined : BigInt(source.revision));
   const numbers = { by: String(by), ...(from === undefined ? {} : { from: String(from), to: String(from + by) }) };
-  if (bump !== 'auto') return { raised: 'yes', ...numbers, why: `as requested. ${BUMP_EFFECT}` };
-  if (kubernetes === true)
-    return { raised: 'yes', ...numbers, why: `the backup contains Kubernetes keys: ${REVISION_CACHE_REASON}. ${BUMP_EFFECT}` };
-  return {
-    raised: 'if-kubernetes',
-    ...numbers,
-    why: `if the backup contains Kubernetes keys, which is known only once it has been read: ${REVISION_CACHE_REASON}. ${BUMP_EFFECT}`,
-  };
+  return { raised: 'yes', ...numbers, why: `${reason}. ${BUMP_EFFECT}` };
 }

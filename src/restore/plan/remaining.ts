@@ -7,7 +7,6 @@ import { hex } from '../../etcd/ids.ts';
 import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
 import { RESTART_KUBELET } from '../../platform/static-pods.ts';
 import type { Command, Step } from '../../step.ts';
-import { plural } from '../../util/plural.ts';
 import { described, sequence } from '../../util/script.ts';
 import { settingsToChange } from './changed-settings.ts';
 import { kubeadmConfigReminders } from './configure.ts';
@@ -67,7 +66,6 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
     ...restoreOthers(remaining),
     start(remaining),
     check(remaining),
-    ...deleteLeaderKeys(remaining),
   ];
   const reminders = kubeadmConfigReminders(input, remaining.restored);
   const startsClients = (remaining.planned('start-clients')?.commands.length ?? 0) > 0;
@@ -135,11 +133,6 @@ function check({ input, restored, others, planned }: Remaining): Step {
   const size = restored.length + others.length;
   const title = size === 1 ? 'Check it' : `Check the cluster once all ${size} members run`;
   return { title, commands: planned('check')?.commands ?? [], notes: certificateNotes(input, [...restored, ...others]) };
-}
-
-function deleteLeaderKeys({ planned }: Remaining): Step[] {
-  const { commands } = planned('delete-leader-keys') ?? {};
-  return commands === undefined ? [] : [{ title: `Delete the old leader ${plural(commands.length, 'key', 'keys')}`, commands }];
 }
 
 function startKubernetes({ input, planned }: Remaining): Step[] {

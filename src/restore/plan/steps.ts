@@ -8,7 +8,6 @@ import { STAGING_PARENT, STAGING_PREFIX } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
-import { ADD_CERTIFICATES_NOTE, credentialsIn, deleteKeysSteps, type Etcdctl, etcdctlOnHost } from './delete-keys.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { restartCaches } from './restart-caches.ts';
 import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
@@ -16,8 +15,9 @@ import { command } from './shell.ts';
 import { removalNoteOf, removalOf } from './staging.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
-import { containerStartOf, inEtcdContainer, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
+import { containerStartOf, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
 
+const ADD_CERTIFICATES_NOTE = 'add --cacert, and --cert and --key if etcd requires a client certificate';
 const THIS_HOST = 'this host';
 const API_SERVERS = 'every host with an API server';
 
@@ -31,7 +31,6 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
     ...configureSteps(input, members),
     ...startMembers(input, members),
     check(input, members),
-    ...deleteKeysSteps(input.keysToDelete, inEtcdContainer(input, etcdctlOf(input, members))),
     hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
     ...(input.source.kubernetes === false ? [] : [forOwnKubernetes(input, restartCaches(revisions, 'API servers'))]),
     cleanUp(input, members),
@@ -254,15 +253,6 @@ export function certificateNotes(input: PlanInput, members: readonly MemberPlan[
   const hasCertificates = usesConfigFile(input) || hasTlsFlags(accessFlagsOf(input));
   const usesTls = members.some(({ clientUrls }) => includesHttps(clientUrls));
   return usesTls && !hasCertificates ? [ADD_CERTIFICATES_NOTE] : [];
-}
-
-function etcdctlOf(input: PlanInput, members: readonly MemberPlan[]): Etcdctl {
-  const first = members.find(({ here }) => here === true) ?? members[0];
-  const configured = input.fromPod === undefined ? input.configuredCredentials : undefined;
-  return etcdctlOnHost(first === undefined ? THIS_HOST : whereOf(first), {
-    ...(configured ?? credentialsIn(accessFlagsOf(input))),
-    endpoints: members.flatMap(({ clientUrls }) => clientUrls),
-  });
 }
 
 function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {

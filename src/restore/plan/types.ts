@@ -1,5 +1,4 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
-import type { ConnectionSettings } from '../../etcd/client/etcdctl.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import type { LocalApiServer } from '../../platform/instances/api-server.ts';
@@ -103,7 +102,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly source: PlanSource;
   /** The `quota-backend-bytes` for an etcd that is started manually. Undefined if it is unknown, and the default is enough. */
   readonly quota?: string | undefined;
-  readonly tokenGiven: boolean;
+  /** The value of `--initial-cluster-token`. The token of the cluster may have a suffix. */
+  readonly givenToken: string | undefined;
   readonly minorReason: string;
   /** The builder for this host. Other hosts may use a different builder, with the same result. */
   readonly builder: BuilderChoice;
@@ -148,10 +148,6 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly backupFlags?: readonly string[];
   /** The user's flags for access to etcd, such as `--cacert`. */
   readonly accessFlags: readonly string[];
-  /** The certificates and the user from this host's configuration file, for etcdctl. */
-  readonly configuredCredentials?: Pick<ConnectionSettings, 'tls' | 'user'> | undefined;
-  /** The leader keys to delete before clients return. */
-  readonly keysToDelete?: readonly string[] | undefined;
   /** Whether a configuration file defines how to reach etcd. A file in the default location needs no flag. */
   readonly configured?: boolean;
   /** Set if the plan is printed in a pod, whose configuration and files the hosts do not have. */
@@ -190,7 +186,7 @@ export interface HostNeeds {
 export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
-  | ('delete-leader-keys' | 'start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
+  | ('start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
 type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')
@@ -263,7 +259,7 @@ export interface RestorePlan {
 export type PlanParts = Pick<RestorePlan, 'members' | 'steps' | 'jobs'>;
 
 export interface PlannedRevisionBump {
-  readonly raised: 'yes' | 'no' | 'if-kubernetes';
+  readonly raised: 'yes' | 'no';
   readonly by?: string;
   readonly from?: string;
   readonly to?: string;

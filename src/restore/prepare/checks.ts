@@ -11,12 +11,14 @@ import { findEarlierRestore } from '../earlier-restores.ts';
 import { planTargets } from '../locate.ts';
 import { findDeviceVolumeRefusal } from '../own-etcd/device-volume.ts';
 import { checkRunningMembers, type RunningCheck } from '../running-members.ts';
+import { type BumpCheck, checkBump } from './check-bump.ts';
 import type { RestoreDraft } from './draft.ts';
 import type { PlannedTarget } from './purpose.ts';
 import { type PurposeRules, rulesFor } from './rules.ts';
 import type { PreparedRestore, RestoreInputs } from './types.ts';
 
-export type CheckedDraft = Pick<PreparedRestore, 'builder' | 'doubt' | 'everyTarget' | 'responding' | 'running' | 'notes' | 'refusals'>;
+export type CheckedDraft = Pick<PreparedRestore, 'builder' | 'doubt' | 'everyTarget' | 'responding' | 'running' | 'notes' | 'refusals'> &
+  Omit<BumpCheck, 'refusal'>;
 
 export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, context: JobContext): Promise<CheckedDraft> {
   const { options, opened, request, minor } = draft;
@@ -30,21 +32,24 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
     findEveryTarget(draft, signal),
     checkDirectories(request, rules, signal),
   ]);
+  const { refusal: bumpRefusal, ...bump } = await checkBump(draft, { catalog: inputs.catalog, running, everyTarget }, signal);
   const isBlockedByMember = running.refusal !== undefined;
   const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], facts: [] }, {
     clusterId: hex(request.cluster.clusterId),
     attempt: request.attempt,
     // One refusal for the same cluster is enough.
-    running: running.running || isBlockedByMember,
+    running: running.running || isBlockedByMember || bump.higherBump !== undefined,
     // `recover` builds with a random token.
     tokenGiven: options.token !== undefined || options.purpose.kind === 'recovery',
+    isDefaultBump: request.content.bump === 'auto',
     now: context.now(),
   });
 
-  const refusals = [refuseSuspect(draft), rules.platformRefusal, running.refusal, earlier.refusal, directoryRefusal];
+  const refusals = [refuseSuspect(draft), rules.platformRefusal, running.refusal, bumpRefusal, earlier.refusal, directoryRefusal];
   const targets = options.purpose.kind === 'host-plan' ? everyTarget : request.targets;
   const volumeRefusal = await findDeviceVolumeRefusal(targets, rules.directories.isStoppedFirst === true);
   return {
+    ...bump,
     builder,
     everyTarget,
     running,
@@ -56,6 +61,7 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
       ...rules.memberNotes,
       ...rules.locationNotes,
       ...opened.notes,
+      ...draft.leases.notes,
       ...minor.notes,
       ...earlier.notes,
       ...running.notes,
@@ -78,7 +84,7 @@ function probeMembers(draft: RestoreDraft, rules: PurposeRules, inputs: RestoreI
 
 function predictBuilder({ request, opened }: RestoreDraft, signal: AbortSignal): Promise<BuilderChoice> {
   const alarms = opened.summary?.head.alarms ?? [];
-  return chooseBuilder({ ...request, kubernetes: request.source.kubernetes === true, alarms: alarms.length > 0 }, signal);
+  return chooseBuilder({ ...request, alarms: alarms.length > 0 }, signal);
 }
 
 async function findEveryTarget(draft: RestoreDraft, signal: AbortSignal): Promise<readonly PlannedTarget[]> {

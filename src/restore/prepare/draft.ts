@@ -8,12 +8,13 @@ import type { Owner } from '../../data-dir/owner.ts';
 import { usageError } from '../../errors.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
-import { deriveToken, newCluster } from '../build/identity.ts';
+import { deriveToken, extendGivenToken, newCluster, type TokenParts } from '../build/identity.ts';
 import type { BuildRequest, Content } from '../build/types.ts';
 import type { ChosenMinor } from '../build/versions.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
 import type { ChosenMembers } from './choose-members.ts';
 import { findUserOfData, readUnitNeeds } from './etcd-unit.ts';
+import type { LeaseAdvice } from './lease-advice.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
 
@@ -23,6 +24,7 @@ export interface RestoreChoices {
   readonly members: ChosenMembers;
   readonly minor: ChosenMinor;
   readonly owner: Owner | undefined;
+  readonly leases: LeaseAdvice;
 }
 
 /** A restore that has not been checked yet. */
@@ -34,14 +36,15 @@ export interface RestoreDraft extends RestoreChoices, Pick<PreparedRestore, 'req
 }
 
 export async function draftRestore(choices: RestoreChoices, inputs: RestoreInputs, context: JobContext): Promise<RestoreDraft> {
-  const { options, opened, members, minor, owner } = choices;
+  const { options, opened, members, minor, owner, leases } = choices;
   const { attempt } = options;
   const { source } = opened;
   const { initialCluster } = members;
 
   // Derive the IDs from the data and the members, so that every host computes the same ones.
-  const content: Content = { ...options.content, bump: bumpFor(options.content, opened), revision: opened.revision };
-  const token = options.token ?? deriveToken({ identity: source.identity, initialCluster, attempt, content });
+  const bump = bumpFor(options.content, opened);
+  const content: Content = { ...options.content, bump, revision: opened.revision, leaderKeys: leases.leaderKeys };
+  const token = tokenFor(options, { identity: source.identity, initialCluster, attempt, content, kubernetes: source.kubernetes });
   const cluster = newCluster(initialCluster, token);
 
   const old = oldClusterOf(choices, inputs);
@@ -67,6 +70,12 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
     scratchDirectory: scratchDirectory(context.config),
   };
   return { ...choices, request, locations, unitNotes: unit?.notes ?? [], clusterIds: old.clusterIds, oldMembers: old.members };
+}
+
+function tokenFor({ token, purpose }: RestoreOptions, parts: TokenParts): string {
+  if (token === undefined) return deriveToken(parts);
+  // A recovery builds the database only once, so its members cannot differ.
+  return purpose.kind === 'recovery' ? token : extendGivenToken(token, parts);
 }
 
 function oldClusterOf({ options, opened }: RestoreChoices, { catalog, access, instances }: RestoreInputs): OldCluster {

@@ -30,7 +30,7 @@ export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'>
   readonly passedOver?: readonly string[];
   readonly warnings?: readonly string[];
   /** Set for a backup. */
-  readonly chosen?: ChosenRecoveryPoint;
+  readonly chosen?: ChosenRecoveryPoint | undefined;
   /** This field and the next are set for a member's data directory. */
   readonly survivor?: Survivor;
   readonly clusterId?: string | undefined;

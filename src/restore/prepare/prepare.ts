@@ -7,9 +7,9 @@ import { refuseControlCharacters } from '../build/control-characters.ts';
 import { readInstalledEtcdVersion } from '../build/etcd-binaries.ts';
 import { requireLocalMember, resolveMembers } from '../build/targets.ts';
 import { chooseMinor, type ChosenMinor } from '../build/versions.ts';
-import { draftUnusedAttempt } from './attempt.ts';
+import { draftNewRestore } from './attempt.ts';
 import { chooseMembers } from './choose-members.ts';
-import { mayHaveLeases } from './leases.ts';
+import { searchLeases } from './leases.ts';
 import { type OpenedSource, openSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
@@ -32,7 +32,8 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
     const withInstances = { ...inputs, instances: inputs.instances ?? (await listInstances(context.signal)) };
     const members = await chooseMembers(options, opened, withInstances, context.signal);
     const minor = await chooseEtcdRelease(options, opened, installedVersion);
-    const { draft, checked } = await draftUnusedAttempt({ options, opened, members, minor, owner }, withInstances, context);
+    const leases = await searchLeases(options, opened, inputs, context);
+    const { draft, checked } = await draftNewRestore({ options, opened, members, minor, owner, leases }, withInstances, context);
     return {
       ...checked,
       request: draft.request,
@@ -45,7 +46,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
       passedOver: opened.passedOver ?? [],
       warnings: opened.warnings ?? [],
       summary: opened.summary,
-      mayHaveLeases: mayHaveLeases(opened, context.config),
+      leases,
       close: () => opened.source.close(),
     };
   } catch (error) {

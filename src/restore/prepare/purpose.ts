@@ -6,8 +6,8 @@ export type PlannedTarget = PlanTarget & { readonly here: boolean };
 export type RestorePurpose =
   /** `restore` builds the data directories of this host. The operator has stopped etcd. */
   | { readonly kind: 'restore' }
-  /** `recover` stops the old members, builds one member, and grows the new cluster afterwards. */
-  | { readonly kind: 'recovery' }
+  /** `recover` stops the old members, builds one member, and grows the new cluster afterwards. Its journal fixes a confirmed content. */
+  | { readonly kind: 'recovery'; readonly isConfirmed?: true }
   /** `restore --plan` and `--preview` describe the members of all hosts. */
   | { readonly kind: 'host-plan' }
   /** The same for a StatefulSet. The targets are directories in its pods, so nothing is required of this host. */

@@ -16,6 +16,7 @@ import type { BackupSelector } from '../choose-backup.ts';
 import type { LocationOptions } from '../locate.ts';
 import type { Replacement } from '../membership/types.ts';
 import type { RunningCheck } from '../running-members.ts';
+import type { LeaseAdvice } from './lease-advice.ts';
 import type { PlannedTarget } from './purpose.ts';
 
 export interface FileSelector {
@@ -40,6 +41,8 @@ export interface RestoreOptions
   /** The token is random, not the user's. */
   readonly isTokenGenerated?: boolean;
   readonly content: Omit<Content, 'revision'>;
+  /** The cluster is configured with `compaction: off`. */
+  readonly keepsHistory?: boolean;
   readonly etcdVersion: string | undefined;
   readonly owner: string | undefined;
   /** Works as in etcdutl, and applies only to files. */
@@ -75,8 +78,10 @@ export interface PreparedRestore {
   readonly survivor: Survivor | undefined;
   /** Undefined when the first pages of the backup could not be read. */
   readonly summary: SnapshotSummary | undefined;
-  /** False if the data is known to have no lease of another client. */
-  readonly mayHaveLeases: boolean;
+  /** Its notes are among {@link notes} too. */
+  readonly leases: LeaseAdvice;
+  /** The highest revision that the stores, the replaced data or the running members show. */
+  readonly highestRevision: bigint;
   readonly minor: ChosenMinor;
   /** The expected builder. It can change once the full backup has been read. */
   readonly builder: BuilderChoice;

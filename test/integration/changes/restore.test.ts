@@ -88,7 +88,7 @@ test('a revision or a time between two writes is restored to a running etcd with
   const [site] = await newSites(1, join(directory, 'sites'));
   const target = ['--data-dir', site!.dataDir, '--initial-cluster', initialClusterOf([site!]), '--initial-cluster-token', 'changes'];
   const targetIn = (name: string): string[] => ['--data-dir', join(directory, name), ...target.slice(2)];
-  const restored = await warden('restore', '--at', between, '--from', store, ...target, '--json');
+  const restored = await warden('restore', '--at', between, '--from', store, ...target, '--no-bump', '--json');
   expect(restored).toMatchObject({ code: 0 });
   const result = JSON.parse(restored.stdout) as { revision: string; hash: number; source: unknown; notes: string[] };
   expect(result).toMatchObject({
@@ -116,7 +116,7 @@ test('a revision or a time between two writes is restored to a running etcd with
     join(directory, 'exact'),
     '--json',
   );
-  expect(JSON.parse(exact.stdout)).toMatchObject({ revision: String(two.last - 1n) });
+  expect(JSON.parse(exact.stdout)).toMatchObject({ raisedFrom: String(two.last - 1n) });
   const replace = ['--from', store, '--data-dir', join(directory, 'exact'), '--replace'];
   expect((await warden('restore', '--latest', ...replace)).stderr).toMatch(/^note: NEWER DATA EXISTS: .* `--at now`/);
   const end = await warden('restore', '--at', 'now', '--no-bump', '--json', ...replace);

@@ -63,6 +63,7 @@ interface CliResult {
 }
 
 interface Restored {
+  readonly raisedFrom: string;
   readonly outcome: string;
   readonly clusterId: string;
   readonly token: string;
@@ -255,7 +256,7 @@ describe('the source of a restore', () => {
       join(testDirectory, 'data', 'member', 'snap', 'db'),
       '--write-out=json',
     ]);
-    expect(JSON.parse(status)).toMatchObject({ revision: Number(result.json().revision) });
+    expect(JSON.parse(status)).toMatchObject({ revision: Number(result.json().raisedFrom) });
   });
 
   test('restores an older revision from a given backup, or from any backup that contains it', async () => {
@@ -263,9 +264,9 @@ describe('the source of a restore', () => {
     const revision = String(BigInt(older!.revision) - 1n);
     const named = await restore(older!.id, '--revision', revision, '--data-dir', join(testDirectory, 'named'));
     expect(named).toMatchObject({ code: 0 });
-    expect(named.json()).toMatchObject({ revision, source: { name: older!.id } });
+    expect(named.json()).toMatchObject({ raisedFrom: revision, source: { name: older!.id } });
     const found = await restore('--revision', revision, '--data-dir', join(testDirectory, 'found'));
-    expect(found.json()).toMatchObject({ revision, source: { name: newer!.id }, keyCount: named.json().keyCount });
+    expect(found.json()).toMatchObject({ raisedFrom: revision, source: { name: newer!.id }, keyCount: named.json().keyCount });
     const none = await restore('--revision', '99999999', '--data-dir', join(testDirectory, 'none'));
     expect(none).toMatchObject({ code: 10 });
     expect(none.json().error).toMatchObject({
@@ -285,7 +286,7 @@ describe('the source of a restore', () => {
     expect((await restore('--at', '2020-01-01', '--data-dir', join(testDirectory, 'none'))).code).toBe(10);
   });
 
-  test('a warning names the leader key of Patroni until --without covers it, and ignores the lock of the backup', async () => {
+  test('a note names the leader key of Patroni unless --without covers it, and ignores the lock of the backup', async () => {
     const own = await startCluster({ minor: MINOR });
     const ownStore = join(testDirectory, 'store');
     const backUp = () => warden('backup', '--endpoints', own.endpoints[0]!, '--to', ownStore);
@@ -294,7 +295,7 @@ describe('the source of a restore', () => {
       expect(code, stderr).toBe(0);
       const text = (stdout + stderr).replaceAll(/\s+/g, ' ');
       expect(text).not.toContain('with a lease');
-      return /warning: the leader key \/service\/pg\/leader .*--without \/service\/pg\/leader/.test(text);
+      return text.includes('omitting the leader key /service/pg/leader');
     };
     try {
       await own.fill({ keys: 5, valueBytes: 10 });

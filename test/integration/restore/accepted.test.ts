@@ -72,7 +72,7 @@ describe('a restored cluster under the name of the old one', () => {
   test('the check reports `unreachable` until the members start, and then `restored`', async () => {
     const { clusterId, token } = await restore('members');
     // A second attempt is built and recorded in the stores, but never started.
-    await restore('never', '--attempt', '2');
+    await restore('never', '--bump-revision', '2000000000');
     const early = await check('--timeout', '500ms');
     expect(early.code, early.stdout + early.stderr).toBe(1);
     expect(early.json()).toMatchObject({ error: { code: 'unreachable' } });
@@ -146,7 +146,7 @@ describe('a restored cluster under the name of the old one', () => {
 
   test('a daemon backs up the restored cluster without an alert, and the backups belong to the new generation', async () => {
     await cluster.stop();
-    const { clusterId, token } = await restore('third', '--attempt', '3');
+    const { clusterId, token } = await restore('third', '--bump-revision', '3000000000');
     cluster = await startRestored({
       minor: '3.6',
       sites: sites.map((site) => ({ ...site, dataDir: join(directory, 'third', site.name) })),

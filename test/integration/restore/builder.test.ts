@@ -67,10 +67,7 @@ const leftovers = (): string[] => readdirSync(directory).filter((name) => name !
 
 describe('the builder', () => {
   const choose = (changes: Partial<BuilderOptions>): ReturnType<typeof chooseBuilder> =>
-    chooseBuilder(
-      { builder: 'auto', etcdutl: undefined, minor: '3.6', content: FULL_CONTENT, kubernetes: false, alarms: false, ...changes },
-      signal,
-    );
+    chooseBuilder({ builder: 'auto', etcdutl: undefined, minor: '3.6', content: FULL_CONTENT, alarms: false, ...changes }, signal);
 
   test.each(['3.5', '3.6', '3.7'] as const)(
     'for etcd %s is the etcdutl that the user names, and the reason names its version',
@@ -133,12 +130,22 @@ describe('the builder', () => {
     ['all but some keys', { content: { ...FULL_CONTENT, without: [Buffer.from('/a')] } }, /exclude keys/],
     ['a defragmented database', { content: { ...FULL_CONTENT, defragmented: true } }, /copies the database/],
     ['bumped revisions', { content: { ...FULL_CONTENT, bump: { by: 5n } } }, /bumps revisions/],
+    ['the default bump', { content: { ...FULL_CONTENT, bump: 'auto' } }, /bumps revisions/],
+    ['omitted leader keys', { content: { ...FULL_CONTENT, leaderKeys: 'omit' } }, /omit leader keys/],
     ['dropped alarms', { alarms: true }, /keeps the alarms/],
   ] as const)('for %s is native, even if etcdutl is available', async (_, changes, reason) => {
     const etcdutl = program('etcdutl', '3.6');
     expect(await choose({ ...changes, etcdutl })).toMatchObject({ name: 'native', reason: expect.stringMatching(reason) });
     await expect(choose({ ...changes, etcdutl, builder: 'etcdutl' })).rejects.toThrow(reason);
     expect(await choose({ etcdutl, builder: 'native' })).toMatchObject({ name: 'native', reason: 'as requested' });
+  });
+
+  test('that was requested names the flags with which it works, if there are any', async () => {
+    const hintFor = (content: Partial<BuilderOptions['content']>): Promise<unknown> =>
+      choose({ builder: 'etcdutl', content: { ...FULL_CONTENT, bump: 'auto', ...content } }).catch(({ hint }: { hint: string }) => hint);
+    expect(await hintFor({})).toContain('`--no-bump`');
+    expect(await hintFor({ leaderKeys: 'omit' })).toContain('`--no-bump --keep-leader-keys`');
+    expect(await hintFor({ revision: 5n })).not.toContain('--no-bump');
   });
 });
 
@@ -151,7 +158,7 @@ describe('etcdutl', () => {
     process.env = environment;
   });
 
-  test('is replaced by the native builder if the full read finds Kubernetes keys or an alarm', async () => {
+  test('is replaced by the native builder for a bump, or if the full read finds an alarm', async () => {
     const etcdutl = program('etcdutl', '3.6');
     const content = { ...FULL_CONTENT, bump: 'auto' } as const;
     const bumped = await build({ etcdutl, snapshot: snapshots.kubernetes, content });

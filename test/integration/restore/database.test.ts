@@ -172,7 +172,7 @@ describe.each(minorsUnderTest())('etcd %s starts on a built database and reports
   });
 
   test('a copy contains everything except the alarm', async () => {
-    await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, bump: 'auto' });
+    await using started = await restoreAndStart(minor, saved.path, FULL_CONTENT);
     const { built } = started;
     expect(built).toMatchObject({
       revision: saved.revision,
@@ -186,7 +186,7 @@ describe.each(minorsUnderTest())('etcd %s starts on a built database and reports
     await expectServes(started);
   });
 
-  test('revisions are bumped for Kubernetes keys, and an earlier watch fails with a compaction error', async () => {
+  test('revisions are bumped by default, and an earlier watch fails with a compaction error', async () => {
     await using started = await restoreAndStart(minor, kubernetes.path, { ...FULL_CONTENT, bump: 'auto' });
     const { built, cluster } = started;
     const target = kubernetes.revision + 1_000_000_000n;

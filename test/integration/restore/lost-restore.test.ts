@@ -69,7 +69,7 @@ test('a member that loses its disk before the first backup stays emptied, until 
 });
 
 test("an empty start is noticed after etcd-warden's own writes have passed the restored revision, and by the next backups", async () => {
-  const { dataDir, good, target, own, list } = await restoreAfter((etcd) => etcd.fill(1));
+  const { dataDir, good, target, own, list } = await restoreAfter((etcd) => etcd.fill(1), ['--no-bump']);
   const empty = await own(startEmptyLike('3.6', dataDir));
   for (const index of [1, 2, 3, 4, 5]) await empty.etcdctl('put', '/etcd-warden/probe', String(index));
   expect((await runInProcess(['backup', ...target(empty)])).stdout).toContain('no client has written to it');

@@ -7,7 +7,7 @@ import { planRestore } from '../../../src/restore/plan/plan.ts';
 import { program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
-import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
+import { FULL_CONTENT, plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { type PlanStepJson, type PlanJson, withBlocks } from '../../support/command-forms.ts';
@@ -109,6 +109,7 @@ describe('the commands of a plan', () => {
           {
             platform: 'plain',
             source,
+            content: { ...FULL_CONTENT, bump: 'none' },
             targets: members.map(({ name, client, dataDir }) => ({
               member: name,
               dataDir,

@@ -48,7 +48,7 @@ async function restore(
   count += 1;
   const location = join(directory, String(count));
   const sites = await newSites(3, location);
-  const commandLine = `restore --from-data-dir ${dataDir} --etcd ${program('etcd', minor)} --state-dir ${join(directory, 'state')} --member all --initial-cluster ${initialClusterOf(sites)} --data-dir ${location}/{member} --json`;
+  const commandLine = `restore --from-data-dir ${dataDir} --etcd ${program('etcd', minor)} --state-dir ${join(directory, 'state')} --member all --initial-cluster ${initialClusterOf(sites)} --data-dir ${location}/{member} --no-bump --json`;
   const answer = await runInProcess([...commandLine.split(' '), ...flags]);
   return {
     answer,
@@ -145,7 +145,7 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     await Promise.all(lost.map((member) => member.kill('SIGKILL')));
     for (const { dataDir } of lost) rmSync(dataDir, { recursive: true });
     await writer.stop();
-    const plan = await planFor(cluster, shell, flags);
+    const plan = await planFor(cluster, shell, `${flags} --no-bump`);
     expect(plan.newest.why).toMatch(/^the data of the running member m1 is .* backup /);
     expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     const server = `--cert-file ${tls.serverCertFile} --key-file ${tls.serverKeyFile} --trusted-ca-file ${tls.caFile} --client-cert-auth`;

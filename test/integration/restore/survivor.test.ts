@@ -38,7 +38,8 @@ test.each(minorsUnderTest())('the printed plan recovers every acknowledged write
   const survivors = cluster.members.filter((member) => member !== lost);
   const before = survivors.map(({ dataDir }) => readFileStats(dataDir));
 
-  const plan = await planFor(cluster, shell);
+  // Each write is read back at its own revision, which a bump would compact.
+  const plan = await planFor(cluster, shell, '--no-bump');
   expect(plan.newest.why).toMatch(/^the disk of m\d .* the backup /);
   expect(plan.newest.sources.map(({ kind }) => kind)).toEqual(['disk', 'disk', 'backup']);
   // Where `recover` cannot act, its refusal has the same plans.

@@ -51,9 +51,9 @@ async function runAttempt(world: World, attempt: Attempt): Promise<Screen[]> {
       if (!(error instanceof Refused) || refusals === MAX_REFUSALS) throw error;
       const { host, text } = error.screen;
       const undo = quotedCommandsIn(text).find((line) => line.startsWith(UNDO));
-      const number = /--attempt\s(\d+)/.exec(text)?.[1];
+      const asked = /(--attempt|--bump-revision)\s+(\d+)/.exec(text)?.slice(1);
       if (undo !== undefined) requireSuccess(await runUndo(world, host, undo));
-      else if (number !== undefined && attempt.way === 'restore') flags = ['--attempt', number];
+      else if (asked !== undefined && attempt.way === 'restore') flags = asked;
       else throw error;
     }
   }

@@ -56,7 +56,7 @@ export function plannedInput(
     stagingDir: STAGING_DIR,
     source,
     cluster: newCluster(initialCluster, token),
-    tokenGiven: false,
+    givenToken: undefined,
     attempt,
     content,
     minor: '3.6',

@@ -1,14 +1,12 @@
 /** Shows and confirms the rebuild of all pods, or the rest of one, and reports its result. */
 import type { SetRebuild, SetResume } from '../../../recover/decide/pods/types.ts';
-import { restartSteps } from '../../../recover/next-steps.ts';
+import { keptLeaderWarnings, restartSteps } from '../../../recover/next-steps.ts';
 import { abandonedDataOf } from '../../../recover/statefulset/export.ts';
 import { builtOf, type PodJournal } from '../../../recover/statefulset/journal.ts';
 import { podNamed, verdictOf } from '../../../recover/statefulset/plan.ts';
 import type { ExaminedPod } from '../../../recover/statefulset/pod-state.ts';
 import { perform, type PreparedRun, prepareRebuild } from '../../../recover/statefulset/run.ts';
 import { waitUntilReady } from '../../../recover/statefulset/start-watch.ts';
-import { deleteKeysSteps } from '../../../restore/plan/delete-keys.ts';
-import { etcdctlInPod } from '../../../restore/plan/statefulset/etcdctl.ts';
 import type { CommandResult } from '../../command.ts';
 import { verbatim } from '../../output/text.ts';
 import { clusterJson, resultOf, type Screen } from '../call.ts';
@@ -62,7 +60,7 @@ export async function resume(call: SetCall, plan: SetResume): Promise<CommandRes
       ['data', `${withPvc(sourceText(confirmed.source, revision), journal, pods)}, as confirmed then`],
     ],
     loss: plan.loss,
-    warnings: prepared.warnings,
+    warnings: [...prepared.warnings, ...keptLeaderWarnings(confirmed)],
     steps: prepared.steps,
     json: {
       oldClusters: plan.clusters.map(clusterJson),
@@ -87,12 +85,10 @@ function exportWarningsOf({ invocation, readings: { pods } }: SetCall, { journal
   ];
 }
 
-async function confirmAndRun(call: SetCall, prepared: PreparedRun, shown: Screen, what: string): Promise<CommandResult> {
+async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Screen, what: string): Promise<CommandResult> {
   const { session } = call;
   const { pods } = call.readings;
   const { journal, plan } = prepared;
-  const etcdctl = etcdctlInPod(session, (...args) => session.kubectl.line(...args));
-  const screen = { ...shown, beforeClients: deleteKeysSteps(journal.rebuild.keysToDelete, etcdctl) };
   const subject = subjectOf(call, journal.cluster, journal.builder);
   const answer = await confirmPlan(call, plan, { what, subject, screen });
   if (answer.kind === 'dry-run') return answer.result;

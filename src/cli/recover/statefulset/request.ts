@@ -35,7 +35,7 @@ const NOT_FOR_EXPORT = ['undo', 'dryRun', 'lost', 'latest', 'at', 'revision', 'o
 const FORWARDED: readonly string[] = [
   ...SOURCE_OPTIONS,
   ...(['store', 'salvage', 'acceptSuspect', 'acceptUnsigned', 'degraded', 'timeout'] satisfies Option[]),
-  ...(['bumpRevision', 'markCompacted', 'bump', 'only', 'without', 'defragmented', 'etcdVersion'] satisfies Option[]),
+  ...(['bumpRevision', 'markCompacted', 'bump', 'keepLeaderKeys', 'only', 'without', 'defragmented', 'etcdVersion'] satisfies Option[]),
 ];
 
 /** @throws WardenError `usage` */

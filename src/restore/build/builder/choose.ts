@@ -16,8 +16,6 @@ export interface BuilderOptions {
   readonly etcdutl: string | undefined;
   readonly minor: EtcdMinor;
   readonly content: Content;
-  /** The backup is known to contain Kubernetes keys. */
-  readonly kubernetes: boolean;
   /** The backup is known to contain active alarms. */
   readonly alarms: boolean;
 }
@@ -34,6 +32,7 @@ export async function chooseBuilder(options: BuilderOptions, signal: AbortSignal
   };
   if (builder === 'native') return native('as requested');
   const limitation = toolLimitation(options);
+  if (limitation !== undefined && builder === 'etcdutl') throw cannotBuild(limitation, flagsForTool(options));
   if (limitation !== undefined) return native(limitation);
   if (builder === 'auto' && minor === '3.4') return native('etcdctl 3.4 would leave the members of the old cluster in the database');
   if (builder === 'auto' && etcdutl === undefined && EQUAL_MINORS.includes(minor))
@@ -46,17 +45,25 @@ export async function chooseBuilder(options: BuilderOptions, signal: AbortSignal
 }
 
 /** @returns why etcd's own tool cannot fulfill the request; undefined if it can */
-export function toolLimitation({ minor, content, kubernetes, alarms }: Omit<BuilderOptions, 'builder' | 'etcdutl'>): string | undefined {
+export function toolLimitation({ minor, content, alarms }: Omit<BuilderOptions, 'builder' | 'etcdutl'>): string | undefined {
   const tool = restoreTool(minor);
   if (content.revision !== undefined) return `${tool} cannot restore an older revision`;
   if (content.only.length > 0 || content.without.length > 0) return `${tool} cannot exclude keys`;
   if (content.defragmented) return `${tool} copies the database without defragmenting it`;
-  if (typeof content.bump === 'object' || (content.bump === 'auto' && kubernetes))
-    return `${tool} bumps revisions by adding a record with an empty key that is never removed`;
   if (alarms) return `${tool} keeps the alarms of the snapshot`;
+  if (content.bump !== 'none') return `${tool} bumps revisions by adding a record with an empty key that is never removed`;
+  if (content.leaderKeys === 'omit') return `${tool} cannot omit leader keys`;
   return undefined;
 }
 
-export function cannotBuild(reason: string): WardenError {
-  return refused(`the etcdutl builder cannot be used: ${reason}`, 'use --builder native, or omit --builder');
+/** @returns the flags that turn off the defaults which the tool lacks; none if that is not enough */
+function flagsForTool(options: BuilderOptions): string[] {
+  const { content } = options;
+  if (toolLimitation({ ...options, content: { ...content, bump: 'none', leaderKeys: 'keep' } }) !== undefined) return [];
+  return [...(content.bump === 'none' ? [] : ['--no-bump']), ...(content.leaderKeys === 'omit' ? ['--keep-leader-keys'] : [])];
+}
+
+export function cannotBuild(reason: string, flags: readonly string[] = []): WardenError {
+  const withTool = flags.length === 0 ? '' : `. To use the tool anyway, add \`${flags.join(' ')}\`, and restart every client of etcd`;
+  return refused(`the etcdutl builder cannot be used: ${reason}`, `use --builder native, or omit --builder${withTool}`);
 }

@@ -39,7 +39,7 @@ export async function buildWithEtcdutl(
   const outputDir = join(staging.directory, 'made');
   try {
     const read = await writePlain(source, plain, context);
-    const limitation = toolLimitation({ ...request, kubernetes: false, alarms: await hasAlarms(plain, signal) });
+    const limitation = toolLimitation({ ...request, alarms: await hasAlarms(plain, signal) });
     if (limitation !== undefined) return limitation;
     progress({ step: 'build', message: `running ${binary}`, totalBytes: read.databaseBytes });
     await runTool(binary, argumentsFor(cluster, staging.location.target.member, plain, outputDir), read.databaseBytes, signal);
@@ -47,11 +47,6 @@ export async function buildWithEtcdutl(
     await moveDatabase(join(outputDir, 'member', 'snap', 'db'), staging.database);
     const repairs: string[] = [];
     const measured = await measureDatabase(staging.database, cluster, context, (warning) => repairs.push(warning));
-    const lateLimitation = toolLimitation({ ...request, kubernetes: measured.kubernetes, alarms: false });
-    if (lateLimitation !== undefined) {
-      await rm(staging.database);
-      return lateLimitation;
-    }
     return {
       ...measured,
       source: withRepairs(read, repairs),

@@ -336,8 +336,9 @@ describe('the revision bump', () => {
     const bumped = (bump: Content['bump'], kubernetes = false): bigint | undefined =>
       bumpedRevision(5n, { ...FULL_CONTENT, bump }, kubernetes);
     expect(bumped('none', true)).toBeUndefined();
-    expect(bumped('auto')).toBeUndefined();
-    expect(bumped('auto', true)).toBe(1_000_000_005n);
+    expect(bumped('auto')).toBe(1_000_000_005n);
+    expect(bumped('if-kubernetes')).toBeUndefined();
+    expect(bumped('if-kubernetes', true)).toBe(1_000_000_005n);
     expect(bumped({ by: 3n })).toBe(8n);
     expect(() => bumped({ by: 0n })).toThrow(expect.objectContaining({ code: 'usage' }));
     expect(bumped({ by: 2n ** 63n - 6n })).toBe(2n ** 63n - 1n);

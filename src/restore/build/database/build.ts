@@ -8,6 +8,7 @@ import type { BuiltDatabase, Content, DatabaseRequest, RestoreContext } from '..
 import { clusterEdits, requireStartable } from './cluster.ts';
 import { createDatabaseFile, HOST_ORDER, type DatabaseFile } from './file.ts';
 import { computeStats } from './measure.ts';
+import { excludesKeys } from './records.ts';
 import { mustCompact, bumpedRevision } from './revision-bump.ts';
 import { rewrite } from './rewrite.ts';
 import { withVerified } from './verified.ts';
@@ -38,8 +39,8 @@ export async function buildDatabase(request: DatabaseRequest, context: RestoreCo
 const WRITES_AHEAD = 8;
 
 export function needsRewriting(content: Content): boolean {
-  const { revision, only, without, defragmented } = content;
-  return revision !== undefined || only.length > 0 || without.length > 0 || defragmented || mustCompact(content);
+  const { revision, defragmented } = content;
+  return revision !== undefined || excludesKeys(content) || defragmented || mustCompact(content);
 }
 
 async function copy(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {

@@ -13,8 +13,10 @@ import { mainOf } from '../../../mvcc/revision.ts';
 import type { RawRecord } from '../../../mvcc/record-source.ts';
 import { liveRecords, requireRevision } from '../../../mvcc/state.ts';
 import { release } from '../../../store/release-buffer.ts';
+import { KeySample } from '../key-sample.ts';
 import type { Content } from '../types.ts';
 import { HOST_ORDER } from './file.ts';
+import { hasLeaderName, MAX_LEADER_KEYS } from './leader-keys.ts';
 import { mustCompact } from './revision-bump.ts';
 import type { Verified } from './verified.ts';
 
@@ -24,7 +26,16 @@ export interface Selection {
   readonly live: boolean;
   readonly only: readonly Buffer[];
   readonly without: readonly Buffer[];
+  readonly omitsLeaderKeys: boolean;
   readonly everything: boolean;
+}
+
+export function hasPrefixes({ only, without }: Pick<Content, 'only' | 'without'>): boolean {
+  return only.length > 0 || without.length > 0;
+}
+
+export function excludesKeys(content: Content): boolean {
+  return hasPrefixes(content) || content.leaderKeys === 'omit';
 }
 
 /**
@@ -34,14 +45,16 @@ export interface Selection {
 export function selectionOf(content: Content, head: Head): Selection {
   const { only, without, revision = head.revision } = content;
   requireRevision(head, revision);
-  const live = only.length > 0 || without.length > 0 || mustCompact(content);
-  return { revision, live, only, without, everything: !live && revision === head.revision };
+  const live = excludesKeys(content) || mustCompact(content);
+  const omitsLeaderKeys = content.leaderKeys === 'omit';
+  return { revision, live, only, without, omitsLeaderKeys, everything: !live && revision === head.revision };
 }
 
 export interface CopiedRecords {
   readonly count: number;
   /** The number of keys that the prefixes exclude. */
   readonly leftOutKeys: number;
+  readonly omittedLeaderKeys: KeySample;
   readonly kubernetes: boolean;
   /** HashKV of the copied records, as a member that never compacted computes it. */
   readonly hash: number;
@@ -85,6 +98,7 @@ class RecordCopier {
   #count = 0;
   /** With prefixes, only the last record of each key is read. */
   #leftOutKeys = 0;
+  readonly #omittedLeaderKeys = new KeySample(MAX_LEADER_KEYS);
   #kubernetes = false;
   #unmatched: readonly Buffer[];
   /** Only little-endian leaves are passed here. */
@@ -94,7 +108,7 @@ class RecordCopier {
     this.#selection = selection;
     this.#bucket = bucket;
     this.#unmatched = [...selection.only, ...selection.without];
-    this.#filtered = this.#unmatched.length > 0;
+    this.#filtered = hasPrefixes(selection) || selection.omitsLeaderKeys;
     this.#hash.update(Buffer.from('key'));
   }
 
@@ -103,6 +117,7 @@ class RecordCopier {
     return {
       count: this.#count,
       leftOutKeys: this.#leftOutKeys,
+      omittedLeaderKeys: this.#omittedLeaderKeys,
       kubernetes: this.#kubernetes,
       hash: this.#hash.digest(),
       unmatched: this.#unmatched,
@@ -116,7 +131,7 @@ class RecordCopier {
         // In every page the value directly follows its key (boltdb/strict.ts).
         const both = Buffer.from(key.buffer, key.byteOffset, key.length + value.length);
         if (!this.#wants(both, key.length, both.length)) {
-          this.#leftOutKeys += 1;
+          this.#leaveOut(value);
           continue;
         }
         this.#hash.update(both);
@@ -191,7 +206,7 @@ class RecordCopier {
       if (live && !group.survives(leaf.firstRecord + i)) continue;
       if (revision !== Infinity && bytes.readUInt32BE(keyAt) * 2 ** 32 + bytes.readUInt32BE(keyAt + 4) > revision) break;
       if (!this.#wants(bytes, keyAt + keyLength, end)) {
-        this.#leftOutKeys += 1;
+        this.#leaveOut(bytes.subarray(keyAt + keyLength, end));
         continue;
       }
       if (keyAt !== pieceEnd) {
@@ -204,6 +219,12 @@ class RecordCopier {
       if (added !== undefined) await added;
     }
     if (pieceEnd > 0) this.#hash.update(bytes.subarray(pieceAt, pieceEnd));
+  }
+
+  #leaveOut(record: Buffer): void {
+    const key = keyOf(record);
+    if (isWanted(key, this.#selection)) this.#omittedLeaderKeys.add(key);
+    else this.#leftOutKeys += 1;
   }
 
   /** @param at start of the record's KeyValue message, which ends at `end` */
@@ -219,6 +240,8 @@ class RecordCopier {
     if (this.#unmatched.length > 0 && startsWithAny(bytes, from, to, this.#unmatched))
       this.#unmatched = this.#unmatched.filter((prefix) => !startsWithAny(bytes, from, to, [prefix]));
     if (this.#filtered && !isWantedAt(bytes, from, to, this.#selection)) return false;
+    const mayBeOmitted = this.#selection.omitsLeaderKeys && hasLeaderName(bytes, from, to);
+    if (mayBeOmitted && parseKeyValue(bytes.subarray(at, end)).lease !== 0n) return false;
     this.#kubernetes ||= isKubernetesKey(bytes, from, to);
     return true;
   }
@@ -243,7 +266,9 @@ export async function countOrphans(verified: Verified, selection: Selection, sig
   for await (const batch of liveRecords(source, scanned.head, selection.revision, { scratch, signal })) {
     for (const { value } of batch) {
       const { key, lease } = parseKeyValue(value);
-      if (lease !== 0n && !leases.has(lease) && isWanted(key, selection)) count += 1;
+      if (lease === 0n || leases.has(lease)) continue;
+      const isOmitted = selection.omitsLeaderKeys && hasLeaderName(key);
+      if (!isOmitted && isWanted(key, selection)) count += 1;
     }
   }
   return count;

@@ -4,7 +4,7 @@ import { BUMP_DETECTION_GAP } from '../../../mvcc/head.ts';
 import type { Content } from '../types.ts';
 
 /**
- * The value that the etcd documentation gives for Kubernetes: one week at 1500 writes per second. The restored cluster
+ * The value that the etcd documentation gives: one week at 1500 writes per second. The restored cluster
  * must start above every revision that a client has seen in the old cluster.
  */
 export const DEFAULT_REVISION_BUMP = 1_000_000_000n;
@@ -17,8 +17,8 @@ const MAX_REVISION = 2n ** 63n - 1n;
  * @returns undefined if the revision stays unchanged
  */
 export function bumpedRevision(revision: bigint, { bump }: Content, kubernetes: boolean): bigint | undefined {
-  if (bump === 'none' || (bump === 'auto' && !kubernetes)) return undefined;
-  const by = bump === 'auto' ? DEFAULT_REVISION_BUMP : bump.by;
+  if (bump === 'none' || (bump === 'if-kubernetes' && !kubernetes)) return undefined;
+  const by = typeof bump === 'object' ? bump.by : DEFAULT_REVISION_BUMP;
   if (by < 1n) throw usageError(`revisions cannot be bumped by ${by}`, 'bump them by 1 or more');
   if (revision + by > MAX_REVISION)
     throw refused(
@@ -34,5 +34,6 @@ export function bumpedRevision(revision: bigint, { bump }: Content, kubernetes: 
  * (mvcc/head.ts).
  */
 export function mustCompact({ bump, dropsBumpedHistory = false }: Content): boolean {
-  return typeof bump === 'object' && (dropsBumpedHistory || bump.by < BUMP_DETECTION_GAP);
+  if (bump === 'none') return false;
+  return dropsBumpedHistory || (typeof bump === 'object' && bump.by < BUMP_DETECTION_GAP);
 }

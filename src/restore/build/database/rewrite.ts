@@ -58,7 +58,8 @@ async function build(
     const onRecords = (count: number): void =>
       progress({ step: 'build', message: `writing ${path}`, bytes: count, totalBytes: scanned.recordCount });
     copied = await copyRecords(verified, selection, writer, { read, signal, onRecords });
-    if (copied.count === 0 && selection.only.length > 0) throw noKeysLeftError(selection.only);
+    const hasMatch = copied.count + copied.omittedLeaderKeys.size > 0;
+    if (!hasMatch && selection.only.length > 0) throw noKeysLeftError(selection.only);
     bumped = bumpedRevision(selection.revision, content, copied.kubernetes);
     // Without history, the restored revision is the oldest one that clients can read.
     const compacted = bumped ?? (selection.live ? selection.revision : undefined);
@@ -95,6 +96,7 @@ async function build(
     droppedAlarms: head.alarms.length,
     orphanedLeases,
     leftOutKeys: copied.leftOutKeys,
+    omittedLeaderKeys: copied.omittedLeaderKeys,
     unmatched: copied.unmatched,
     builder: 'native',
   };

@@ -42,19 +42,6 @@ describe('the steps', () => {
     expect(created(withBlocks(commands), '    ')).toEqual(created(withLines(commands)));
   });
 
-  test('delete a leader key from inside a pod, without a flag that its environment has too', () => {
-    const stepsFor = (env: string): readonly PlanStepJson[] =>
-      planOf(plannedInPods(bitnamiManifest({ env }), {}, { keysToDelete: ['/app/leader'] })).steps;
-    const commandsFor = (env: string): readonly string[] => stepsFor(env).find(({ name }) => name === 'delete-leader-keys')!.commands;
-    expect(
-      stepsFor('')
-        .map(({ name }) => name)
-        .join(' '),
-    ).toContain('check delete-leader-keys start-clients');
-    expect(commandsFor('')).toEqual([expect.stringMatching(/^kubectl .*exec .* -- etcdctl del \/app\/leader --endpoints=http/)]);
-    expect(commandsFor('            - { name: ETCDCTL_ENDPOINTS, value: "localhost:2379" }')[0]).not.toContain('--endpoints');
-  });
-
   test('stop all pods before the first volume is restored, and start the clients after the check', () => {
     const plan = planOf(plannedInPods(sidecarManifest()));
     expect(names(plan)).toEqual([

@@ -6,12 +6,10 @@ import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
 import { type Command, noteWith, WHERE_PHRASES } from '../../../step.ts';
 import { plural } from '../../../util/plural.ts';
-import { deleteKeysSteps } from '../delete-keys.ts';
 import { step } from '../step.ts';
 import { restartCaches } from '../restart-caches.ts';
 import type { PlanStep, PlannedRevisionBump } from '../types.ts';
 import { and, described } from '../../../util/script.ts';
-import { etcdctlInPod } from './etcdctl.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
 import { JOB_LABEL, restoreSecretName } from './job-manifest.ts';
 import { cleanUpJob, type JobPlan, restoreJob } from './jobs.ts';
@@ -98,7 +96,6 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       answer: '"condition met"',
     }),
     check(plan, jobs, kubectl),
-    ...deleteKeysSteps(input.keysToDelete, etcdctlInPod(pods, kubectl)),
     step({
       name: 'start-clients',
       title: 'start the clients',

@@ -16,8 +16,13 @@ export class KeySample {
     if (this.keys.length < this.#limit) this.keys.push(Buffer.from(key));
   }
 
-  text(): string {
-    const more = this.size - this.keys.length;
-    return `${this.keys.map((key) => displayKey(key)).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+  names(): string[] {
+    return this.keys.map((key) => displayKey(key));
+  }
+
+  text(limit = this.#limit): string {
+    const names = this.names().slice(0, limit);
+    const more = this.size - names.length;
+    return `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
   }
 }

@@ -1,23 +1,22 @@
 // @programs etcd-3.6
-/** We print no flag or command that drops more keys than it says. */
+/** A restore drops exactly the keys that it names: leader keys with a lease, and those of the operator's prefixes. */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
+import { displayKey } from '../../../src/inspect/display/text.ts';
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import { program } from '../../../tools/programs.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
-import { run } from '../../support/processes.ts';
 import { follow, type PrintedPlan, shellWith } from '../../support/restore/follow-plan.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import type { PlanStepJson } from '../../support/command-forms.ts';
 
-const directory = temporaryDirectory('printed-removals');
+const directory = temporaryDirectory('leader-keys');
 afterAll(() => removeDirectory(directory));
 
 interface Key {
@@ -59,7 +58,9 @@ function writeSnapshot(keys: readonly Key[]): string {
 
 interface Result {
   readonly warnings: readonly string[];
-  readonly steps: readonly PlanStepJson[];
+  readonly notes: readonly string[];
+  readonly token: string;
+  readonly omittedLeaderKeys: readonly string[];
   readonly keyCount: number;
   readonly leftOutKeys: number;
 }
@@ -72,51 +73,26 @@ async function restore(file: string, ...flags: string[]): Promise<Result> {
   return JSON.parse(stdout) as Result;
 }
 
-/** Returns the arguments as a shell passes them. */
-async function argumentsOf(line: string): Promise<string[]> {
-  const printed = await run('bash', ['-c', `printf '%s\\0' ${line}`]);
-  return printed.split('\0').slice(0, -1);
-}
-
-const bytesOf = (argument: string): string => Buffer.from(argument).toString('latin1');
-
-test('property: a printed flag or command removes only the leader key that it names, and the restore counts what it left out', async () => {
-  const seen = new Set<string>();
+test('property: a restore omits exactly the leader keys with a lease, names them, and then has another token', async () => {
   await fc.assert(
-    fc.asyncProperty(KEYS, fc.constantFrom([], ['--plan']), async (keys, mode) => {
+    fc.asyncProperty(KEYS, async (keys) => {
       const file = writeSnapshot(keys);
-      const { warnings, steps } = await restore(file, ...mode);
-      const leaders = keys.filter(({ name, isLeased }) => isLeased && name.endsWith('/leader')).map(({ name }) => name);
-      const removed: string[] = [];
+      const leaders = keys.filter(({ name, isLeased }) => isLeased && name.endsWith('/leader'));
+      const names = leaders.map(({ name }) => displayKey(Buffer.from(name, 'latin1')));
+      const [omitted, kept] = [await restore(file), await restore(file, '--keep-leader-keys')];
 
-      const printedFlags = /`(--without [^`]+)`/.exec(warnings.join('\n'))?.[1];
-      if (printedFlags !== undefined) {
-        seen.add('flag');
-        const flags = await argumentsOf(printedFlags);
-        const named = flags.filter((_, index) => index % 2 === 1).map(bytesOf);
-        const { keyCount, leftOutKeys } = await restore(file, ...flags);
-        expect(keys.length - keyCount, `keys dropped by ${printedFlags}`).toBe(named.length);
-        expect(leftOutKeys).toBe(named.length);
-        removed.push(...named);
-      }
-
-      const beforeClients = steps.slice(
-        0,
-        steps.findIndex(({ name }) => name === 'start-clients'),
-      );
-      for (const line of beforeClients.flatMap(({ commands }) => commands).filter((each) => each.startsWith('etcdctl '))) {
-        seen.add('command');
-        const args = (await argumentsOf(line)).filter((each) => !each.startsWith('--endpoints=') && each !== '--');
-        expect(args).toEqual(['etcdctl', 'del', expect.any(String)]);
-        removed.push(bytesOf(args[2]!));
-      }
-
-      const canBeTyped = (name: string): boolean => !name.includes('\0') && !name.includes('\xff');
-      expect(removed.toSorted()).toEqual(leaders.filter(canBeTyped).toSorted());
+      expect(omitted).toMatchObject({ keyCount: keys.length - leaders.length, leftOutKeys: 0, omittedLeaderKeys: names });
+      for (const name of names) expect(omitted.notes.join()).toContain(name);
+      expect(kept).toMatchObject({ keyCount: keys.length, omittedLeaderKeys: [] });
+      expect(omitted.token === kept.token).toBe(leaders.length === 0);
     }),
     { numRuns: 20, seed: 20_261_122 },
   );
-  expect([...seen].toSorted()).toEqual(['command', 'flag']);
+});
+
+test('an older revision loses the leader keys that it had', async () => {
+  const file = writeSnapshot(['/a/leader', '/a/members/1', '/b/leader'].map((name) => ({ name, isLeased: true })));
+  expect(await restore(file, '--revision', '3')).toMatchObject({ keyCount: 1, omittedLeaderKeys: ['/a/leader'] });
 });
 
 test('a prefix that the operator gives is counted and named in a plan and a preview, and counted by the restore', async () => {
@@ -128,7 +104,7 @@ test('a prefix that the operator gives is counted and named in a plan and a prev
   expect(await restore(file, '--without', '/app/leader')).toMatchObject({ keyCount: 1, leftOutKeys: 2 });
 });
 
-test('the steps of a plan delete the leader key from a real etcd, and keep the keys that start with it', async () => {
+test('a real etcd lacks the leader keys of a backup, but the data of a member and an export keep them', async () => {
   const home = mkdtempSync(join(directory, 'host-'));
   const shell = shellWith('3.6', home);
   symlinkSync(program('etcdctl', '3.6'), join(home, 'bin/etcdctl'));
@@ -144,9 +120,23 @@ test('the steps of a plan delete the leader key from a real etcd, and keep the k
     const flags = `--plan --json --platform plain --from ${shell.store} ${endpoints} --data-dir ${home}/restored`;
     const plan = JSON.parse(await shell.paste(`etcd-warden restore latest ${flags}`)) as PrintedPlan;
 
-    await using _restored = await follow(plan, shell, { stop: () => cluster.stop() });
+    async function stop(): Promise<void> {
+      await cluster.members[0]!.stop();
+      cpSync(cluster.members[0]!.dataDir, join(home, 'member-copy'), { recursive: true });
+    }
+    await using _restored = await follow(plan, shell, { stop });
     const keys = await shell.paste(`etcdctl get '' --from-key --keys-only ${endpoints}`);
     expect(keys.split('\n').filter((key) => key.includes('leader'))).toEqual(['-x/leaderboard', '/app/leaderboard']);
+
+    await shell.paste(`etcd-warden export latest ${home}/exported.db --from ${shell.store}`);
+    expect(await shell.paste(`etcd-warden get ${home}/exported.db /app/leader --raw`)).toContain('n1');
+    const elsewhere = `--json --platform plain --endpoints http://127.0.0.1:1 --member m1 --initial-cluster m1=http://127.0.0.1:2`;
+    const fromMember = `etcd-warden restore --from-data-dir ${home}/member-copy --data-dir ${home}/survivor ${elsewhere}`;
+    const survivor = JSON.parse(await shell.paste(fromMember)) as Result;
+    expect(survivor.omittedLeaderKeys).toEqual([]);
+    expect(survivor.notes.join()).toContain('keeping the leader keys -x/leader, /app/leader');
+    // The plan restores an exported file, which looks like a backup.
+    expect((JSON.parse(await shell.paste(`${fromMember} --plan`)) as PrintedPlan).members[0]!.restore).toContain('--keep-leader-keys');
   } finally {
     await cluster.stop();
   }

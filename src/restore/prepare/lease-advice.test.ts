@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest';
+import { adviceWithoutSearch, type LeaseAdvice, LeasedKeys, type LeaseRequest } from './lease-advice.ts';
+
+const BACKUP: LeaseRequest = { keepsLeaderKeys: false, isMemberData: false, hasHistory: false };
+
+function adviceFor(keys: readonly string[], { without = [] as string[], request = BACKUP } = {}): LeaseAdvice {
+  const leased = new LeasedKeys();
+  for (const key of keys.toSorted()) leased.add(Buffer.from(key), { isRestored: !without.includes(key) });
+  return leased.advice(request);
+}
+
+const PATRONI = ['/service/a/leader', '/service/a/members/pg1', '/service/b/leader', '/service/b/members/pg1'];
+
+test('the note names each leader key that the prefixes do not leave out', () => {
+  expect(adviceFor(PATRONI)).toEqual({
+    leaderKeys: 'omit',
+    notes: [expect.stringMatching(/^omitting the leader keys \/service\/a\/leader, \/service\/b\/leader, .*--keep-leader-keys/)],
+    warnings: [],
+  });
+  expect(adviceFor(PATRONI, { without: ['/service/a/leader'] }).notes).toEqual([
+    expect.stringMatching(/^omitting the leader key \/service\/b\/leader,/),
+  ]);
+  expect(adviceFor(PATRONI, { without: ['/service/a/leader', '/service/b/leader'] })).toEqual({ notes: [], warnings: [] });
+});
+
+test('the note counts the leader keys that do not fit on a screen', () => {
+  const many = Array.from({ length: 22 }, (_, index) => `/service/${index}/leader`);
+  expect(adviceFor(many).notes).toEqual([expect.stringContaining('/leader and 2 more')]);
+});
+
+test('without a bump, the note says that the omission ends the history', () => {
+  expect(adviceFor(PATRONI).notes[0]).not.toContain('older revisions');
+  expect(adviceFor(PATRONI, { request: { ...BACKUP, hasHistory: true } }).notes[0]).toContain('drops the older revisions');
+});
+
+test('other keys with a lease are counted, without a word about Patroni', () => {
+  expect(adviceFor(['/lock/1', '/lock/2', '/lock/3', '/lock/4', '/lock/5'], { without: ['/lock/1'] })).toEqual({
+    notes: [],
+    warnings: [
+      'the data has 4 keys with a lease: /lock/2, /lock/3, /lock/4 and 1 more. Leases restart, so a former holder can regain a lock. To prevent that, delete the key with etcdctl del before clients return',
+    ],
+  });
+});
+
+test('the data of a member gets no advice to delete a live lock, but it may be an old copy', () => {
+  expect(adviceFor([...PATRONI, '/lock/1'], { request: { ...BACKUP, keepsLeaderKeys: true, isMemberData: true } })).toEqual({
+    leaderKeys: 'keep',
+    notes: [expect.stringMatching(/^keeping the leader keys .*older than a failover.*can lose committed transactions/)],
+    warnings: [expect.not.stringContaining('etcdctl del')],
+  });
+});
+
+test('if the search fails, the build still omits the leader keys of a backup', () => {
+  expect(adviceWithoutSearch(BACKUP).leaderKeys).toBe('omit');
+  expect(adviceWithoutSearch({ ...BACKUP, keepsLeaderKeys: true }).leaderKeys).toBe('keep');
+});

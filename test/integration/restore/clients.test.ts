@@ -1,0 +1,147 @@
+// @programs etcd etcd-3.6
+/** Clients notice a restore, because the revision never goes back behind one that they have seen. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { minorsUnderTest } from '../../../tools/programs.ts';
+import { startCluster } from '../../support/etcd/cluster.ts';
+import { until } from '../../support/processes.ts';
+import { initialClusterOf, newSites, type Site, startRestored } from '../../support/restore/restored-cluster.ts';
+import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
+import { startDaemon } from '../../support/run-warden.ts';
+import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+
+const BUMP = 1_000_000_000;
+
+interface Result {
+  readonly revision: string;
+  readonly raisedFrom?: string;
+  readonly token: string;
+  readonly clusterId: string;
+  readonly members: readonly { readonly restore: string }[];
+  readonly error: { readonly hint: string };
+}
+
+function newDirectory(): { readonly directory: string; readonly store: string } {
+  const directory = temporaryDirectory('restore-clients');
+  onTestFinished(() => removeDirectory(directory));
+  return { directory, store: join(directory, 'store') };
+}
+
+function restore(
+  source: readonly string[],
+  sites: readonly Site[],
+  { name, dataDir, client }: Site,
+  ...flags: string[]
+): Promise<CliResult> {
+  const member = ['--member', name, '--initial-cluster', initialClusterOf(sites), '--data-dir', dataDir, '--replace'];
+  const connection = source.includes('--config') ? [] : ['--endpoints', client];
+  return runInProcess(['restore', ...source, ...member, ...connection, '--platform', 'plain', '--json', ...flags]);
+}
+
+function builtBy({ code, stdout }: CliResult): Result {
+  expect(code, stdout).toBe(0);
+  return JSON.parse(stdout) as Result;
+}
+
+async function backUp(endpoint: string, store: string): Promise<string> {
+  const result = await runInProcess(['backup', '--endpoints', endpoint, '--to', store, '--json']);
+  expect(result.code, result.stdout).toBe(0);
+  return result.json<{ id: string }>().id;
+}
+
+test.each(minorsUnderTest())('etcd %s cancels old watches after each restore, and passes the check beside a daemon', async (minor) => {
+  const { directory, store } = newDirectory();
+  await using old = await startCluster({ minor });
+  await old.fill({ keys: 5, valueBytes: 10 });
+  const source = [await backUp(old.endpoints[0]!, store), '--from', store];
+  await old.stop();
+
+  const sites = await newSites(1, directory);
+  const [site] = sites as [Site];
+  const first = builtBy(await restore(source, sites, site));
+  expect(Number(first.revision)).toBe(Number(first.raisedFrom) + BUMP);
+  // Nothing has run yet, so the same command builds the same member.
+  expect(builtBy(await restore(source, sites, site))).toMatchObject({ revision: first.revision, clusterId: first.clusterId });
+
+  let seen: bigint;
+  {
+    await using cluster = await startRestored({ minor, sites, token: first.token });
+    await expect(cluster.etcdctl(['watch', '--prefix', '/', `--rev=${Number(first.raisedFrom) + 50}`])).rejects.toThrow('compacted');
+    await using daemon = await startDaemon({
+      clusters: { default: { endpoints: [site.client], backup: { schedule: '0 0 1 1 *' } } },
+      stores: { disk: { type: 'local', path: store } },
+    });
+    await until(
+      async () => (await cluster.members[0]!.status()).revision > BigInt(first.revision),
+      () => daemon.output(),
+    );
+    const check = () => runInProcess(['restore', '--check', site.client, '--record', `${site.dataDir}.restore.json`]);
+    const checked = await check();
+    expect(checked.code, checked.stdout + checked.stderr).toBe(0);
+    await daemon.stop();
+
+    await cluster.etcdctl(['put', '/written', 'x']);
+    // etcd 3.4 cannot hash the restored revision, and a client's write leaves nothing else to compare.
+    expect((await check()).stdout).toContain(minor === '3.4' ? 'could not be compared' : 'exactly the restored data');
+    seen = (await cluster.members[0]!.status()).revision;
+  }
+
+  const second = builtBy(await restore(source, sites, site));
+  await using again = await startRestored({ minor, sites, token: second.token });
+  await expect(again.etcdctl(['watch', '--prefix', '/', `--rev=${seen + 1n}`])).rejects.toThrow('compacted');
+  expect((await runInProcess(['backup', '--endpoints', site.client, '--to', store])).stdout).toContain('proved: the hash matches');
+});
+
+test('three members need no flag, until they have run; with compaction off, they choose one', async () => {
+  const { directory, store } = newDirectory();
+  await using old = await startCluster({ minor: '3.6' });
+  await old.fill({ keys: 5, valueBytes: 10 });
+  const id = await backUp(old.endpoints[0]!, store);
+  await old.stop();
+  const source = [id, '--from', store];
+  const sites = await newSites(3, directory);
+  const [m1, m2, m3] = sites as [Site, Site, Site];
+
+  const built = [builtBy(await restore(source, sites, m1)), builtBy(await restore(source, sites, m2))];
+  {
+    await using running = await startRestored({ minor: '3.6', sites: [m1, m2], joining: sites, token: built[0]!.token });
+    await running.etcdctl(['put', '/written', 'x']);
+    await backUp(m1.client, store);
+    // The third host is late, and must still get the revision of the other two.
+    built.push(builtBy(await restore(source, sites, m3)));
+  }
+  expect(new Set(built.map(({ clusterId, revision }) => `${clusterId} ${revision}`)).size).toBe(1);
+
+  for (const site of sites) {
+    const refused = await restore(source, sites, site);
+    expect([refused.code, refused.json<Result>().error.hint]).toEqual([14, expect.stringContaining(`--bump-revision ${2 * BUMP}`)]);
+  }
+  for (const member of builtBy(await restore(source, sites, m1, '--plan')).members)
+    expect(member.restore).toContain(`--bump-revision ${2 * BUMP}`);
+  const again = builtBy(await restore(source, sites, m1, '--bump-revision', String(2 * BUMP)));
+  expect(again.clusterId).not.toBe(built[0]!.clusterId);
+
+  const config = join(directory, 'config.yaml');
+  const cluster = { endpoints: [m1.client], maintenance: { compaction: 'off' } };
+  const stateDir = join(directory, 'state');
+  writeFileSync(config, JSON.stringify({ stateDir, clusters: { default: cluster }, stores: { disk: { type: 'local', path: store } } }));
+  const undecided = await restore([id, '--config', config], [m3], m3);
+  expect([undecided.code, undecided.json<Result>().error.hint]).toEqual([14, expect.stringMatching(/--bump-revision 3\d{9}.*--no-bump/)]);
+  expect(builtBy(await restore([id, '--config', config], [m3], m3, '--no-bump')).raisedFrom ?? null).toBeNull();
+});
+
+test('a database that history has filled accepts writes after a bump', async () => {
+  const { directory, store } = newDirectory();
+  const flags = [`--quota-backend-bytes=${2 ** 20}`];
+  await using full = await startCluster({ minor: '3.6', flags });
+  await expect(async () => {
+    for (;;) await full.etcdctl(['put', 'large', 'x'.repeat(100_000)]);
+  }).rejects.toThrow('database space exceeded');
+  const source = [await backUp(full.endpoints[0]!, store), '--from', store];
+
+  const sites = await newSites(1, directory);
+  const { token } = builtBy(await restore(source, sites, sites[0]!));
+  await using restored = await startRestored({ minor: '3.6', sites, token, flags });
+  await restored.etcdctl(['put', 'large', 'x'.repeat(100_000)]);
+});
