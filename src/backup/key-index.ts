@@ -15,7 +15,7 @@ import { backupsFor } from '../catalog/choice/selectors.ts';
 import { hasCompleteCopy, sourcesOf } from '../catalog/copies.ts';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import { copySignatures, signObjects } from '../catalog/signing/sign-existing.ts';
-import { factContext } from '../catalog/signing/settings.ts';
+import { factContext, settingsOf } from '../catalog/signing/settings.ts';
 import type { Backup } from '../catalog/types.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -33,6 +33,8 @@ import { verifyHint } from '../catalog/verify-hint.ts';
 import { confirmStored } from './take/stores/confirm.ts';
 import { storedFields } from './take/manifest.ts';
 import { prepareSpoolDirectory } from './take/stores/spool-directory.ts';
+import { openGate, readGate } from '../catalog/encryption/gate.ts';
+import { isEncrypted } from '../catalog/safeguards.ts';
 
 export interface IndexLine {
   readonly id: string;
@@ -92,11 +94,14 @@ export async function indexNewest(
 ): Promise<IndexLine[]> {
   const { signal } = context;
   context.progress({ step: 'index', message: 'looking for key indexes' });
-  const { backups } = await readTrustedCatalog(stores, cluster.name, context, {
+  const catalog = await readTrustedCatalog(stores, cluster.name, context, {
     cache: catalogCache(context.config),
     timeoutMs: SLOW_STORE_TIMEOUT_MS,
   });
-  const newest = backupsFor('readable', backups).slice(-NEWEST_INDEXED_BACKUPS);
+  const gate = await openGate({ settings: cluster, catalog, stores }, context);
+  const recent = backupsFor('readable', catalog.backups).slice(-NEWEST_INDEXED_BACKUPS);
+  // The index of a plain backup is plain too.
+  const newest = recent.filter((backup) => isEncrypted(backup) || gate.refusal === undefined);
   const lines: IndexLine[] = [];
   const unreachable = new Set<string>();
   for (const backup of newest.toReversed()) {
@@ -104,7 +109,9 @@ export async function indexNewest(
     const heads = stores.map(async (store) => {
       if (unreachable.has(store.name) || !hasCompleteCopy(backup, store.name)) return;
       try {
-        isPresent.set(store, (await store.head(keyOf(backup.manifest), { signal })) !== undefined);
+        const hasIndex = (await store.head(keyOf(backup.manifest), { signal })) !== undefined;
+        if (!hasIndex && !isEncrypted(backup)) await gate.admitPlainData(store, signal);
+        isPresent.set(store, hasIndex);
       } catch (error) {
         signal.throwIfAborted();
         unreachable.add(store.name);
@@ -117,13 +124,15 @@ export async function indexNewest(
       Store[],
       Store[],
     ];
-    if (lacking.length > 0) lines.push(...(await addMissing(backup, holding, lacking, { cluster, identities }, context)));
+    if (lacking.length > 0)
+      lines.push(...(await addMissing(backup, holding, lacking, { recipients: gate.recipients, identities }, context)));
   }
   return lines;
 }
 
 /**
  * Rebuilds the index from the copy on the same store, and replaces the old index.
+ * @returns undefined if the old index was only removed, because the new one would be plain, and the cluster encrypts
  * @throws WardenError `key-missing` without an identity, `verification-failed` when the copy is
  *   damaged, or the error of the store
  */
@@ -132,22 +141,31 @@ export async function repairIndex(
   store: Store,
   identities: readonly string[] | undefined,
   context: JobContext,
-): Promise<IndexLine> {
+): Promise<IndexLine | undefined> {
   const { manifest } = backup;
-  const recipients = context.config.clusters[manifest.cluster]?.encryption.recipients ?? [];
+  const gate = await readGate(manifest.cluster, settingsOf(context.config, manifest.cluster), [store], context);
+  const { recipients } = gate;
+  if (!isEncrypted(backup) && gate.refusal !== undefined) {
+    await removeIndex(manifest, store, context);
+    return undefined;
+  }
+  if (!isEncrypted(backup)) await gate.admitPlainData(store, context.signal);
   return withStoredBackup(manifest, store, identities, context, (source) =>
     withIndex(manifest, source, { stores: [store], recipients }, context, async (index) => {
       // Stores never overwrite objects. Until the upload completes, readers find no index and read the backup itself.
-      const removal = await store.delete(keyOf(manifest), { signal: context.signal });
-      if (removal.outcome === 'kept') {
-        const until = removal.until === undefined ? '' : ` until ${removal.until.toISOString()}`;
-        throw new WardenError('refused', `${store.name} keeps the key index of ${manifest.id}${until}: ${removal.reason}`);
-      }
+      await removeIndex(manifest, store, context);
       await send(manifest, index, store, context);
       await signIndex(manifest, index, [store], context);
       return { id: manifest.id, store: store.name, outcome: 'built', bytes: index.stored.bytes };
     }),
   );
+}
+
+async function removeIndex(manifest: Manifest, store: Store, { signal }: JobContext): Promise<void> {
+  const removal = await store.delete(keyOf(manifest), { signal });
+  if (removal.outcome !== 'kept') return;
+  const until = removal.until === undefined ? '' : ` until ${removal.until.toISOString()}`;
+  throw new WardenError('refused', `${store.name} keeps the key index of ${manifest.id}${until}: ${removal.reason}`);
 }
 
 /** @returns undefined if `from` has no index of this backup */
@@ -175,7 +193,7 @@ async function addMissing(
   backup: Backup,
   holding: readonly Store[],
   lacking: readonly Store[],
-  { cluster, identities }: { readonly cluster: ClusterConfig; readonly identities: readonly string[] | undefined },
+  { recipients, identities }: { readonly recipients: readonly string[]; readonly identities: readonly string[] | undefined },
   context: JobContext,
 ): Promise<IndexLine[]> {
   const { manifest } = backup;
@@ -195,7 +213,7 @@ async function addMissing(
   }
   if (missing.length === 0) return lines;
   const source = bestSourceOf(backup, [...lacking, ...holding]);
-  const build = { stores: missing, recipients: cluster.encryption.recipients };
+  const build = { stores: missing, recipients };
   try {
     const built = await withStoredBackup(manifest, source, identities, context, (plain) =>
       withIndex(manifest, plain, build, context, (index) => sendAll(manifest, index, missing, context)),

@@ -1,4 +1,5 @@
-/** Tests whether the backups fit a limit on the size of requests, such as nginx's default of 1 MiB. */
+/** Tests whether the stores accept the backups: plain ones, and those beyond a limit on requests such as nginx's default of 1 MiB. */
+import { readGate } from '../catalog/encryption/gate.ts';
 import { readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, explained } from '../errors.ts';
@@ -6,14 +7,35 @@ import { type StoreTestResult, testStores } from '../store/connection-test.ts';
 import type { RemoteStore, RequestSizeOptions } from '../store/request-size.ts';
 import type { Store, StoreNote } from '../store/types.ts';
 import { formatBytes } from '../util/units.ts';
-import { notesFor, writersOf } from './readable-warning.ts';
 
 /** Like {@link testStores}. A size limit is a warning, unless the newest backup of a cluster exceeds it. */
 export async function testStoresForBackups(stores: readonly Store[], context: JobContext): Promise<StoreTestResult[]> {
-  const clusters = Object.values(context.config.clusters);
   const tested = await testStores(stores, context);
-  const results = tested.map((result) => ({ ...result, remarks: notesFor(result.remarks, writersOf(result.store, clusters)) }));
+  const results = await Promise.all(tested.map((result, index) => withPlainDataRefusal(result, stores[index]!, stores, context)));
   return Promise.all(results.map((result, index) => withSizeLimit(result, stores[index]!, stores, context)));
+}
+
+/** A directory that other users can read fails the test if a cluster would store plain data there. */
+async function withPlainDataRefusal(
+  result: StoreTestResult,
+  store: Store,
+  stores: readonly Store[],
+  context: JobContext,
+): Promise<StoreTestResult> {
+  const { config, signal } = context;
+  if (!result.done.includes('write')) return result;
+  try {
+    if ((await store.probeIsExposed?.({ signal })) !== true) return result;
+    for (const cluster of Object.values(config.clusters).filter(({ backup }) => backup.stores.includes(store.name))) {
+      const own = stores.filter(({ name }) => cluster.backup.stores.includes(name));
+      const gate = await readGate(cluster.name, cluster, own, context);
+      if (gate.recipients.length === 0) await gate.admitPlainData(store, signal);
+    }
+    return result;
+  } catch (error) {
+    signal.throwIfAborted();
+    return { ...result, error: errorDetails(error) };
+  }
 }
 
 async function withSizeLimit(

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileCache, type CatalogCache } from './cache.ts';
 import { listClusters } from './clusters.ts';
+import { plainDataBanOf } from './encryption/plain-data.ts';
 import { readExpiries } from './lifecycle/read-expiries.ts';
 import { readCatalog, type ReadOptions } from './read.ts';
 import { settingsOf, trustOf } from './signing/settings.ts';
@@ -84,7 +85,11 @@ export async function readTrustedCatalog(
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
   const minObjects = isRecurring ? 0 : MIN_CACHED_OBJECTS;
   const caching = options.cache === undefined ? { cache: catalogCache(config, minObjects), reread } : {};
-  const stored = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  const listed = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  // The identity of a host that only watches says nothing about how the cluster stores its backups.
+  const isWatched = config.file !== undefined && !Object.hasOwn(config.clusters, cluster);
+  const plainDataBan = plainDataBanOf(isWatched ? undefined : settings, listed.backups);
+  const stored = plainDataBan === undefined ? listed : { ...listed, plainDataBan };
   if (settings === undefined) return stored;
   // A caller with its own listing polls many clusters, and must not pay a request for each.
   const queriesRules = options.listed === undefined;

@@ -74,7 +74,7 @@ describe('retention keeps the last backup with host files', () => {
 describe('the warnings of a new backup', () => {
   async function codes(earlier: readonly ManifestFields[], now?: StoredFiles): Promise<string[]> {
     const { backups } = await backedUp(...earlier).read();
-    return lapsesOf(backups, { encrypted: true, signed: false, files: now }).map(({ code }) => code);
+    return lapsesOf(backups, { signed: false, files: now }).map(({ code }) => code);
   }
   const warned = { warnings: [{ code: 'host-files-stopped', message: '' }] };
 

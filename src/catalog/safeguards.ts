@@ -5,6 +5,7 @@ import type { Manifest } from '../format/types.ts';
 import { backupsFor } from './choice/selectors.ts';
 import type { Backup, Catalog } from './types.ts';
 
+/** Only releases up to 1.10.0 stored a backup with `encryption-stopped`. The gate in encryption/gate.ts now refuses it. */
 export const LAPSES = ['encryption-stopped', 'signing-stopped', 'host-files-stopped'] as const;
 
 export interface Lapse {
@@ -13,7 +14,6 @@ export interface Lapse {
 }
 
 export interface Safeguards {
-  readonly encrypted: boolean;
   readonly signed: boolean;
   readonly files: Manifest['files'];
 }
@@ -36,15 +36,13 @@ export function hasLapse({ manifest }: Backup, code: Lapse['code']): boolean {
  * Returns the warnings for a new backup. Each backup inherits them from the previous one, so they outlast the removal
  * of the last protected backup, and end with a backup that was taken without them.
  */
-export function lapsesOf(earlier: readonly Backup[], { encrypted, signed, files }: Safeguards): Lapse[] {
+export function lapsesOf(earlier: readonly Backup[], { signed, files }: Safeguards): Lapse[] {
   const own = backupsFor('own', earlier);
   const previous = own.at(-1);
   if (previous === undefined) return [];
   const lapses: Lapse[] = [];
   const add = (code: Lapse['code'], what: string, remedy: string): void =>
     void lapses.push({ code, message: `${what}: ${remedy}, ${ACCEPT}` });
-  if (!encrypted && (isEncrypted(previous) || hasLapse(previous, 'encryption-stopped')))
-    add('encryption-stopped', 'this backup is not encrypted, but earlier ones were', 'set encryption.recipients (--recipients)');
   if (!signed && (isSigned(previous) || hasLapse(previous, 'signing-stopped')))
     add('signing-stopped', 'this backup is not signed, but earlier ones were', 'set signing.key (--signing-key-file)');
   const model = own.findLast((backup) => !hasLapse(backup, 'host-files-stopped'));

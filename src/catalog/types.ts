@@ -150,6 +150,12 @@ export interface StoreExpiry {
   readonly listedMs: number;
 }
 
+/** Why no store of a cluster gets plain data. See src/catalog/encryption/plain-data.ts. */
+export type PlainDataBan =
+  | { readonly reason: 'key' | 'empty-flag' }
+  /** The newest backup of a store is encrypted, or an earlier release has stored it plain by mistake. */
+  | { readonly reason: 'earlier-backup'; readonly id: string; readonly isEncrypted: boolean };
+
 /** All backups of one cluster, on all stores that were queried. */
 export interface Catalog {
   readonly cluster: string;
@@ -174,6 +180,8 @@ export interface Catalog {
   readonly expiries?: readonly StoreExpiry[];
   /** By store, the IDs of the backups whose manifest is in an archive tier. Absent if there are none. */
   readonly archived?: ReadonlyMap<string, ReadonlySet<string>>;
+  /** Undefined if plain backups and segments may be copied. */
+  readonly plainDataBan?: PlainDataBan | undefined;
   /** Undefined if signatures are not checked. The change log must be signed by the same keys. */
   readonly trust?: Trust | undefined;
   /** Set with `trust`: the SHA-256 digests of signed objects other than manifests, such as key indexes. */

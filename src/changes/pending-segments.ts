@@ -1,4 +1,5 @@
 /** Finds the change log segments that a store lacks and another store has. Pure. */
+import { mayBeCopied } from '../catalog/encryption/plain-data.ts';
 import { expiryOn, hasExpired } from '../catalog/lifecycle/retired.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterChanges } from './cluster-changes.ts';
@@ -20,7 +21,8 @@ export function pendingSegmentsFor(catalog: Catalog, changes: ClusterChanges | u
     // The recorder uploads in order, so only segments after the store's last one can be on their way.
     const isOnItsWay = ({ key, last, storedMs }: StoredSegment): boolean =>
       !damaged.has(key) && own.every((range) => range.last < last) && nowMs - storedMs < UPLOAD_SPREAD_MS;
-    return withoutOverlaps(segments.filter((segment) => !isCovered(segment, own) && !isOnItsWay(segment)));
+    const allowed = segments.filter(({ encrypted }) => mayBeCopied(catalog, encrypted));
+    return withoutOverlaps(allowed.filter((segment) => !isCovered(segment, own) && !isOnItsWay(segment)));
   });
   if (lacking.length === 0) return [];
 

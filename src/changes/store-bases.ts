@@ -4,7 +4,9 @@
  */
 import { backupsFor, newestFor } from '../catalog/choice/selectors.ts';
 import { isIntendedFor, missingCopy, sourcesOf } from '../catalog/copies.ts';
+import { mayBeCopied } from '../catalog/encryption/plain-data.ts';
 import { isRetiredOn } from '../catalog/lifecycle/retired.ts';
+import { isEncrypted } from '../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';
 import { firstRevision, recoveryWindow, type RecoveryWindow, revisionClock } from './recovery-window.ts';
@@ -35,16 +37,18 @@ export function withBaseBackups(catalog: Catalog, changes: KeptChanges | undefin
     const copies = [...backup.copies, ...needed.map(missingCopy)];
     return { ...rest, baseFor, state: 'partial', copies, ...(others.length > 0 && { pruned: others }) };
   });
-  return { ...catalog, backups: withNextBases(backups, changes) };
+  return { ...catalog, backups: withNextBases({ ...catalog, backups }, changes) };
 }
 
 /**
  * Gives each store that gets only base backups the newest one every half window. With only its first base, its change log
  * could never be shortened.
  */
-function withNextBases(backups: readonly Backup[], { baseStores = [], holders = [], keepMs }: KeptChanges): readonly Backup[] {
+function withNextBases(catalog: Catalog, { baseStores = [], holders = [], keepMs }: KeptChanges): readonly Backup[] {
+  const { backups } = catalog;
   const newest = newestFor('store-base', backups);
   if (newest === undefined || keepMs === undefined || baseStores.length === 0) return backups;
+  if (!mayBeCopied(catalog, isEncrypted(newest))) return backups;
   const recent = backups.filter((backup) => backup.generationId === newest.generationId && newest.asOfMs - backup.asOfMs < keepMs / 2);
   const provided = new Set(recent.flatMap((backup) => [...sourcesOf(backup), ...(backup.baseFor ?? [])]));
   const nextBaseFor = baseStores.filter((store) => holders.includes(store) && !provided.has(store));
@@ -118,7 +122,8 @@ function historiesOf(catalog: Catalog, { segments: all, keepMs }: KeptChanges, n
 /** Segments that the store lacks usually wait in the daemon's directory, unless the store was added after their base backup. */
 function lackingBases(catalog: Catalog, { segments, bases: all, from }: History, store: string): string[] {
   const held = all.filter(({ backup }) => sourcesOf(backup).includes(store));
-  const bases = all.filter((base) => !isRetiredOn(catalog, store, base.id) || held.includes(base));
+  const isObtainable = (backup: Backup): boolean => !isRetiredOn(catalog, store, backup.id) && mayBeCopied(catalog, isEncrypted(backup));
+  const bases = all.filter((base) => isObtainable(base.backup) || held.includes(base));
   const intended = bases.filter(({ backup }) => isIntendedFor(backup, store));
   const forAll = basesToAdd(held, intended, coverage(segments), from);
   const own = coverage(segments.filter(({ stores }) => stores?.includes(store)));

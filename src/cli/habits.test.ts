@@ -27,9 +27,9 @@ test('a key may look like a clock time, and a time zone that stands alone gets a
 });
 
 test.each([
-  ['--recipients', 'no encryption'],
+  ['--recipients', 'that no key is given'],
   ['--signing-trusted', 'that signatures are not checked'],
-])('an empty %s works, with a warning', async (flag, meaning) => {
+])('`config print` warns of an empty %s', async (flag, meaning) => {
   const stderr = expect.stringContaining(`warning: ${flag} is empty, which means ${meaning}`);
   expect(await runInProcess(['config', 'print', '--to', '/srv/backups', flag, ''])).toMatchObject({ code: 0, stderr });
 });

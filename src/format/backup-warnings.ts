@@ -15,7 +15,6 @@ export const BACKUP_WARNINGS = {
   'not-signed': { isShortfall: true },
   'signing-stopped': { isShortfall: true },
   'encryption-stopped': { isShortfall: true },
-  'not-encrypted': { isShortfall: false },
 
   // Host files. Only a path that the user listed counts, and the keys that a preset stands for.
   'file-not-stored': { isShortfall: true },
@@ -36,7 +35,6 @@ export const BACKUP_WARNINGS = {
   'backups-lost': { isShortfall: false },
   'backups-dropped': { isShortfall: false },
   'covered-backups': { isShortfall: false },
-  'readable-backups': { isShortfall: false },
   'limited-share': { isShortfall: false },
   'shared-device': { isShortfall: false },
   'object-lock-unknown': { isShortfall: false },

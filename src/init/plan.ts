@@ -28,6 +28,7 @@ import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
 import { refuseSpecialFile } from '../store/local/special-file.ts';
+import { refuseReadableStores } from './readable-stores.ts';
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';
 
@@ -71,6 +72,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const storeAccess = await addStoreAccess(draft, Object.values(first.config.stores), env);
   const access = await addNetworkAccess(draft, storeAccess, env, saved);
   const identity = await offerEncryption(draft, first.config, etcd, request);
+  if (identity === undefined) await refuseReadableStores(first.config, signal);
 
   const { config: preliminary } = draft.load();
   progress({ step: 'ask', message: 'querying the members and the stores' });

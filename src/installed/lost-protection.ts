@@ -15,13 +15,11 @@ export async function withHostProtection(command: string, loaded: LoadedConfig, 
   const [used] = Object.values(loaded.config.clusters);
   if (loaded.config.file !== undefined || used === undefined || used.backup.stores.length === 0) return loaded;
   for (const configured of Object.values(loadDefaultFile(input)?.clusters ?? {})) {
-    const { recipients } = configured.encryption;
-    const acceptsPlainData = input.flags?.['acceptLessProtection'] === true;
-    const lacksRecipients = recipients.length > 0 && used.encryption.recipients.length === 0 && !acceptsPlainData;
+    const encryption = input.flags?.['acceptLessProtection'] === true ? undefined : inheritedEncryptionOf(configured, used);
     const key = used.signing.key === undefined ? configured.signing.key : undefined;
-    if (!lacksRecipients && key === undefined) continue;
+    if (encryption === undefined && key === undefined) continue;
     if (!(await isSameCluster(command, configured, used, loaded, input))) continue;
-    const encrypting = lacksRecipients ? withClusterSettings(loaded, { encryption: { ...used.encryption, recipients } }) : loaded;
+    const encrypting = encryption === undefined ? loaded : withClusterSettings(loaded, { encryption });
     // A copy keeps the signatures of its source.
     if (key === undefined || command === 'copy') return encrypting;
     if (isReadable(key)) return withClusterSettings(encrypting, { signing: { ...used.signing, key } });
@@ -29,6 +27,15 @@ export async function withHostProtection(command: string, loaded: LoadedConfig, 
     return { ...encrypting, warnings: [...encrypting.warnings, warning] };
   }
   return loaded;
+}
+
+/** @returns undefined if the flags have their own key, or the file has none */
+function inheritedEncryptionOf(configured: ClusterConfig, { encryption: used }: ClusterConfig): ClusterConfig['encryption'] | undefined {
+  const { recipients, identity, identityOrigin } = configured.encryption;
+  if (used.recipients.length > 0) return undefined;
+  if (recipients.length > 0) return { ...used, recipients };
+  const lendsIdentity = identityOrigin === 'named' && used.identityOrigin !== 'named';
+  return lendsIdentity ? { ...used, identity, identityOrigin } : undefined;
 }
 
 async function isSameCluster(

@@ -1,7 +1,8 @@
 /** Makes the new cluster known: in its own data, and in the stores. A store that is down never stops a recovery. */
 import { backUpTo } from '../backup/without-daemon.ts';
+import { openGate } from '../catalog/encryption/gate.ts';
 import { successionsOf } from '../catalog/generations/successions.ts';
-import { asError } from '../errors.ts';
+import { asError, explained } from '../errors.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import type { StepNote } from '../member/procedure.ts';
@@ -110,7 +111,7 @@ export async function publishSuccessions(journal: BuiltCluster, context: Recover
 }
 
 export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly string[], context: RecoverContext): Promise<StepNote[]> {
-  const { stores, catalog, identities = [] } = context.inputs;
+  const { stores, catalog } = context.inputs;
   const fail = (why: string): StepNote[] => {
     journal.owesStores = true;
     return [{ warning: `the new cluster has no backup yet: ${why}` }];
@@ -121,14 +122,10 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
     return [];
   }
   if (stores.length === 0) return fail('no store could be read. Once one can, run `etcd-warden backup`, or start the daemon');
-  let { recipients } = context.cluster.encryption;
-  // Without a configuration file, a plain backup would land next to encrypted ones.
-  if (recipients.length === 0 && (catalog?.backups.at(-1)?.manifest.stored.encryption ?? 'none') !== 'none') {
-    if (identities.length === 0) return fail('the earlier ones are encrypted, so run `etcd-warden backup` with --recipients');
-    const { identityToRecipient } = await import('age-encryption');
-    recipients = await Promise.all(identities.map(identityToRecipient));
-  }
   const { cluster } = context;
+  // The backup passes the gate itself. Here its recipients decide only whether host files can be stored.
+  const gate = catalog && (await openGate({ settings: cluster, catalog, stores }, context).catch(() => undefined));
+  const { recipients } = gate ?? cluster.encryption;
   // Without a configuration, it also gets the host files of the earlier backups. Files with stores of their own stay out of these.
   const earlier = catalog?.backups.findLast(({ manifest }) => manifest.files !== undefined)?.manifest.files;
   const isInherited = context.config.file === undefined && recipients.length > 0;
@@ -141,7 +138,7 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
   const acceptCluster = journal.successions?.length === 0;
   const taken = await backUpTo(stores, { ...request, acceptCluster }, { prune: false }, withCluster(context, own)).catch(asError);
   context.signal.throwIfAborted();
-  if (taken instanceof Error) return fail(taken.message);
+  if (taken instanceof Error) return fail(explained(taken));
   const { id, outcome, suspect } = taken.result;
   if (suspect !== undefined) return fail(`${id} is suspect: ${suspect}`);
   if (outcome !== 'complete') journal.owesStores = true;

@@ -162,6 +162,8 @@ export interface Store {
   readExpiry?: ((samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry>) | undefined;
   /** @throws WardenError when the store cannot accept an object, for example because the disk is full */
   check(neededBytes: number, options: CallOptions): Promise<void>;
+  /** Only directories have it. Whether other users on this host can read new objects, although that is not meant. */
+  probeIsExposed?: ((options: CallOptions) => Promise<boolean>) | undefined;
   /** Only directories have it. Returns undefined if the file system has no size. */
   readSpace?: ((options: CallOptions) => Promise<DiskSpace | undefined>) | undefined;
   /** Only directories have it. @param path relative to the store */

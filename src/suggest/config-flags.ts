@@ -32,7 +32,10 @@ export function settingsAsFlags(stores: Config['stores'], cluster: ClusterConfig
   const connection = connects ? connectionFlags(cluster) : [];
   if (!usesStores) return connection;
   const used = nameableStores(cluster.backup.stores.flatMap((store) => stores[store] ?? []));
-  const identity = actsOnFlag(name, 'identity-file') ? cluster.encryption.identity : undefined;
+  // The flag would make a leftover credential encrypt the backups.
+  const wouldStartEncryption =
+    name === 'backup' && cluster.encryption.recipients.length === 0 && cluster.encryption.identityOrigin !== 'named';
+  const identity = actsOnFlag(name, 'identity-file') && !wouldStartEncryption ? cluster.encryption.identity : undefined;
   return [
     ...storeFlags(used),
     ...credentialFlags(used),

@@ -2,11 +2,10 @@
  * Suggested commands must work as printed: they must reach the same cluster and stores as the current command. Static
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
-import { hasTask, traitsOf } from '../config/command-traits.ts';
+import { traitsOf } from '../config/command-traits.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
 import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
-import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { configuredFlags, type KnownConfig, settingsAsFlags } from './config-flags.ts';
 import { type FileUse, fileUseOf } from './file-use.ts';
@@ -47,16 +46,9 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
     const needsProtection = fileUse === 'none' && suggestion.usesStores;
     if (!needsProtection) return repeated;
-    return [...repeated, ...borrowedIdentityFlags(current, selected, suggestion), ...inheritedProtection(current, selected, suggestion)];
+    return [...repeated, ...inheritedProtection(current, selected, suggestion)];
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
-}
-
-/** The default file lends its identity only to its own stores, so a restore from another one must name it. */
-function borrowedIdentityFlags({ options }: CurrentCommand, selected: ClusterConfig | undefined, { name, stores }: Suggestion): string[] {
-  const namesStoreToRestore = stores.length > 0 && hasTask(traitsOf(name), 'restore');
-  if (!namesStoreToRestore || options['identityFile'] !== undefined) return [];
-  return optionalFlag('--identity-file', selected?.encryption.identity?.printablePath);
 }
 
 /** `doctor --log` loads no settings, so only its flags show how backups are protected. */

@@ -61,7 +61,7 @@ clusters: {main: {endpoints: [a:1], backup: ${backup}, encryption: {recipients: 
   expect(flags).not.toContain('--backup-files');
 });
 
-test('a recovery from another directory gets the identity that the command has without a flag', () => {
+test('a recovery gets no flag for an identity that it finds itself, because the flag would make it encrypt', () => {
   const config = configOf({ from: ['/backups'], identityFile: '/srv/key' });
-  expect(inCommand('recover ID --from DIRECTORY', { from: ['/backups'] }, config)).toBe('--identity-file /srv/key');
+  expect(inCommand('recover ID --from DIRECTORY', { from: ['/backups'] }, config)).toBe('');
 });

@@ -14,6 +14,11 @@ export function isInImage(env: NodeJS.ProcessEnv): boolean {
   return env['ETCD_WARDEN_IN_IMAGE'] === '1';
 }
 
+/** Whether this is our image, or any image in a pod. */
+export function isInContainer(env: NodeJS.ProcessEnv): boolean {
+  return isInImage(env) || (env['KUBERNETES_SERVICE_HOST'] ?? '') !== '';
+}
+
 /** Whether this is our image outside Kubernetes, as under Docker or Podman. */
 export function isStandaloneContainer(env: NodeJS.ProcessEnv = process.env): boolean {
   return isInImage(env) && (env['KUBERNETES_SERVICE_HOST'] ?? '') === '';

@@ -21,6 +21,9 @@ import { withHiddenObjects } from '../store/hidden-objects.ts';
 import type { Store, Versions } from '../store/types.ts';
 import { verifyChangeLog } from './verify-change-log.ts';
 import { verifySegment } from './verify-segment.ts';
+import { fixedGate } from '../../test/support/backups/fixed-gate.ts';
+import { openGate } from '../catalog/encryption/gate.ts';
+import { withoutBan } from '../catalog/encryption/plain-data.ts';
 
 let directory = '';
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'verify-changes-'))));
@@ -33,7 +36,7 @@ async function recorded(options: Partial<UploadOptions> = {}) {
   const stores = [disk, bucket];
   setup.backUp(0, stores, { compactRevision: '100' });
   for (const store of stores) store.now = context.now();
-  const uploads = new Uploads({ ...context, cluster: 'prod', directory, stores, recipients: [], ...options });
+  const uploads = new Uploads({ ...context, cluster: 'prod', directory, stores, gate: fixedGate(), ...options });
   for (const main of [101n, 102n, 103n]) {
     const header = encodeHeader({ schema: 1, tool: 'test', cluster: 'prod', clusterId: '1', lineage: GENERATION_ONE, first: String(main) });
     const record = encodeRecord(encodeRevision({ main, sub: 0n, tombstone: false }), Buffer.from('value'));
@@ -48,10 +51,14 @@ async function recorded(options: Partial<UploadOptions> = {}) {
     stores,
     segments,
     middle: segments[1]!,
-    intactBody: disk.objects.get(segments[1]!.key)!.body,
+    intactBody: disk.objects.get(segments[1]?.key ?? '')?.body ?? Buffer.alloc(0),
     verify: async (includesKnownDamage = true) =>
       verifyChangeLog(stores, await setup.read(), { level: 'proved', identities: undefined, verified: [], includesKnownDamage }, context),
-    copyTo: async (to: MemoryStore, sources: readonly Store[] = stores) => copySegments({ ...(await list()), sources, to }, context),
+    copyTo: async (to: MemoryStore, sources: readonly Store[] = stores) => {
+      const { catalog, changes } = await list();
+      const gate = await openGate({ settings: setup.cluster, catalog, stores, acceptsPlainData: true }, context);
+      return copySegments({ catalog: withoutBan(catalog), changes, sources, to, gate }, context);
+    },
     async lastRevision() {
       const { catalog, changes } = await list();
       return promisedWindow(catalog, changes!, state.nowMs)?.last.revision;
@@ -147,9 +154,28 @@ describe('verifying the change log', () => {
   });
 });
 
+test('a segment that was encoded before the cluster had a key reaches the stores encrypted, and intact', async () => {
+  const identity = await generateIdentity();
+  const closed = { ...fixedGate(), admitPlainData: () => Promise.reject(new WardenError('refused', 'no key')) };
+  const { segments, stores, disk, context } = await recorded({ gate: closed });
+  expect(segments).toEqual([]);
+  const uploads = new Uploads({ ...context, cluster: 'prod', directory, stores, gate: fixedGate([await identityToRecipient(identity)]) });
+  await uploads.recover();
+  await uploads.send();
+  for (const store of stores) {
+    const stored = await listSegments(store, 'prod', context);
+    expect(stored).toMatchObject([101n, 102n, 103n].map((last) => ({ last, encrypted: true })));
+    for (const segment of stored)
+      expect(await verifySegment(segment, disk, { identities: [identity] }, context)).toEqual({ kind: 'intact' });
+  }
+  expect(uploads.queued).toEqual([]);
+});
+
 describe('verifying a segment', () => {
   test('without the identity finds every truncation, and every changed byte of the payload', async () => {
-    const { disk, middle, intactBody, context } = await recorded({ recipients: [await identityToRecipient(await generateIdentity())] });
+    const { disk, middle, intactBody, context } = await recorded({
+      gate: fixedGate([await identityToRecipient(await generateIdentity())]),
+    });
     expect(await verifySegment(middle, disk, {}, context)).toEqual({ kind: 'encrypted', hasChecksum: true });
     const payloadAt = intactBody.indexOf('\n', intactBody.indexOf('\n--- ') + 1);
     for (const [at, byte] of intactBody.entries()) {
@@ -165,7 +191,7 @@ describe('verifying a segment', () => {
     'decrypts it, and does not take a wrong identity for damage (%#)',
     async (generate) => {
       const identity = await generate();
-      const { disk, middle, context } = await recorded({ recipients: [await identityToRecipient(identity)] });
+      const { disk, middle, context } = await recorded({ gate: fixedGate([await identityToRecipient(identity)]) });
       expect(await verifySegment(middle, disk, { identities: [identity] }, context)).toEqual({ kind: 'intact' });
       expect(await verifySegment(middle, disk, { identities: [await generate()] }, context)).toMatchObject({ kind: 'encrypted' });
     },
@@ -173,7 +199,7 @@ describe('verifying a segment', () => {
 
   test('says that an encrypted segment without a checksum needs the identity', async () => {
     const recipient = await identityToRecipient(await generateIdentity());
-    const it = await recorded({ recipients: [recipient] });
+    const it = await recorded({ gate: fixedGate([recipient]) });
     const encrypter = new Encrypter();
     encrypter.addRecipient(recipient);
     overwrite(it.disk, it.middle, Buffer.from(await encrypter.encrypt('changes')));

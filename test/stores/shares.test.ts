@@ -11,7 +11,8 @@ import { type Guest, startGuest } from '../support/stores/guest.ts';
 
 const PRIVATE_MODES = 'file_mode=0600,dir_mode=0700';
 const NEW_MEMBER = '--name default --initial-cluster default=http://127.0.0.1:3380';
-const READABLE_WARNING = 'other users on this host can read the backups';
+const WARDEN_COMMAND = 'NODE_COMPILE_CACHE=/tmp/compiled /opt/etcd-warden/bin/etcd-warden';
+const REFUSAL = 'other users on this host can read the files';
 /** A backup has at least 700 KiB. */
 const TOO_LITTLE_KIB = 300;
 
@@ -61,8 +62,7 @@ async function wardenOn(share: Share, { stores = ['nas'], recipients, maxRate }:
     stores: Object.fromEntries(stores.map((name) => [name, { type: 'local', path: paths[name] }])),
   };
   await guest.sh(`mkdir -p ${home}; echo '${JSON.stringify(config)}' >${home}/config.yaml`);
-  const commandOf = (args: string): string =>
-    `NODE_COMPILE_CACHE=/tmp/compiled /opt/etcd-warden/bin/etcd-warden ${args} --config ${home}/config.yaml`;
+  const commandOf = (args: string): string => `${WARDEN_COMMAND} ${args} --config ${home}/config.yaml`;
   return {
     home,
     commandOf,
@@ -92,8 +92,7 @@ describe.each([
     const { home, succeed, backUp, listIds } = await wardenOn(share);
     await backUp();
     await guest.sh(`etcdctl put /share ${protocol}`);
-    const { id, warnings } = await backUp();
-    expect(warnings.map(({ code }) => code)).not.toContain('readable-backups');
+    const { id } = await backUp();
     expect(await canOthersRead(share)).toBe(false);
 
     await succeed('prune');
@@ -148,19 +147,32 @@ test('a withdrawn NFS share is named, and the other store gets the backup', asyn
 });
 
 describe('SMB with the default options, where chmod changes nothing', () => {
-  test('backup warns once, as does config check, because other users can read the backup', async () => {
+  test('gets no plain backup while the other store does, and config check and init say why', async () => {
     const share = await server.mount('SMB');
-    const { succeed } = await wardenOn(share);
-    expect((await succeed('backup --prune')).split(READABLE_WARNING)).toHaveLength(2);
-    expect(await canOthersRead(share)).toBe(true);
-    expect(await succeed('config check --connect')).toContain(READABLE_WARNING);
+    const { home, run } = await wardenOn(share, { stores: ['nas', 'disk'] });
+    const { stores } = JSON.parse((await run('backup --json')).stdout) as BackupResult;
+    expect(stores).toMatchObject([
+      { store: 'nas', outcome: 'failed', error: { code: 'refused', message: expect.stringContaining(REFUSAL) } },
+      { store: 'disk', outcome: 'stored' },
+    ]);
+    expect((await run('copy --missing')).stdout).toContain('--readable-store');
+    expect((await run('config check --connect')).stdout).toContain(REFUSAL);
+    const init = `${WARDEN_COMMAND} init --yes --endpoints 127.0.0.1:2379 --to ${share.path}/new --config ${home}/new.yaml`;
+    expect(await guest.sh(`${init} 2>&1 || true`)).toContain(REFUSAL);
+    expect(await guest.sh(`find ${share.path} -name '*.zst' -o -name new`)).toBe('');
   });
 
-  test('encrypted backups get no warning', async () => {
+  test('gets a plain backup if that is meant', async () => {
+    const share = await server.mount('SMB');
+    await guest.sh(`${WARDEN_COMMAND} backup --endpoints 127.0.0.1:2379 --cluster main --to ${share.path}/etcd --readable-store`);
+    expect(await canOthersRead(share)).toBe(true);
+  });
+
+  test('encrypted backups are stored', async () => {
     const recipients = [await identityToRecipient(await generateIdentity())];
     const { succeed } = await wardenOn(await server.mount('SMB'), { recipients });
-    expect(await succeed('backup --prune')).not.toContain(READABLE_WARNING);
-    expect(await succeed('config check --connect')).not.toContain(READABLE_WARNING);
+    expect(await succeed('backup --prune')).not.toContain(REFUSAL);
+    expect(await succeed('config check --connect')).not.toContain(REFUSAL);
   });
 });
 

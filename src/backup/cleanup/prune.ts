@@ -20,7 +20,6 @@ import type { RetentionInput, RetentionVerdict } from '../../retention/types.ts'
 import type { StoreNote, Store } from '../../store/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
-import { withoutReadableWarning } from '../readable-warning.ts';
 import { askOwner, refuseStranger, uncheckedOwnerNotesOf } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { readShortage } from './reserve.ts';
@@ -117,7 +116,7 @@ export async function pruneCluster(
   const differingRules = differingRulesNotesOf(catalog, policy, changesConfig?.keepMs);
   const uncheckedOwner = uncheckedOwnerNotesOf(clearance);
   // The backup has given that warning, unless it was encrypted.
-  const storeNotes = withoutReadableWarning(stores.flatMap(({ remarks }) => remarks ?? []));
+  const storeNotes = stores.flatMap(({ remarks }) => remarks ?? []);
   const conflicts = lifecycleConflictsOf(catalog, policy, changesConfig).map(({ code, message }) => ({
     code,
     message,

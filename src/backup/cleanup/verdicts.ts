@@ -1,7 +1,8 @@
 /** Applies the retention rules of one store to the catalog. */
 import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
+import { mayBeCopied, withoutBan } from '../../catalog/encryption/plain-data.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
-import { lastOfTheirKind } from '../../catalog/safeguards.ts';
+import { isEncrypted, lastOfTheirKind } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type KeptChanges, neededBackups, possibleBases } from '../../changes/retention.ts';
 import type { RetentionConfig } from '../../config/types.ts';
@@ -44,15 +45,19 @@ function waitsOn(catalog: Catalog, store: string, policy: RetentionConfig, nowMs
   const waits = new Map<string, Wait[]>();
   const add = (id: string, other: string, why: string): void => void waits.set(id, [...(waits.get(id) ?? []), { store: other, why }]);
   const isHere = (backup: Backup): boolean => sourcesOf(backup).includes(store);
+  // A plain backup that is not copied stays here for as long as the other store would keep it.
+  const withPlain = withoutBan(catalog);
   for (const other of Object.keys(policy.stores ?? {}).filter((name) => name !== store)) {
     const isReachable = catalog.unreachable.every((each) => each.store !== other);
-    for (const { id, unasked } of pendingCopiesFor(catalog, other, policy).filter(isHere))
+    for (const { id, unasked } of pendingCopiesFor(withPlain, other, policy).filter(isHere))
       add(id, other, `which would keep it and ${isReachable && !unasked.includes(other) ? 'lacks it' : 'was not listed'}`);
     if (changes?.baseStores?.includes(other) === true) continue;
     if (describePolicy(policyOn(policy, store)) === describePolicy(policyOn(policy, other))) continue;
-    const copy = command('etcd-warden', 'copy', '--missing', '--to', other);
-    for (const { id } of unintendedCopiesFor(catalog, other, policy).filter(isHere))
-      add(id, other, `which would keep it and ${isReachable ? `gets it only with \`${copy}\`` : 'was not listed'}`);
+    for (const backup of unintendedCopiesFor(withPlain, other, policy).filter(isHere)) {
+      const acceptance = mayBeCopied(catalog, isEncrypted(backup)) ? [] : ['--accept-less-protection'];
+      const copy = command('etcd-warden', 'copy', '--missing', '--to', other, ...acceptance);
+      add(backup.id, other, `which would keep it and ${isReachable ? `gets it only with \`${copy}\`` : 'was not listed'}`);
+    }
   }
   for (const other of changes?.unknownOn ?? [])
     for (const id of possibleBases(catalog, store, changes?.keepMs, nowMs))

@@ -90,7 +90,7 @@ test('expired segments and their base are neither lost nor missing, but a younge
   const keys = manifests.slice(1).map(({ lineage, revision, time }) => {
     const key = segmentKey(
       'prod',
-      { generationId: lineage, first: BigInt(revision), last: BigInt(revision), encrypted: false },
+      { generationId: lineage, first: BigInt(revision), last: BigInt(revision), encrypted: true },
       seededBytes(1),
     );
     for (const store of [disk, bucket]) store.objects.set(key, { body: Buffer.alloc(9), modified: new Date(time) });

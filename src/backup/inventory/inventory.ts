@@ -35,6 +35,9 @@ import type { Succession } from '../../format/succession.ts';
 import { type Mismatch, mismatchOf } from '../../catalog/generations/mismatch.ts';
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
 import { runAdvisory, uncheckedOf } from '../advisory.ts';
+import { withoutBan } from '../../catalog/encryption/plain-data.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
+import { type SkippedPlainData, skippedPlainDataOf } from '../transfer/plain-copies.ts';
 
 /** Times are in ms since the epoch. */
 export interface BackupInventory {
@@ -51,6 +54,8 @@ export interface BackupInventory {
   readonly damagedNewest?: string | undefined;
   /** Set if the newest changes that reached a store can no longer be restored. */
   readonly changeLogBreak?: ChangeLogBreak | undefined;
+  /** The cluster has a key now, but its newest backup is plain, so a store that lacks that backup needs a new one. */
+  readonly lacksEncryptedBase?: true;
   /** The history that the running cluster should continue. Absent without backups. */
   readonly generationId?: string | undefined;
   /** What the stores have lost recently, oldest first. */
@@ -114,6 +119,8 @@ export interface StoreInventory {
   readonly rules?: string;
   /** The number of backups that the store keeps only until another store has them. */
   readonly waiting?: number;
+  /** The plain data that the store would get if the cluster did not encrypt. Absent if there is none. */
+  readonly skippedPlain?: SkippedPlainData;
   /** Set if the store could not be listed. */
   readonly error?: { readonly code: string; readonly message: string; readonly hint?: string } | undefined;
 }
@@ -219,6 +226,7 @@ export function inventoryOf(
     newestVerified: newestVerified && inventoryBackupOf(newestVerified),
     damagedNewest: damagedNewestOf(own, catalog),
     changeLogBreak: changes && changeLogBreakOf(catalog, changes, generation?.id, newestChange),
+    ...(lacksEncryptedBase(catalog, newest, stores) && { lacksEncryptedBase: true }),
     generationId: generation?.id,
     readable: newestReadable(own),
     ...(limits.length === 0 ? {} : { limits }),
@@ -230,6 +238,7 @@ export function inventoryOf(
     stores: stores.map((store) => {
       const error = unreachable.find((entry) => entry.store === store)?.error;
       const held = backups.filter(({ copies }) => copies.some((copy) => copy.store === store && copy.data === 'present'));
+      const skippedPlain = error === undefined ? skippedOn(store, catalog, { policy, changes, now }) : undefined;
       return {
         store,
         backups: held.length,
@@ -244,6 +253,7 @@ export function inventoryOf(
           rules: describePolicy(policyOn(policy, store)),
           waiting: retentionVerdictsOn(catalog, store, policy, now, changes).filter(({ waitsFor }) => waitsFor !== undefined).length,
         }),
+        ...(skippedPlain && { skippedPlain }),
         ...(error === undefined ? {} : { error: errorDetails(error) }),
       };
     }),
@@ -261,6 +271,21 @@ export function inventoryOf(
     unaccepted:
       generation === undefined || isAccepted(generation) ? undefined : { lineage: generation.id, clusterId: generation.clusterId },
   };
+}
+
+function skippedOn(
+  store: string,
+  catalog: Catalog,
+  { policy, changes, now }: Pick<InventoryOptions, 'policy' | 'changes' | 'now'>,
+): SkippedPlainData | undefined {
+  if (catalog.plainDataBan === undefined || catalog.backups.every(isEncrypted)) return undefined;
+  return skippedPlainDataOf({ catalog, changes, to: store }, pendingCopiesFor(withoutBan(catalog), store, policy), now.getTime());
+}
+
+function lacksEncryptedBase({ plainDataBan, unreachable }: Catalog, newest: Backup | undefined, stores: readonly string[]): boolean {
+  if (plainDataBan?.reason !== 'key' || newest === undefined || isEncrypted(newest)) return false;
+  const listed = stores.filter((name) => unreachable.every(({ store }) => store !== name));
+  return listed.some((store) => !isRestorableFrom(store, newest));
 }
 
 /** A store that was not listed may have an intact copy. */

@@ -19,18 +19,12 @@ export function openSigner(run: SnapshotRun): Signer | undefined {
 
 export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefined, files: Manifest['files']): void {
   const { request, cluster, catalog, context } = run;
-  const encrypted = cluster.encryption.recipients.length > 0;
   if (request.acceptLessProtection !== true) {
-    const lapses = lapsesOf(backupsOfCluster(catalog, undefined), { encrypted, signed: signer !== undefined, files });
+    const lapses = lapsesOf(backupsOfCluster(catalog, undefined), { signed: signer !== undefined, files });
     // Put these warnings first: the next backup inherits them, and a manifest keeps only the first warnings.
     run.warnings.unshift(...lapses);
     for (const { code, message } of lapses) context.logger.warn({ code }, message);
   }
-  if (!encrypted && cluster.encryption.identity !== undefined)
-    run.warn(
-      'not-encrypted',
-      'the backup is not encrypted: encryption.identity only decrypts, so set encryption.recipients (--recipients) too',
-    );
   if (cluster.signing.key === undefined && trustOf(cluster) !== undefined)
     run.warn(
       'not-signed',

@@ -21,6 +21,7 @@ import { isSlotServed, reuseConcurrentBackup } from './already-taken.ts';
 import { type BackupHooks, type BackupRequest, type BackupRun, openRun, type SnapshotRun, type TakenBackup } from './backup-run.ts';
 import { buildKeyIndex } from './build-index.ts';
 import { finishChecks, startChecks } from './checks.ts';
+import { passGate } from './encryption.ts';
 import { startReadingHostFiles } from './host-files.ts';
 import { chooseGeneration } from './generation.ts';
 import { catalogForRetention, listStores, warnIfSuperseded } from './listing.ts';
@@ -84,12 +85,13 @@ async function backUpIfNeeded(
   const { catalog, assignment, request } = await chooseGeneration(run, listed, view);
 
   if (await isSlotServed(run, catalog, view)) return { result: skippedResult(cluster.name, run.warnings) };
-  const reused = reuseConcurrentBackup(run, assignment, initialView);
+  const gated = await passGate(run, catalog, view);
+  const reused = reuseConcurrentBackup(gated, assignment, initialView);
   if (reused !== undefined) return { result: reused, catalog };
 
   await advise(run, 'leftovers', async (limited) => run.hooks.afterListing?.(catalog, limited));
   const signal = AbortSignal.any([context.signal, lock.signal]);
-  const snapshotRun = { ...run, request, view, catalog, assignment, context: { ...context, signal } };
+  const snapshotRun = { ...gated, request, view, catalog, assignment, context: { ...context, signal } };
   const space = new StoreSpace(snapshotRun);
   const attempt = (): Promise<TakenBackup> => space.guard(() => snapshotAndPublish(snapshotRun, space));
   return retryWithoutSpoolStore(run.destinations, signal, attempt);

@@ -3,7 +3,6 @@ import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { storesText } from '../../util/names.ts';
-import { notesFor } from '../readable-warning.ts';
 import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
 import { checkSpool, neededBytes } from './stores/spool-directory.ts';
 import type { SnapshotRun } from './backup-run.ts';
@@ -36,7 +35,7 @@ export async function prepareTarget(
   }
   const stores = destinations.ready;
   const notes = stores.flatMap(({ remarks }) => remarks ?? []);
-  for (const { code, message } of notesFor(notes, [cluster])) run.warn(code, message);
+  for (const { code, message } of notes) run.warn(code, message);
 
   const spoolDirectory = await destinations.prepareSpool(run.context);
   const spareBytes = await space.checkSpool(spoolDirectory, expectedBytes);

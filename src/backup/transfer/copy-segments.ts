@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { createSpool, type Spool } from '../../archive/spool.ts';
+import type { Gate } from '../../catalog/encryption/gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
@@ -19,6 +20,7 @@ export interface SegmentCopyRequest {
   readonly changes: ClusterChanges | undefined;
   readonly sources: readonly Store[];
   readonly to: Store;
+  readonly gate: Gate;
   /** When to stop, on the clock of `performance.now()`. Default: after the last segment. */
   readonly endMs?: number;
 }
@@ -65,8 +67,9 @@ export async function copySegments(request: SegmentCopyRequest, context: JobCont
 
 async function copySegment(fetched: SegmentWithCopies, request: SegmentCopyRequest, context: JobContext): Promise<void> {
   const { segment } = fetched;
-  const { sources, to } = request;
+  const { sources, to, gate } = request;
   const { signal } = context;
+  if (!segment.encrypted) await gate.admitPlainData(to, signal);
   const from = await findIntactSource(fetched, sources, context);
   await to.requireModifiable?.(signal);
   await to.check(segment.bytes, { signal });

@@ -6,10 +6,12 @@ import { join } from 'node:path';
 import { hashStored } from '../../archive/decode.ts';
 import { createSpool } from '../../archive/spool.ts';
 import { hasCompleteCopy, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
+import { type Gate, openGate } from '../../catalog/encryption/gate.ts';
 import { idOfManifest } from '../../catalog/find.ts';
 import { isPublished } from '../../catalog/removal/removal-guard.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { removeDamaged } from '../../catalog/removal/remove.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
 import { copySignatures } from '../../catalog/signing/sign-existing.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
@@ -62,6 +64,7 @@ export async function copyMissing(cluster: ClusterConfig, context: JobContext): 
   return withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
     const listed = await loadCatalog(stores, name, context, { isRecurring: true });
     const { catalog, changes } = await readChangesAndBases(stores, listed, context);
+    const gate = await openGate({ settings: cluster, catalog, stores }, context);
     const endMs = performance.now() + MAX_ROUND_MS;
     const reachable = stores.filter((store) => catalog.unreachable.every((each) => each.store !== store.name));
     const copyTo = async (to: Store): Promise<CopyLine[]> => {
@@ -70,7 +73,7 @@ export async function copyMissing(cluster: ClusterConfig, context: JobContext): 
       const others = reachable.filter((store) => store !== to);
       let segmentsEndMs = endMs;
       for (const backup of pendingCopiesFor(catalog, to.name, retention).toReversed()) {
-        const line = await tryCopy(backup, stores, to, context, cluster);
+        const line = (await tryGate(gate, backup, to, context)) ?? (await tryCopy(backup, stores, to, context, cluster));
         lines.push(line);
         if ((line.error !== undefined && !PER_BACKUP_ERROR_CODES.has(line.error.code)) || performance.now() >= endMs) break;
         if (await hasNewerBackup(others, catalog, context.signal)) {
@@ -78,11 +81,29 @@ export async function copyMissing(cluster: ClusterConfig, context: JobContext): 
           break;
         }
       }
-      const segments = await copySegments({ catalog, changes, sources: stores, to, endMs: segmentsEndMs }, context);
+      const segments = await copySegments({ catalog, changes, sources: stores, to, gate, endMs: segmentsEndMs }, context);
       return segments === undefined ? lines : [...lines, asCopyLine(segments)];
     };
     return (await Promise.all(stores.map(copyTo))).flat();
   });
+}
+
+/**
+ * @returns the line of the failed copy, if the backup is plain and the store must not get it
+ * @throws only when the signal aborts
+ */
+export async function tryGate(gate: Gate, backup: Backup, to: Store, { signal }: JobContext): Promise<CopyLine | undefined> {
+  try {
+    if (!isEncrypted(backup)) await gate.admitPlainData(to, signal);
+    return undefined;
+  } catch (error) {
+    signal.throwIfAborted();
+    return failedCopyLine(backup, to, error);
+  }
+}
+
+function failedCopyLine({ id }: Backup, to: Store, error: unknown): CopyLine {
+  return { id, from: '', to: to.name, outcome: 'failed', bytes: 0, error: errorDetails(error) };
 }
 
 /** Whether a backup has been published since the listing. A store that does not respond has none. */
@@ -186,7 +207,7 @@ export async function tryCopy(
     });
   } catch (thrown) {
     context.signal.throwIfAborted();
-    return { id: backup.id, from: '', to: to.name, outcome: 'failed', bytes: 0, error: errorDetails(thrown) };
+    return failedCopyLine(backup, to, thrown);
   }
 }
 

@@ -11,14 +11,14 @@ import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
 import { openFinishedSpool, type OpenArchive } from '../../archive/open.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { newestFor } from '../../catalog/choice/selectors.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf, loadSigner } from '../../catalog/signing/settings.ts';
-import { isEncrypted } from '../../catalog/safeguards.ts';
+import { openGate } from '../../catalog/encryption/gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
+import { refused } from '../../errors.ts';
 import { IMPORTED_GENERATION, newId } from '../../format/ids.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { sanitizeText } from '../../format/manifest.ts';
@@ -40,6 +40,7 @@ import { type PlainFile, readSnapshot } from '../../verify/read-snapshot.ts';
 import { toolName } from '../../version.ts';
 import type { EncodedSnapshot } from '../take/snapshot/attempt.ts';
 import { Destinations } from '../take/stores/destinations.ts';
+import { gatedStores } from '../take/stores/gated-stores.ts';
 import { findRecipientsOfFile } from './import-recipients.ts';
 import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
@@ -57,6 +58,8 @@ export interface ImportRequest {
   readonly label?: string | undefined;
   readonly recipients: readonly string[];
   readonly identities: readonly string[] | undefined;
+  /** Store the snapshot plain, although the backups of the cluster are encrypted. */
+  readonly acceptLessProtection?: boolean | undefined;
 }
 
 export interface ImportLine {
@@ -116,12 +119,12 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
   const signer = loadSigner(settingsOf(config, request.cluster));
   const started = performance.now();
   const { mtime, size } = await requireFile(path);
-  const inherited = request.recipients.length === 0 ? await findRecipientsOfFile(path, identities) : [];
-  const recipients = [...request.recipients, ...inherited];
   const given = request.time === undefined ? undefined : { time: request.time, undated: false };
   const destinations = new Destinations(stores, logger);
   const catalog = await readTrustedCatalog(stores, request.cluster, context);
   destinations.dropUnreachable(catalog);
+  const { recipients, inherited, admitted } = await passGate(path, { request, stores, catalog }, context);
+  destinations.replaceStores(admitted);
   const dated = given ?? timeOfSnapshot({ path, modified: mtime }, await readOtherFiles(path, request.files, catalog), context.now());
   const scratch = inspectScratch(scratchDirectory(config), { encrypted: recipients.length > 0 });
   const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config), scratch });
@@ -133,6 +136,22 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
   } finally {
     await file.close();
   }
+}
+
+/** @throws WardenError `refused` if there is no key, and no store may get plain data */
+async function passGate(
+  path: string,
+  { request, stores, catalog }: Pick<ImportJob, 'request' | 'stores' | 'catalog'>,
+  context: JobContext,
+): Promise<Pick<ImportJob, 'recipients' | 'inherited'> & { readonly admitted: readonly Store[] }> {
+  const inherited = request.recipients.length === 0 ? await findRecipientsOfFile(path, request.identities) : [];
+  const configured = settingsOf(context.config, request.cluster);
+  const encryption = { identity: undefined, ...configured?.encryption, recipients: [...request.recipients, ...inherited] };
+  const settings = { backup: configured?.backup ?? {}, encryption };
+  const gate = await openGate({ settings, catalog, stores, acceptsPlainData: request.acceptLessProtection }, context);
+  if (gate.recipients.length === 0 && gate.refusal !== undefined)
+    throw refused(gate.refusal.message, 'give --recipients a key. To store the snapshot unencrypted, add --accept-less-protection');
+  return { recipients: gate.recipients, inherited, admitted: gatedStores(stores, gate) };
 }
 
 async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context: JobContext): Promise<ImportLine> {
@@ -200,8 +219,7 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
     }
     const outcome = results.every((result) => result.outcome === 'stored') ? 'imported' : 'partial';
     logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
-    const warning = encryptionWarningOf(catalog, request, inherited);
-    return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(warning !== undefined && { warning }) };
+    return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(inherited.length > 0 && { warning: ONLY_FOR_IDENTITY }) };
   } finally {
     await scan?.close();
     await collector?.close();
@@ -211,15 +229,7 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
 }
 
 const STORED_IN_PLAIN_TEXT = 'that backup is not encrypted: delete it, and import the file again';
-
-/** @param inherited the recipients that were derived from the file */
-function encryptionWarningOf({ backups }: Catalog, { recipients }: ImportRequest, inherited: readonly string[]): string | undefined {
-  if (recipients.length > 0) return undefined;
-  if (inherited.length > 0) return 'no recipients are set, so the backup is encrypted only for the identity that decrypted the file';
-  const newest = newestFor('own', backups);
-  if (newest === undefined || !isEncrypted(newest)) return undefined;
-  return 'not encrypted, unlike the other backups: delete it, and import it again with --recipients';
-}
+const ONLY_FOR_IDENTITY = 'no recipients are set, so the backup is encrypted only for the identity that decrypted the file';
 
 async function publish(
   manifest: Manifest,

@@ -1,16 +1,17 @@
 /** Finds the backups that a store lacks. */
 import { hasCompleteCopy, isIntendedFor, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
+import { mayBeCopied } from '../../catalog/encryption/plain-data.ts';
 import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { lacksFiles } from '../files/copy.ts';
 
-/** Leaves out the backups that the store has archived, or would expire again. */
+/** Leaves out the backups that the store has archived or would expire again, and plain ones that it must not get. */
 export function missingOn(catalog: Catalog, store: string): Backup[] {
-  return catalog.backups.filter(
-    (backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0 && !isRetiredOn(catalog, store, backup.id),
-  );
+  const allowed = catalog.backups.filter((backup) => mayBeCopied(catalog, isEncrypted(backup)));
+  return allowed.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0 && !isRetiredOn(catalog, store, backup.id));
 }
 
 /** Returns the backups that one of these stores lacks, and whose only sources have a failure that may have been synced. */

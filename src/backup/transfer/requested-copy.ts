@@ -1,17 +1,21 @@
 /** Runs the copy that an operator has asked for: of one backup, or of all that the destinations lack. */
+import { type Gate, openGate } from '../../catalog/encryption/gate.ts';
+import { mayBeCopied, withoutBan } from '../../catalog/encryption/plain-data.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { loadCatalog, unlistedText } from '../../catalog/load.ts';
+import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
 import type { JobContext } from '../../context.ts';
-import { errorDetails } from '../../errors.ts';
+import { errorDetails, refused } from '../../errors.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
-import { type CopyLine, tryCopy } from './copy.ts';
+import { type CopyLine, tryCopy, tryGate } from './copy.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { doubtfulSourceWarning, foreignClusterWarning } from './copy-warnings.ts';
 import { isPresent, missingOn, missingWithDoubtfulSource, pendingCopiesFor } from './missing.ts';
+import { type SkippedPlainData, skippedPlainDataOf } from './plain-copies.ts';
 
 export interface CopyRequest {
   readonly cluster: string;
@@ -23,6 +27,8 @@ export interface CopyRequest {
   readonly areDestinationsNamed: boolean;
   /** The sources that a suggested command would not read without `--from`. */
   readonly unnamedSources: readonly string[];
+  /** Copy plain data too, although the cluster encrypts its backups. */
+  readonly acceptLessProtection?: boolean | undefined;
   readonly onWarning: (message: string) => void;
 }
 
@@ -31,15 +37,20 @@ export interface CopyReport {
   readonly segments: readonly SegmentCopyLine[];
   /** The number of missing backups that were left out, because every copy has a failed check. */
   readonly skipped: number;
+  readonly skippedPlain: readonly SkippedPlainData[];
 }
 
-/** @throws WardenError if a destination is unreachable and the others need nothing, or no backup matches the ID */
+/** @throws WardenError if a destination is unreachable and the others need nothing, if no backup matches the ID, or it is plain and must not be copied */
 export async function copyAsRequested(request: CopyRequest, context: JobContext): Promise<CopyReport> {
   const { cluster, id, sources, destinations } = request;
   const wantsMissing = id === undefined;
   const stores = [...new Set([...sources, ...destinations])];
   const listed = await loadCatalog(stores, cluster, context, { except: wantsMissing ? [] : [id] });
-  const { catalog, changes } = await readChangesAndBases(stores, listed, context);
+  const acceptsPlainData = request.acceptLessProtection === true;
+  const { catalog, changes } = await readChangesAndBases(stores, acceptsPlainData ? withoutBan(listed) : listed, context);
+  const settings = settingsOf(context.config, cluster);
+  const gate = await openGate({ settings, catalog, stores, acceptsPlainData }, context);
+  const skippedPlain: SkippedPlainData[] = [];
   const backups: CopyLine[] = [];
   const segments: SegmentCopyLine[] = [];
   const unreached: { readonly store: string; readonly error: Error }[] = [];
@@ -49,10 +60,13 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
     else request.onWarning(unlistedText(unreachable));
   }
   for (const to of destinations.filter(({ name }) => !unreached.some(({ store }) => store === name))) {
-    backups.push(...(await copyBackupsTo(to, catalog, request, context)));
+    backups.push(...(await copyBackupsTo(to, { catalog, gate }, request, context)));
     if (!wantsMissing) continue;
-    const line = await withHeadroom(context.config, cluster, () => copySegments({ catalog, changes, sources, to }, context));
+    const line = await withHeadroom(context.config, cluster, () => copySegments({ catalog, changes, sources, to, gate }, context));
     if (line !== undefined) segments.push(line);
+    const wanted = missingFor(to, withoutBan(catalog), request, context);
+    const plain = skippedPlainDataOf({ catalog, changes, to: to.name }, wanted, context.now().getTime());
+    if (plain !== undefined) skippedPlain.push(plain);
   }
   const hasCopied = segments.length > 0 || backups.some(({ outcome }) => outcome !== 'present');
   if (unreached[0] !== undefined && !hasCopied) throw unreached[0].error;
@@ -68,15 +82,26 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
   const destinationNames = destinations.map(({ name }) => name);
   const skipped = wantsMissing ? missingWithDoubtfulSource(catalog, destinationNames) : [];
   for (const backup of skipped) request.onWarning(doubtfulSourceWarning(backup, request.unnamedSources));
-  return { backups, segments, skipped: skipped.length };
+  return { backups, segments, skipped: skipped.length, skippedPlain };
 }
 
-async function copyBackupsTo(to: Store, catalog: Catalog, request: CopyRequest, context: JobContext): Promise<CopyLine[]> {
+function missingFor(to: Store, catalog: Catalog, { cluster, areDestinationsNamed }: CopyRequest, { config }: JobContext): Backup[] {
+  const settings = settingsOf(config, cluster);
+  return areDestinationsNamed || settings === undefined
+    ? missingOn(catalog, to.name)
+    : pendingCopiesFor(catalog, to.name, settings.retention);
+}
+
+async function copyBackupsTo(
+  to: Store,
+  { catalog, gate }: { readonly catalog: Catalog; readonly gate: Gate },
+  request: CopyRequest,
+  context: JobContext,
+): Promise<CopyLine[]> {
   const { cluster, id, sources, areDestinationsNamed } = request;
   const settings = settingsOf(context.config, cluster);
   const pending = settings === undefined ? [] : pendingCopiesFor(catalog, to.name, settings.retention);
-  const missing = areDestinationsNamed || settings === undefined ? missingOn(catalog, to.name) : pending;
-  const wanted = id === undefined ? missing : [findOnSources(catalog, sources, id)];
+  const wanted = id === undefined ? missingFor(to, catalog, request, context) : [findOnSources(catalog, sources, id)];
   // With --missing --to, the store is meant to have every backup, so none is removed for another.
   const keepsEveryBackup = areDestinationsNamed && id === undefined;
   const mayMakeRoom = new Set(keepsEveryBackup ? [] : pending.map((backup) => backup.id));
@@ -88,8 +113,14 @@ async function copyBackupsTo(to: Store, catalog: Catalog, request: CopyRequest, 
       lines.push({ id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 });
       continue;
     }
+    if (!mayBeCopied(catalog, isEncrypted(backup)))
+      throw refused(
+        `${backup.id} is not encrypted, but the cluster encrypts its backups, so it is not copied to ${to.name}`,
+        'take a new backup instead. To copy this one as it is, add --accept-less-protection',
+      );
+    const refusal = await tryGate(gate, backup, to, context);
     const rules = mayMakeRoom.has(backup.id) ? settings : undefined;
-    lines.push(await withHeadroom(context.config, cluster, () => tryCopy(backup, sources, to, context, rules)));
+    lines.push(refusal ?? (await withHeadroom(context.config, cluster, () => tryCopy(backup, sources, to, context, rules))));
   }
   return lines;
 }

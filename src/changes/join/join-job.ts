@@ -1,5 +1,6 @@
 /** The job that joins the change log segments of a cluster in each of its stores. */
 import { loadIdentities } from '../../archive/age/identity.ts';
+import { readGate } from '../../catalog/encryption/gate.ts';
 import { loadSignerIfReadable, trustOf } from '../../catalog/signing/settings.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
@@ -26,18 +27,21 @@ export async function joinChanges(
   context: JobContext,
 ): Promise<JoinedStore[]> {
   const { config, logger, signal, progress, now } = context;
-  const { name, changes, encryption } = cluster;
+  const { name, backup, changes } = cluster;
   if (changes.keepMs === undefined) return [];
   const directory = changesDirectory(config, cluster);
   const identities = await loadIdentities(cluster);
   const signing = { signer: loadSignerIfReadable(cluster, logger), trust: trustOf(cluster) };
-  const options = { directory, identities, recipients: encryption.recipients, ...signing, askOwner, logger, signal, now: now() };
+  const gate = await withStores(config, backup.stores, logger, (stores) => readGate(name, cluster, stores, context));
+  const { recipients } = gate;
+  const options = { directory, identities, recipients, ...signing, askOwner, logger, signal, now: now() };
   const results = await withStores(config, changes.stores, logger, async (stores) => {
     const done: JoinedStore[] = [];
     for (const store of stores.filter(({ isAppendOnly }) => isAppendOnly !== true)) {
       try {
         const { stay, note } = await deletedObjects(config.stores[store.name]!, context);
         if (stay) continue;
+        if (recipients.length === 0) await gate.admitPlainData(store, signal);
         progress({ step: 'join', message: 'joining change log segments', subject: store.name });
         done.push({ ...(await joinSegments(store, name, options)), ...(note === undefined ? {} : { remark: note }) });
       } catch (error) {

@@ -10,6 +10,7 @@ import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { changesDirectory } from '../local-directory.ts';
 import { abandonedAfterMs, Leftovers } from './leftovers.ts';
+import { RecorderGate } from './recorder-gate.ts';
 import { LOCAL_SEGMENT_SUFFIX, Uploads } from './uploads.ts';
 
 export interface DeliveryResult {
@@ -20,7 +21,7 @@ export interface DeliveryResult {
 export async function deliverChanges({ cluster: name }: { readonly cluster: string }, context: JobContext): Promise<DeliveryResult> {
   const cluster = clusterOf(context.config, name);
   return withStores(context.config, cluster.changes.stores, context.logger, async (stores) => {
-    const uploads = openUploads(cluster, stores, context);
+    const uploads = openUploads(cluster, stores, new RecorderGate(cluster, context), context);
     await uploads.recover(abandonedAfterMs(cluster));
     const undecided = await new Leftovers(cluster, uploads, 'standby', context).collect();
     await uploads.send();
@@ -32,6 +33,7 @@ export async function deliverChanges({ cluster: name }: { readonly cluster: stri
 export function openUploads(
   cluster: ClusterConfig,
   stores: readonly Store[],
+  gate: RecorderGate,
   { config, logger, signal }: Pick<JobContext, 'config' | 'logger' | 'signal'>,
 ): Uploads {
   const { name, encryption } = cluster;
@@ -39,7 +41,7 @@ export function openUploads(
     cluster: name,
     directory: changesDirectory(config, cluster),
     stores,
-    recipients: encryption.recipients,
+    gate,
     loadSigner: () => loadSignerIfReadable(cluster, logger),
     logger,
     signal,

@@ -25,6 +25,7 @@ import { Leftovers, readInheritedState } from './leftovers.ts';
 import { type EndedHistory, type BackupNeed, readRecordingState, type RecordingState, writeRecordingState } from '../recorder-state.ts';
 import { readTail } from '../last-recorded.ts';
 import { Recorder } from './recorder.ts';
+import { RecorderGate } from './recorder-gate.ts';
 import type { RecordingReport } from './recording-report.ts';
 import { readBackups, connectToCluster } from './recorder-probe.ts';
 import { coverage } from '../segments/segments.ts';
@@ -105,6 +106,7 @@ class RecordJob {
   readonly #listingSlots: Semaphore;
   readonly #stop: AbortSignal;
   readonly #limit = new AbortController();
+  readonly #gate: RecorderGate;
   readonly #uploads: Uploads;
   readonly #leftovers: Leftovers;
   readonly #authMonitor: AuthMonitor;
@@ -131,7 +133,8 @@ class RecordJob {
     this.#stop = abortAfter(MAX_RUN_MS, signal);
     this.#checkpoints = new Checkpoints(cluster, predictStall, context);
     this.#authMonitor = new AuthMonitor(accessOf(cluster), { logger, now: context.now });
-    this.#uploads = openUploads(cluster, stores.changes, { config, logger, signal: this.#limit.signal });
+    this.#gate = new RecorderGate(cluster, { config, logger, signal: this.#limit.signal });
+    this.#uploads = openUploads(cluster, stores.changes, this.#gate, { config, logger, signal: this.#limit.signal });
     this.#leftovers = new Leftovers(cluster, this.#uploads, 'active', { config, logger, signal: this.#stop });
   }
 
@@ -172,7 +175,7 @@ class RecordJob {
    */
   async #record(): Promise<Break | undefined> {
     const { logger, now } = this.#context;
-    const { changes, encryption } = this.#cluster;
+    const { changes } = this.#cluster;
     this.#state ??= await readRecordingState(this.#directory);
     await this.#uploads.recover();
     await this.#leftovers.collectIfDue();
@@ -204,7 +207,7 @@ class RecordJob {
       records,
       directory: this.#directory,
       stores: this.#stores.changes,
-      recipients: encryption.recipients,
+      gate: this.#gate,
       uploads: this.#uploads,
       everyMs: changes.everyMs,
       sizeBytes: changes.size,
@@ -239,7 +242,7 @@ class RecordJob {
     client.close();
     const [{ generation, backup }, stored] = await this.#listingSlots.run(
       async () => [
-        await readBackups(this.#stores.backups, name, observed, { config, signal }),
+        await readBackups(this.#stores.backups, name, observed, { config, gate: this.#gate, signal }),
         await readStoredChanges(this.#stores.changes, name, signal),
       ],
       signal,
@@ -352,7 +355,7 @@ class RecordJob {
       const { client, ...observed } = await connectToCluster(accessOf(this.#cluster), { signal, logger });
       client.close();
       const { backup } = await this.#listingSlots.run(
-        () => readBackups(this.#stores.backups, this.#cluster.name, observed, { config, signal }),
+        () => readBackups(this.#stores.backups, this.#cluster.name, observed, { config, gate: this.#gate, signal }),
         signal,
       );
       if (backup === undefined || this.#state === undefined) return false;

@@ -13,6 +13,7 @@ import { MemberClient } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import type { RecorderGate } from './recorder-gate.ts';
 import type { NewestBackup } from './start-position.ts';
 import type { RunningCluster } from '../probe-owner.ts';
 import { clusterText } from '../../util/names.ts';
@@ -50,12 +51,12 @@ export interface KnownBackups {
   readonly backup: NewestBackup | undefined;
 }
 
-/** @throws only when the signal aborts */
+/** Also updates the gate. @throws when the signal aborts, or the identity that gives the recipients is unreadable */
 export async function readBackups(
   stores: readonly Store[],
   cluster: string,
   observed: RunningCluster,
-  { config, signal }: { readonly config: Config; readonly signal: AbortSignal },
+  { config, gate, signal }: { readonly config: Config; readonly gate: RecorderGate; readonly signal: AbortSignal },
 ): Promise<KnownBackups> {
   const catalog = await readTrustedCatalog(
     stores,
@@ -63,6 +64,7 @@ export async function readBackups(
     { config, signal },
     { cache: catalogCache(config), timeoutMs: SLOW_STORE_TIMEOUT_MS },
   );
+  await gate.update(catalog, stores);
   if (catalog.unreachable.length === stores.length) return { generation: undefined, backup: undefined };
   const identified = await identifyOwner(catalog, liveClusterOf(observed, signal));
   const generation = detectGeneration(identified, observed);

@@ -17,7 +17,7 @@ import { Leases } from './leases.ts';
 import { connectToCluster } from './recorder-probe.ts';
 import { SegmentSpool, type SegmentSpoolOptions } from './segment-spool.ts';
 import { Tail } from '../segments/tail.ts';
-import { Uploads } from './uploads.ts';
+import { type UploadOptions, Uploads } from './uploads.ts';
 
 export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {
   readonly access: ClusterAccess;
@@ -26,7 +26,7 @@ export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'up
   /** Fingerprints of the last changes up to `last`. Recording resumes only if the cluster still has these changes. */
   readonly records?: readonly string[] | undefined;
   readonly stores: readonly Store[];
-  readonly recipients: readonly string[];
+  readonly gate: UploadOptions['gate'];
   /** Default: a new upload queue, which picks up what the directory holds. */
   readonly uploads?: Uploads;
   /** Stops recording gracefully. */

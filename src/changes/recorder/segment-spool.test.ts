@@ -5,12 +5,13 @@ import { silentLogger as logger } from '../../telemetry/logger.ts';
 import { Leases } from './leases.ts';
 import { SegmentSpool } from './segment-spool.ts';
 import { Uploads } from './uploads.ts';
+import { fixedGate } from '../../../test/support/backups/fixed-gate.ts';
 
 test('no bytes are waiting once every segment has left the directory', async () => {
   const directory = temporaryDirectory('spool');
   onTestFinished(() => removeDirectory(directory));
   const { signal } = new AbortController();
-  const uploads = new Uploads({ cluster: 'main', directory, stores: [memoryStore('bucket')], recipients: [], logger, signal });
+  const uploads = new Uploads({ cluster: 'main', directory, stores: [memoryStore('bucket')], gate: fixedGate(), logger, signal });
   const spool = new SegmentSpool({
     cluster: 'main',
     clusterId: '1',

@@ -3,9 +3,11 @@
  * stays in the directory until all stores have it, whatever happens to the daemon.
  */
 import { randomBytes } from 'node:crypto';
-import { readdir, readFile, rename, rm, stat, unlink } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { readdir, readFile, rename, rm, stat, unlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { decodeBytes } from '../../archive/decode.ts';
 import { finishSelfChecking } from '../../archive/self-checking.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
@@ -14,6 +16,7 @@ import { withoutHeadroom } from '../../store/local/headroom.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { encodeHeader, readPrefix } from '../segments/frames.ts';
+import type { RecorderGate } from './recorder-gate.ts';
 import { unresolvedLeases } from './leases.ts';
 import { keepPlainCopy } from '../join/plaintext-copies.ts';
 import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
@@ -25,7 +28,7 @@ export interface UploadOptions {
   readonly cluster: string;
   readonly directory: string;
   readonly stores: readonly Store[];
-  readonly recipients: readonly string[];
+  readonly gate: Pick<RecorderGate, 'readRecipients' | 'admitPlainData'>;
   /** Called for each segment, so that a rotated key takes effect. Without a signer, the segment is not signed. */
   readonly loadSigner?: () => Signer | undefined;
   readonly logger: Logger;
@@ -54,6 +57,7 @@ export class Uploads {
   #bytes = 0;
   #lastUploaded: Segment | undefined;
   readonly #sending = new Map<Store, Promise<void>>();
+  readonly #encrypting = new Semaphore(1);
   /** Stores whose last upload failed. */
   readonly #failing = new Map<Store, Error>();
 
@@ -155,13 +159,15 @@ export class Uploads {
    * @param generationId replaces the generation in the header, which was unknown when the segment was started
    * @returns the content of the local segment
    */
-  encode(path: string, generationId?: string): Promise<Buffer | undefined> {
+  async encode(path: string, generationId?: string): Promise<Buffer | undefined> {
+    // The gate may list the stores, which must not take a slot from other clusters.
+    const recipients = await this.#options.gate.readRecipients();
     // Only an encoded segment can be uploaded, and so leave a full disk.
-    return encodeSlots.run(() => withoutHeadroom(() => this.#encode(path, generationId)), this.#options.signal);
+    return encodeSlots.run(() => withoutHeadroom(() => this.#encode(path, generationId, recipients)), this.#options.signal);
   }
 
-  async #encode(path: string, generationId: string | undefined): Promise<Buffer | undefined> {
-    const { cluster, directory, recipients, signal, keepPlain, loadSigner } = this.#options;
+  async #encode(path: string, generationId: string | undefined, recipients: readonly string[]): Promise<Buffer | undefined> {
+    const { cluster, directory, signal, keepPlain, loadSigner } = this.#options;
     const bytes = await readFile(path);
     const intact = readPrefix(bytes);
     if (intact === undefined) {
@@ -193,6 +199,42 @@ export class Uploads {
     return bytes.subarray(0, length);
   }
 
+  /**
+   * A segment that was encoded before the cluster had a key is replaced by an encrypted one, at the end of the queue.
+   * @throws WardenError `refused` if there is no key, and the store must not get plain data
+   */
+  async #passGate(name: string, store: Store): Promise<'admitted' | 'replaced'> {
+    const { gate } = this.#options;
+    const recipients = await gate.readRecipients();
+    if (recipients.length === 0) {
+      await gate.admitPlainData(store);
+      return 'admitted';
+    }
+    await this.#encrypting.run(() => this.#encrypt(name), this.#options.signal);
+    return 'replaced';
+  }
+
+  async #encrypt(name: string): Promise<void> {
+    // The upload to another store has been first.
+    if (!this.#queue.has(name)) return;
+    const { directory, signal } = this.#options;
+    const path = join(directory, name);
+    const local = `${path}${LOCAL_SEGMENT_SUFFIX}`;
+    try {
+      await writeFile(local, decodeBytes(createReadStream(path), name, { signal }), { mode: 0o600, flush: true });
+    } catch (error) {
+      // Of a damaged segment, the part that could be decoded is kept, as of a local segment after a crash.
+      const isDamaged = error instanceof WardenError && error.code === 'verification-failed';
+      if (!isDamaged) {
+        await rm(local, { force: true });
+        throw error;
+      }
+    }
+    await this.encode(local);
+    await rm(path, { force: true });
+    this.#remove(name);
+  }
+
   /** Uploads all queued segments, oldest first. A slow store does not delay the others. Never rejects. */
   async send(): Promise<void> {
     await Promise.all(
@@ -212,6 +254,7 @@ export class Uploads {
       if (!stores.has(store)) continue;
       const path = join(directory, name);
       try {
+        if (!segment.encrypted && (await this.#passGate(name, store)) === 'replaced') continue;
         await uploadSlots(`${store.kind} ${store.location}`).run(
           async () => putOnce(store, segment.key, await readFile(path), signal),
           signal,

@@ -1,5 +1,8 @@
 /** Builds the encryption settings, with what their origin says about the operator's intent. */
+import { envNameOfFlag } from '../options/option.ts';
 import type { Secret } from '../values.ts';
+import type { Environment } from './given-values.ts';
+import type { GivenValue } from './schema.ts';
 import type { Section } from './section.ts';
 
 export interface EncryptionConfig {
@@ -25,4 +28,17 @@ export function buildEncryption(section: Section, { recipients, identity }: Encr
     ...(identity !== undefined && { identityOrigin: isNamed ? 'named' : 'found' }),
     ...(hasEmptyRecipientsFlag && { hasEmptyRecipientsFlag }),
   };
+}
+
+export const RECIPIENTS_VARIABLE = envNameOfFlag('recipients');
+
+/** Other environment variables are ignored beside a file. This one applies where the file has no recipients, or data would leak. */
+export function addRecipientsVariable(given: Map<string, GivenValue>, env: Environment): void {
+  const value = env[RECIPIENTS_VARIABLE];
+  if (isEmptyList(value) || !isEmptyList(given.get('encryption.recipients')?.value)) return;
+  given.set('encryption.recipients', { value: value!, origin: { kind: 'environment', name: RECIPIENTS_VARIABLE } });
+}
+
+function isEmptyList(value: GivenValue['value'] | undefined): boolean {
+  return /^[\s,]*$/.test(String(value ?? ''));
 }

@@ -1,5 +1,6 @@
 /** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
 import { azureEndpoint, isGoogleEndpoint } from '../formats/store-address.ts';
+import { RECIPIENTS_VARIABLE } from './build-encryption.ts';
 import type { ChosenFile } from './choose-file.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { FileAccess } from './file-access.ts';
@@ -23,6 +24,7 @@ interface LoadContext {
   readonly files: FileAccess;
   readonly problems: ConfigProblem[];
   readonly warnings: string[];
+  readonly entries: readonly Entry[];
 }
 
 export function checkWithFile(
@@ -85,7 +87,10 @@ export function checkWithFile(
   if (flags[INSECURE_TRANSPORT] !== undefined) refuse('insecure-transport', 'prefix the endpoints in the file with http:// or https://');
   ignored.push(...['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''));
   const selected = Object.values(clusters).filter(({ name }) => cluster === undefined || name === cluster.name);
-  for (const name of ignored)
+  const usesRecipientsVariable = loading.entries.some(
+    (entry) => entry.origin.kind === 'environment' && entry.origin.name === RECIPIENTS_VARIABLE,
+  );
+  for (const name of ignored.filter((each) => each !== RECIPIENTS_VARIABLE || !usesRecipientsVariable))
     if (!repeatsFile(name, env, selected)) warnings.push(`${name} is ignored because there is a configuration file`);
 }
 

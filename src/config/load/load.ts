@@ -4,6 +4,7 @@ import { dirname, isAbsolute, join } from 'node:path';
 import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
 import { buildCluster } from './build-cluster.ts';
 import { buildDaemon } from './build-daemon.ts';
+import { addRecipientsVariable } from './build-encryption.ts';
 import { buildStore } from './build-store.ts';
 import { chooseFile, type ChosenFile } from './choose-file.ts';
 import { DEFAULT_FILE } from './default-file.ts';
@@ -375,6 +376,7 @@ function loadClusters(
       // Without --cluster, the stores decide later whose backups a command reads.
       const overrides = mergeGiven(isSelected ? loading.overridableOptions : ONE_RUN_FLAGS, { env: {}, flags: loading.flags });
       for (const [path, value] of overrides) given.set(path, value);
+      addRecipientsVariable(given, loading.env);
     }
     const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
     clusters[name] = buildCluster(name, opened, selection.stores, skippedStoresOf(section, selection, content));

@@ -386,7 +386,7 @@ export const CLUSTER_OPTIONS = [
     path: 'encryption.recipients',
     format: 'recipients',
     default: [],
-    doc: 'Public age keys (`age1…`) to encrypt backups for. Without a key, backups are not encrypted.',
+    doc: 'Public age keys (`age1…`) to encrypt backups for. If there are none, an identity that the file or a flag names gives the key. Without any key, backups are not encrypted.',
     example: '[age1…]',
     flag: 'recipients',
   },

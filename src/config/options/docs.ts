@@ -23,7 +23,7 @@ Start with the example \`config/etcd-warden.yaml\`. Then check it:
 
 ## Configuration file and precedence
 
-etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, unless you [name one of its stores](#store-names). \`--from\` with the address of such a store still uses its age identity and its [trusted keys](signing.md#unsigned-backups). A command warns if, without that file, it stores the cluster's data unencrypted or unsigned, or restores it without checking signatures. \`backup\`, \`run\`, \`import\` and \`export\` recognize that cluster by its stores, its endpoints, or a name other than \`default\` and \`main\`. Without a file, flags and environment variables describe one cluster and one store:
+etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, unless you [name one of its stores](#store-names). Every \`--from\` may still use its age identity, and the address of such a store also its [trusted keys](signing.md#unsigned-backups). A command that stores the data of its cluster takes the recipients and the signing key from it, unless flags give others. A command warns if it restores that data without checking signatures. \`backup\`, \`run\`, \`import\` and \`export\` recognize that cluster by its stores, its endpoints, or a name other than \`default\` and \`main\`. Without a file, flags and environment variables describe one cluster and one store:
 
     etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
     etcd-warden list --from s3://etcd-backups/production
@@ -32,7 +32,7 @@ Flags override environment variables, environment variables override the file, a
 
 With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
 
-With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. These flags override the file:
+With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`ETCD_WARDEN_RECIPIENTS\` applies, to each cluster without recipients. These flags override the file:
 
 | flags | commands |
 |---|---|
@@ -91,7 +91,7 @@ Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them.
 
 \`\${NAME}\` is not expanded, and causes a warning. For a secret, write \`env:NAME\`. For other values, render the file first, for example with \`envsubst\`.
 
-An empty \`--recipients\`, \`--signing-trusted\` or \`--backup-files\` turns that protection off, with a warning. Quote a time that contains a space: a clock time as the argument after a date is refused.
+An empty \`--recipients\` is [refused](backups-reference.md#unencrypted-data). An empty \`--signing-trusted\` or \`--backup-files\` turns that protection off, with a warning. Quote a time that contains a space: a clock time as the argument after a date is refused.
 
 Line breaks around a value are ignored, also in the environment variables for proxies, CAs, AWS, Azure and Google, except in \`AZURE_*PASSWORD\`.
 

@@ -51,6 +51,7 @@ function unlisted(store: string, code: string): BackupInventory['stores'][number
 
 test.each<[string, BackupInventory]>([
   ['no-backup', inventoryResult()],
+  ['no-backup', inventoryResult(START, { lacksEncryptedBase: true })],
   [
     'no-backup',
     inventoryResult(undefined, {

@@ -37,6 +37,8 @@ function repairReasonOf(facts: RepairFacts): RepairReason | undefined {
   if (inventory.changeLogBreak !== undefined) return 'changes-broken';
   const hasLostBase = newest === undefined && (inventory.losses?.length ?? 0) > 0;
   if (facts.recordsChanges && hasLostBase) return 'no-backup';
+  const takesBackups = facts.recordsChanges || lastSlotMs !== undefined;
+  if (takesBackups && inventory.lacksEncryptedBase === true) return 'no-backup';
 
   // Without a schedule, something else takes the backups.
   if (lastSlotMs === undefined) return undefined;

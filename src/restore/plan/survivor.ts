@@ -67,6 +67,7 @@ function safetyCopy({ name, backup, accept, stagingDir }: PlannedSurvivor): Plan
     commands: [hasStore ? backup : described('Back up to a directory that only you can read.', inStagingDir(stagingDir, backup))],
     notes: [
       'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
+      'if the backup is refused because it would not be encrypted, add --recipients, or continue: the next steps do not need it',
     ],
   });
 }

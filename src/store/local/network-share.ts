@@ -2,8 +2,10 @@
  * Detects features that network shares, FUSE and FAT lack. These file systems can store files, so backups work on them.
  * SMB ignores chmod, or rejects it with EPERM or EACCES. GVfs and WebDAV reject it with ENOTSUP.
  */
-import { constants, type FileHandle, open, unlink } from 'node:fs/promises';
-import { join } from 'node:path';
+import { constants, type FileHandle, mkdir, open, realpath, rmdir, stat, unlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { refused, type WardenError } from '../../errors.ts';
+import { isInContainer } from '../../util/container.ts';
 import { isErrno } from '../../util/errno.ts';
 import { mountOf, readMounts } from '../../util/mounts.ts';
 import { temporaryName } from '../temporary-files.ts';
@@ -26,31 +28,57 @@ export async function makePrivate(handle: Pick<FileHandle, 'chmod'>, mode = 0o60
   }
 }
 
-/** The code of the warning that other users can read the backups. It does not apply to encrypted backups. */
-export const READABLE = 'readable-backups';
-
-interface Limitations {
-  /** What the file system does not support. This does not change, so it is reported only once. */
-  readonly limits: BackupWarning | undefined;
-  readonly warnings: readonly BackupWarning[];
-}
-
 /**
+ * Returns what the file system does not support. This does not change, so it is reported only once.
  * @param directory the directory for temporary files
  * @param path the path of the store, for messages
  */
-export async function probeLimitations(directory: string, path: string): Promise<Limitations> {
-  const [syncs, { acceptsChmod, isReadable }] = await Promise.all([syncDirectory(directory), probeModes(directory)]);
-  const readable = `other users on this host can read the backups in ${path}: mount it with file_mode=0600,dir_mode=0700 (SMB, WebDAV) or umask=077 (FAT, FUSE), or encrypt the backups (--recipients)`;
-  const warnings: BackupWarning[] = isReadable ? [{ code: READABLE, message: readable }] : [];
+export async function probeLimitations(directory: string, path: string): Promise<BackupWarning | undefined> {
+  const [syncs, { acceptsChmod }] = await Promise.all([syncDirectory(directory), probeModes(directory)]);
   const unsupported = [acceptsChmod ? [] : 'rejects chmod', syncs ? [] : 'cannot sync directories'].flat();
-  if (unsupported.length === 0) return { limits: undefined, warnings };
+  if (unsupported.length === 0) return undefined;
   const lost = syncs ? '' : ', but the newest backup can be lost if the server loses power';
-  const limits: BackupWarning = {
-    code: 'limited-share',
-    message: `the file system of ${path} ${unsupported.join(' and ')}: backups work${lost}`,
-  };
-  return { limits, warnings };
+  return { code: 'limited-share', message: `the file system of ${path} ${unsupported.join(' and ')}: backups work${lost}` };
+}
+
+/**
+ * Whether other users on this host can read the private files of a store. In a container, there are none.
+ * @param directory a directory that was created with mode 0700
+ */
+export async function probeIsExposed(directory: string): Promise<boolean> {
+  if (isInContainer(process.env)) return false;
+  const { isReadable } = await probeModes(directory);
+  return isReadable && (await canOthersReach(dirname(await realpath(directory))));
+}
+
+/** Like {@link probeIsExposed}, for a store that may not exist yet. It leaves nothing behind, and is false if it cannot write. */
+export async function probeIsExposedBeforeUse(path: string): Promise<boolean> {
+  const directory = join(path, temporaryName());
+  try {
+    await mkdir(directory, { mode: 0o700 });
+  } catch (error) {
+    return isErrno(error, 'ENOENT') && dirname(path) !== path && probeIsExposedBeforeUse(dirname(path));
+  }
+  try {
+    return await probeIsExposed(directory);
+  } finally {
+    await rmdir(directory);
+  }
+}
+
+/** @param encryptFlag the flag with which the command encrypts */
+export function readableShareError(path: string, encryptFlag = '--recipients'): WardenError {
+  return refused(
+    `other users on this host can read the files in ${path}, so it gets no unencrypted data`,
+    `mount it with file_mode=0600,dir_mode=0700 (SMB, WebDAV) or umask=077 (FAT, FUSE), or encrypt the backups (${encryptFlag}). If others are meant to read them, set \`readable: true\` for the store (--readable-store)`,
+  );
+}
+
+/** A single private directory on the way keeps other users out. */
+async function canOthersReach(directory: string): Promise<boolean> {
+  const { mode } = await stat(directory);
+  if (OTHER_USERS.every(({ enter }) => (mode & enter) === 0)) return false;
+  return dirname(directory) === directory || canOthersReach(dirname(directory));
 }
 
 interface Modes {

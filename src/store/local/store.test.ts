@@ -516,39 +516,59 @@ describe('a network share', () => {
     });
   }
 
-  test.each([
-    ['755', '755', ['readable-backups']],
-    ['640', '750', ['readable-backups']],
-    ['600', '755', []],
-    ['644', '700', []],
-    ['604', '750', []],
-  ])('that ignores chmod, with file_mode=%s and dir_mode=%s, has the notes %j', async (fileMode, directoryMode, codes) => {
+  /** Makes the store look like a share that ignores chmod, below directories that everyone may enter. */
+  async function withMountModes(fileMode: string, directoryMode: string): Promise<void> {
     await put();
+    for (const each of [directory, path]) chmodSync(each, 0o755);
     chmodSync(store.spoolDirectory!, directoryMode);
     await withFileMode(Number.parseInt(fileMode, 8));
-    await store.check(1, { signal });
-    expect(store.remarks!.map(({ code }) => code)).toEqual(codes);
+  }
+
+  test.each([
+    ['755', '755', true],
+    ['640', '750', true],
+    ['600', '755', false],
+    ['644', '700', false],
+    ['604', '750', false],
+  ])('that ignores chmod, with file_mode=%s and dir_mode=%s, is exposed to other users: %s', async (fileMode, directoryMode, isExposed) => {
+    await withMountModes(fileMode, directoryMode);
+    expect(await store.probeIsExposed!({ signal })).toBe(isExposed);
     expect(readdirSync(store.spoolDirectory!)).toEqual([]);
   });
 
-  test('is not readable on a FUSE mount that other users cannot enter', async () => {
-    await put();
-    chmodSync(store.spoolDirectory!, 0o755);
-    await withFileMode(0o644);
+  test('is not exposed on a FUSE mount that other users cannot enter', async () => {
+    await withMountModes('644', '755');
     vi.spyOn(mounts, 'readMounts').mockResolvedValue(mounts.parseMounts('50 1 0:42 / / rw - fuse.rclone remote: rw,user_id=0,group_id=0'));
-    await store.check(1, { signal });
-    expect(store.remarks).toEqual([]);
+    expect(await store.probeIsExposed!({ signal })).toBe(false);
+  });
+
+  test('is not exposed below a private directory', async () => {
+    await withMountModes('755', '755');
+    chmodSync(directory, 0o700);
+    expect(await store.probeIsExposed!({ signal })).toBe(false);
+  });
+
+  test.each(['ETCD_WARDEN_IN_IMAGE', 'KUBERNETES_SERVICE_HOST'])('is not exposed in a container with %s', async (variable) => {
+    await withMountModes('755', '755');
+    vi.stubEnv(variable, '1');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(await store.probeIsExposed!({ signal })).toBe(false);
+  });
+
+  test('is not exposed if other users are meant to read it', async () => {
+    await withMountModes('755', '755');
+    expect(await openLocalStore({ type: 'local', name: 'local', path, readable: true }).probeIsExposed!({ signal })).toBe(false);
   });
 
   test('is not suspected on a local disk whose modes the operator has opened', async () => {
     await put();
     for (const name of ['', '.tmp', 'a', 'a/b']) chmodSync(join(path, name), 0o755);
-    await store.check(1, { signal });
-    expect(store.remarks).toEqual([]);
+    chmodSync(directory, 0o755);
+    expect(await store.probeIsExposed!({ signal })).toBe(false);
     expect(statSync(store.spoolDirectory!).mode & 0o777).toBe(0o755);
   });
 
-  test('has its limitations reported once, and a warning every time if other users can read the files', async () => {
+  test('has its limitations reported once', async () => {
     const tools = { stateDir: join(directory, 'state') };
     const share = (): Store => openLocalStore({ type: 'local', name: 'local', path }, tools);
     await put();
@@ -560,7 +580,7 @@ describe('a network share', () => {
       await one.check(1, { signal });
       codes.push(one.remarks!.map(({ code }) => code));
     }
-    expect(codes).toEqual([['limited-share', 'readable-backups'], ['readable-backups']]);
+    expect(codes).toEqual([['limited-share'], []]);
   });
 });
 

@@ -24,7 +24,7 @@ import { openStoreState } from './store-state.ts';
 import { type DiskReaders, startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
 import { startRoot } from './root.ts';
-import { probeLimitations } from './network-share.ts';
+import { probeIsExposed, probeLimitations } from './network-share.ts';
 import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-directory.ts';
 import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
 import { writeSmall, writeSpool } from './write.ts';
@@ -120,11 +120,11 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
           const directory = join(at, TEMPORARY_DIRECTORY);
           // Only the kernel knows about read-only mounts, ACLs and security modules.
           await requireAccess(directory, constants.W_OK | constants.X_OK);
-          const { limits, warnings } = await probeLimitations(directory, path);
+          const limits = await probeLimitations(directory, path);
           const isFirstReport = limits !== undefined && (await stateFile?.isNew(limits.message)) !== false;
           // With `expireAfter`, another job removes the backups by design.
           const lost = config.expireAfterMs === undefined ? await presence?.lost(at) : undefined;
-          notes = [...(lost ?? []), ...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : []), ...warnings];
+          notes = [...(lost ?? []), ...((await presence?.covered(at)) ?? []), ...(isFirstReport ? [limits] : [])];
           await requireHeadroom(path, 'store', neededBytes);
           const free = await readNearestFreeBytes(directory);
           if (free !== undefined && free < neededBytes) throw diskFull(path, free, neededBytes);
@@ -132,6 +132,9 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         signal,
         neededBytes,
       ),
+
+    probeIsExposed: async ({ signal }) =>
+      config.readable !== true && guarded(async () => probeIsExposed(join(await root.forWriting(), TEMPORARY_DIRECTORY)), signal),
 
     readSpace: ({ signal }) =>
       guarded(async () => {

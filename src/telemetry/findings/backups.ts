@@ -198,7 +198,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'backups are in plain text, although earlier ones were encrypted',
     why: 'Anyone who can read the store can read all data in them, including Secrets.',
-    act: 'Set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
+    act: 'Release 1.10.0 or earlier has stored them. Upgrade and set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'signing-stopped': {

@@ -34,6 +34,6 @@ test('without recipients, an encrypted snapshot stays encrypted for the identity
 });
 
 test('import says if the store already has an encrypted snapshot in plain text', async () => {
-  await importTo('exposed', 'plain.db');
+  await runInProcess(['import', path('plain.db'), '--to', path('exposed')]);
   expect((await importTo('exposed', 'snapshot.age')).stdout).toContain('that backup is not encrypted');
 });

@@ -1,12 +1,13 @@
 // @programs age etcd-3.6
-/** Settings get lost: backups must go on, but not without a word, and not at the cost of the last complete one. */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** Settings get lost. Without its encryption, a backup is refused. Otherwise it goes on, with a word, and the last complete one stays. */
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { program } from '../../../tools/programs.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
+import { startReceiver } from '../../support/network/receiver.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
@@ -46,38 +47,63 @@ function configure(name: string, options: Readonly<Record<string, unknown>> = {}
   };
 }
 
-test('plain text after encrypted backups is reported, also after retention has removed those, until it is accepted', async () => {
-  await configure('plain', { encryption }).backUp();
+test('plain text after encrypted backups is refused and notifies, until it is accepted', async () => {
+  const { id } = await configure('plain', { encryption }).backUp();
+  const receiver = await startReceiver();
+  onTestFinished(receiver.close);
   const { warden, backUp, findings, listed } = configure('plain');
-  expect((await backUp('--prune')).codes).toEqual(['encryption-stopped']);
-  const { id, codes } = await backUp('--prune');
-  expect(codes).toEqual(['encryption-stopped']);
+  writeFileSync(join(directory, 'webhook'), receiver.url, { mode: 0o600 });
+  const refusal = await warden('backup', '--prune', '--notify-webhook-url-file', join(directory, 'webhook'));
+  expect(refusal).toMatchObject({ code: 14, stderr: expect.stringContaining('backup --accept-less-protection') });
+  expect(JSON.stringify(receiver.heard)).toContain(`the backup ${id} is encrypted`);
   expect(await listed()).toEqual([id]);
-  expect((await warden('list')).stdout).toContain('complete, not encrypted');
-  expect(await findings()).toEqual(['encryption-stopped']);
 
   expect((await backUp('--accept-less-protection')).codes).toEqual([]);
   expect((await backUp()).codes).toEqual([]);
   expect(await findings()).toEqual([]);
 });
 
-test('one forgotten flag is reported until its backup is deleted, and so is an import', async () => {
-  await configure('once', { encryption }).backUp();
-  const { id } = await configure('once').backUp();
-  const { warden, backUp, findings } = configure('once', { encryption });
-  expect((await backUp()).codes).toEqual([]);
-  expect(await findings()).toEqual(['encryption-stopped']);
-  expect((await warden('list')).stdout.split('\n').filter((line) => line.includes('not encrypted'))).toEqual([expect.stringContaining(id)]);
+test('a plain import beside encrypted backups needs the flag, and does not end the encryption', async () => {
   const snapshot = join(directory, 'snapshot.db');
-  await warden('export', id, snapshot);
-  expect((await warden('delete', id)).code).toBe(0);
-  expect(await findings()).toEqual([]);
-  expect((await configure('once').warden('import', snapshot)).stdout).toContain('not encrypted');
+  const source = configure('source');
+  await source.warden('export', (await source.backUp()).id, snapshot);
+  await configure('import', { encryption }).backUp();
+  const { warden } = configure('import');
+  expect(await warden('import', snapshot)).toMatchObject({ code: 14 });
+  expect(await warden('import', snapshot, '--accept-less-protection')).toMatchObject({ code: 0 });
+  expect(await warden('backup')).toMatchObject({ code: 14 });
 });
 
-test('a backup that has only the keys for reading says that it is neither encrypted nor signed', async () => {
-  const { backUp } = configure('reading', { encryption: { identityFile }, signing: { trusted: [OPENSSH_PUBLIC] } });
-  expect((await backUp()).codes).toEqual(['not-encrypted', 'not-signed']);
+test('an empty --recipients needs the flag, also in a new store', async () => {
+  const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(directory, 'empty'), '--recipients', ''];
+  expect(await runInProcess(args)).toMatchObject({ code: 14, stderr: expect.stringContaining('--recipients is empty') });
+  expect(await runInProcess([...args, '--accept-less-protection'])).toMatchObject({ code: 0 });
+});
+
+test('a host without the configuration adds no plain backup of the same etcd under another name', async () => {
+  await configure('named', { encryption }).backUp();
+  const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(directory, 'named', 'backups')];
+  expect(await runInProcess(args)).toMatchObject({ code: 14, stderr: expect.stringContaining('add --cluster main') });
+  expect(await runInProcess([...args, '--accept-less-protection'])).toMatchObject({ code: 0 });
+});
+
+test('copy names the plain backups that it skips, and copies them with the flag', async () => {
+  const { id } = await configure('copy').backUp();
+  const { warden, backUp } = configure('copy', { encryption });
+  const encrypted = await backUp();
+  const copy = (...args: string[]) => warden('copy', ...args, '--to', join(directory, 'offsite'), '--json');
+  expect(await copy(id)).toMatchObject({ code: 14 });
+  const missing = await copy('--missing');
+  expect(missing.code).toBe(0);
+  expect(missing.json()).toMatchObject({ results: [{ id: encrypted.id, outcome: 'copied' }], skippedPlain: [{ backups: [id] }] });
+  expect((await copy('--missing', '--accept-less-protection')).json()).toMatchObject({ results: [{ id, outcome: 'copied' }] });
+});
+
+test('a backup that has only the keys for reading is encrypted for its identity, and says that it is not signed', async () => {
+  const { warden } = configure('reading', { encryption: { identityFile }, signing: { trusted: [OPENSSH_PUBLIC] } });
+  const { id, warnings } = (await warden('backup', '--json')).json<BackupResult>();
+  expect(warnings.map(({ code }) => code)).toContain('not-signed');
+  expect(readdirSync(join(directory, 'reading', 'backups', 'main'))).toContain(`${id}.db.zst.age`);
 });
 
 test.each(['when it was taken', 'later'])('the last backup that was signed %s stays until a newer one is signed', async (when) => {

@@ -15,6 +15,7 @@ import type { Logger } from '../../../src/telemetry/logger.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
+import { fixedGate } from '../../support/backups/fixed-gate.ts';
 
 const directory = temporaryDirectory('changes-outage');
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -44,7 +45,7 @@ test('changes are buffered locally while a store is down; the recorder warns whe
       last,
       directory: join(directory, 'changes'),
       stores: [store],
-      recipients: [],
+      gate: fixedGate(),
       everyMs: 200,
       sizeBytes: 2 ** 20,
       logger,

@@ -16,6 +16,7 @@ import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { fixedGate } from '../../support/backups/fixed-gate.ts';
 
 const directory = temporaryDirectory('record');
 afterAll(() => removeDirectory(directory));
@@ -42,7 +43,7 @@ async function startRecording(name: string, cluster: Cluster, last: bigint, acce
     last,
     directory: join(directory, name, 'changes'),
     stores: [store],
-    recipients: [],
+    gate: fixedGate(),
     everyMs: 300,
     sizeBytes: 8 * 2 ** 20,
     logger: silentLogger,

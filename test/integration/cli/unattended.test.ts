@@ -20,8 +20,6 @@ interface Call {
   readonly shownIn?: string;
   /** What a host without a configuration adds to a line that relies on one. */
   readonly withoutFile?: string;
-  /** The warning that is due on every run, on a host whose configuration encrypts and signs. */
-  readonly withFile?: RegExp;
   /** The warning that is due on the first run. */
   readonly atFirst?: RegExp;
 }
@@ -29,7 +27,6 @@ interface Call {
 const RETENTION = '--keep-within 2d --keep-daily 7 --keep-weekly 5 --keep-monthly 12';
 const OWN_STORE = '--to /srv/own --cluster prod';
 const METRICS_FILE = '/var/lib/node_exporter/textfile/etcd-warden/etcd-warden.prom';
-const LOST_PROTECTION = /new backups are not encrypted and not signed/;
 
 /** A call may read what an earlier one has stored. */
 const CALLS: readonly Call[] = [
@@ -40,12 +37,11 @@ const CALLS: readonly Call[] = [
   { line: 'list --cluster prod --json', shownIn: 'docs/cli.md', withoutFile: '--from /srv/own' },
   { line: 'drill', shownIn: 'docs/drill.md', withoutFile: '--from /srv/own --drill-shared-disk' },
   { line: 'maintain --endpoints 127.0.0.1:2379', shownIn: 'docs/cli.md' },
-  { line: `run --once --to /srv/backups ${RETENTION}`, shownIn: 'docs/cli.md', withFile: LOST_PROTECTION },
-  { line: `run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd ${RETENTION}`, shownIn: 'docs/once.md', withFile: LOST_PROTECTION },
+  { line: `run --once --to /srv/backups ${RETENTION}`, shownIn: 'docs/cli.md' },
+  { line: `run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd ${RETENTION}`, shownIn: 'docs/once.md' },
   {
     line: 'backup --to /var/backups/etcd --heartbeat-url-file /etc/credstore/etcd-warden.heartbeat-url',
     shownIn: 'docs/messages.md',
-    withFile: LOST_PROTECTION,
   },
   { line: 'backup --endpoints SECOND --to /srv/second' },
   { line: 'backup --endpoints SECOND --to /srv/named --cluster main' },
@@ -161,7 +157,6 @@ describe.each([{ host: 'with' }, { host: 'without' }])('correct unattended calls
   test.each(CALLS)('$line', async (call) => {
     const first = await runCall(call, 1);
     if (call.atFirst !== undefined) expect(first.join('\n')).toMatch(call.atFirst);
-    const expected = hasFile && call.withFile !== undefined ? [expect.stringMatching(call.withFile)] : [];
-    expect(await runCall(call, 2)).toEqual(expected);
+    expect(await runCall(call, 2)).toEqual([]);
   });
 });

@@ -50,7 +50,7 @@ export class Destinations {
   readonly #failures = new Map<string, Error>();
   /** Stores that responded too slowly. They may still accept the backup. */
   readonly #late = new Map<string, Error>();
-  readonly #all: readonly Store[];
+  #all: readonly Store[];
   readonly #logger: Logger;
   readonly #pollPauseMs: number;
   #ready: readonly Store[];
@@ -61,6 +61,13 @@ export class Destinations {
     this.#all = stores;
     this.#ready = stores;
     this.#logger = logger;
+  }
+
+  /** Replaces each store by the one of the same name. */
+  replaceStores(replacements: readonly Store[]): void {
+    const replace = (store: Store): Store => replacements.find(({ name }) => name === store.name) ?? store;
+    this.#all = this.#all.map(replace);
+    this.#ready = this.#ready.map(replace);
   }
 
   /** The stores that have not failed, in configuration order. */

@@ -24,7 +24,7 @@ const FLAGS = [
   ['--prune', 'after the backup, remove backups that no retention rule keeps; without any rule, all are kept'],
   YES,
   ACCEPT_CLUSTER,
-  ['--accept-less-protection', 'stop warning that backups lack the encryption, signature or host files of earlier ones'],
+  ['--accept-less-protection', 'from now on, accept backups without the encryption, signature or host files of earlier ones'],
   ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
   TERMINATION_MESSAGE,
 ] as const;
@@ -39,7 +39,7 @@ export const definition = defineCommand({
     3: 'some stores lack the backup, or --prune could not remove every expired backup',
     11: 'another process is still working on the members after ten minutes',
     13: "the backup was stored, but is suspect: it is damaged or differs from the members' data",
-    14: 'refused: the endpoints belong to a different cluster than the earlier backups',
+    14: 'refused: the endpoints belong to a different cluster than the earlier backups, or the backup would lack their encryption',
   },
   examples: [
     [

@@ -9,13 +9,16 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.',
-  exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists' },
+    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.',
+  exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists', 14: 'refused: the backup is not encrypted' },
   examples: [
     ['etcd-warden copy --missing --to s3 --config /etc/etcd-warden/config.yaml', 'every backup that the store named s3 lacks'],
     ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
   ],
-  options: [['--missing', 'copy every backup that the destination lacks']],
+  options: [
+    ['--missing', 'copy every backup that the destination lacks'],
+    ['--accept-less-protection', 'also copy unencrypted backups and changes of a cluster that encrypts'],
+  ],
   shows: ['from', 'to'],
   hasSideEffects: true,
   createsStores: () => true,
@@ -30,8 +33,9 @@ export const definition = defineCommand({
     return withCopyStores(invocation, async (sources, destinations, areDestinationsNamed) => {
       const { asCopyLine } = await import('../../../backup/transfer/copy.ts');
       const { copyAsRequested } = await import('../../../backup/transfer/requested-copy.ts');
+      const { skippedPlainDataText } = await import('../../../backup/transfer/plain-copies.ts');
       const cluster = await resolveCluster(invocation, sources);
-      const { backups, segments, skipped } = await copyAsRequested(
+      const { backups, segments, skipped, skippedPlain } = await copyAsRequested(
         {
           cluster,
           id,
@@ -39,16 +43,23 @@ export const definition = defineCommand({
           destinations,
           areDestinationsNamed,
           unnamedSources: storesHiddenByTo(loaded),
+          acceptLessProtection: options.acceptLessProtection,
           onWarning: (message) => printNote(output, message, 'warning'),
         },
         context,
       );
-      const nothingCopied = skipped === 0 ? 'nothing is missing' : 'nothing was copied';
+      for (const each of skippedPlain) printNote(output, skippedPlainDataText(each));
+      const nothingCopied = skipped + skippedPlain.length === 0 ? 'nothing is missing' : 'nothing was copied';
       const rows = [...backups, ...segments.map(asCopyLine)];
       const hints = [...new Set(rows.flatMap(({ error }) => error?.hint ?? []))];
       return {
         exitCode: commonExitCode(rows.map(({ error }) => error?.code)),
-        json: { cluster, results: backups, ...(segments.length > 0 && { changes: segments }) },
+        json: {
+          cluster,
+          results: backups,
+          ...(segments.length > 0 && { changes: segments }),
+          ...(skippedPlain.length > 0 && { skippedPlain }),
+        },
         text: rows.length === 0 ? nothingCopied : [table(COLUMNS, rows), hints.map((hint) => hintLine(hint))],
       };
     });

@@ -14,7 +14,11 @@ import { NAMES_CLUSTER } from '../../flags.ts';
 export const definition = defineCommand({
   description:
     'Verifies snapshots from other tools and stores them as backups. Files can be plain, .gz, .zip (RKE, RKE2, k3s), .zst or .age, or a copy of member/snap/db. Damaged files are rejected. Without recipients, an encrypted file is stored encrypted for the identity that decrypts it.\nImported backups never count as `latest`, because no member can confirm them. Their time comes from --time, the name of the file or its directory, or the modification time. If several files have the same modification time and no time in their names, the time was set by copying them: they are stored as undated, and `prune` never removes them. A snapshot that is already stored is skipped.',
-  exitCodes: { 3: 'some files were not imported, or not to every store', 13: 'the file is damaged' },
+  exitCodes: {
+    3: 'some files were not imported, or not to every store',
+    13: 'the file is damaged',
+    14: 'refused: the snapshot would lack the encryption of the other backups',
+  },
   examples: [
     ['etcd-warden import ./snapshot.db --cluster prod', 'to the stores of a configured cluster'],
     ['etcd-warden import /var/lib/rancher/rke2/server/db/snapshots/etcd-snapshot-a --to /var/backups/etcd', 'without a configuration file'],
@@ -22,6 +26,7 @@ export const definition = defineCommand({
   options: [
     ['--time <time>', 'when the snapshot was taken (single file only)'],
     ['--label <text>', 'text to store with each backup'],
+    ['--accept-less-protection', 'store the snapshot unencrypted, although the backups of the cluster are encrypted'],
   ],
   shows: ['to', 'recipients', 'identity-file', 'signing-key-file'],
   describes: NAMES_CLUSTER,
@@ -39,8 +44,16 @@ export const definition = defineCommand({
     const cluster = clusterOf(loaded.config, chosenCluster(loaded));
     requireStore(cluster);
     const { name, encryption } = cluster;
-    const { label } = invocation.options;
-    const request = { cluster: name, time, files, label, recipients: encryption.recipients, identities: await loadIdentities(cluster) };
+    const { label, acceptLessProtection } = invocation.options;
+    const request = {
+      cluster: name,
+      time,
+      files,
+      label,
+      acceptLessProtection,
+      recipients: encryption.recipients,
+      identities: await loadIdentities(cluster),
+    };
     return withStores(loaded.config, targetStoresOf(cluster), context.logger, async (stores) => {
       const lines: Line[] = [];
       for (const file of files) {

@@ -72,10 +72,11 @@ async function verifyBackups(
   ]);
   return withBackups(invocation, async ({ stores: all, cluster, settings }) => {
     const stores = storesNamed(invocation, all);
-    const identities = await loadIdentities(settings);
     // Manifests are verified too, so they must not come from the cache. Any backup may match a time.
     const reread = options.all === true || periodOf(reference ?? '') !== undefined ? [''] : invocation.arguments;
     const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments, reread });
+    const { loadIdentitiesToVerify } = await import('../../../catalog/encryption/identities.ts');
+    const identities = await loadIdentitiesToVerify(settings, catalog, stores, context.signal);
     const lines: Line[] = [];
     const unread: Anomaly[] = [];
     for (const store of stores) {
@@ -199,10 +200,10 @@ async function repairIndex(
   try {
     const { repairIndex: repair } = await import('../../../backup/key-index.ts');
     const { withNextBackupHeadroom } = await import('../../../platform/headroom/rule.ts');
-    await withNextBackupHeadroom(context.config, backup.manifest.cluster, { expectedBytes: 0 }, () =>
+    const built = await withNextBackupHeadroom(context.config, backup.manifest.cluster, { expectedBytes: 0 }, () =>
       repair(backup, store, identities, context),
     );
-    return { outcome: 'built' };
+    return { outcome: built === undefined ? 'skipped' : 'built' };
   } catch (error) {
     context.signal.throwIfAborted();
     return { outcome: 'failed', error: errorDetails(error) };

@@ -39,6 +39,7 @@ export class InventoryTask {
   #laterDisagreement: StoredBackups['disagreement'];
   /** What the last prune could not remove. */
   #failedRemovals: readonly string[] = [];
+  readonly #storesWithSkippedData = new Set<string>();
 
   constructor(context: TaskContext, ports: InventoryPorts) {
     this.#context = context;
@@ -145,9 +146,23 @@ export class InventoryTask {
 
   #apply(inventory: BackupInventory): void {
     const { config, metrics } = this.#context;
+    this.#logSkippedPlainData(inventory);
     this.#stored = withInventory(this.#stored, inventory, this.#isOutdated);
     if (!this.#isOutdated) this.#ports.onCurrent(inventory);
     recordInventory(metrics, config().name, inventory, this.#stored.newestComplete?.timeMs);
+  }
+
+  /** Once for each store, because the data stays behind until retention removes it. */
+  #logSkippedPlainData({ stores }: BackupInventory): void {
+    for (const { store, skippedPlain } of stores) {
+      if (skippedPlain === undefined || this.#storesWithSkippedData.has(store)) continue;
+      this.#storesWithSkippedData.add(store);
+      const { backups, segments } = skippedPlain;
+      this.#context.logger.info(
+        { store, backups, segments },
+        'unencrypted backups and change log segments are not copied to the store, because the cluster encrypts; `copy --missing --accept-less-protection` copies them',
+      );
+    }
   }
 
   /** The whole job has failed, for example for lack of credentials. */
