@@ -21,6 +21,12 @@ describe('finding a backup', () => {
     expect(findBackup(catalog, damaged.id).id).toBe(damaged.id);
   });
 
+  test('if a mark excludes every backup, the error names the newest one and its mark', () => {
+    const superseded = { ...catalog, backups: catalog.backups.map((backup) => ({ ...backup, supersededBy: 'b0b' })) };
+    expect(() => findBackup(superseded, 'latest')).toThrow(new RegExp(`is ${ten.id}, but .* superseded`));
+    expect(() => findBackup(superseded, '2026-11-22T09:30')).toThrow(`or earlier is ${nine.id}, but`);
+  });
+
   test('a misspelled latest is recognized', () => {
     expect(() => findBackup(catalog, 'lastest')).toThrow('did you mean latest?');
     expect(() => findBackup(catalog, '20251122')).not.toThrow('did you mean');

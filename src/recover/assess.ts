@@ -50,6 +50,8 @@ export interface Proposal {
   readonly raftLogLoss: readonly Omission[];
   /** What the choice of a backup or a time has found, and what happens to leader keys. They are among the notes too. */
   readonly sourceNotes: readonly string[];
+  /** Set if the change log has newer data than the backup of `--latest`. */
+  readonly newerChanges?: string | undefined;
   /** The files with settings that will change. */
   readonly edits: readonly string[];
   readonly notes: readonly string[];
@@ -103,6 +105,7 @@ export async function proposeRebuild(
       droppedEntries: droppedEntriesOf(prepared),
       raftLogLoss: raftLogLossOf(prepared, { inPod: member.pod !== undefined }),
       sourceNotes: [...choiceNotesOf(prepared), ...prepared.leases.notes],
+      newerChanges: prepared.chosen?.newerChanges,
       edits: service.edits,
       notes: prepared.notes,
       warnings: [
@@ -240,10 +243,10 @@ async function previewSource(
   return previewPrepared({ ...prepared, responding: access !== undefined }, { ...context.inputs, access }, options, context);
 }
 
-/** Leaves out the shortfall, which is a warning. */
+/** Leaves out the shortfall, which is a warning, and the newer changes, which open the screen. */
 function choiceNotesOf({ chosen, passedOver }: PreparedRestore): string[] {
-  const { shortfall, notes = [] } = chosen ?? {};
-  return [...notes.filter((note) => note !== shortfall), ...passedOver];
+  const { shortfall, newerChanges, notes = [] } = chosen ?? {};
+  return [...notes.filter((note) => note !== shortfall && note !== newerChanges), ...passedOver];
 }
 
 function choiceWarningsOf({ prepared, skipped }: ChosenSource): readonly string[] {

@@ -39,18 +39,24 @@ export interface ChosenBackup {
 
 const MAX_LISTED = 3;
 
+/** Formats a command for a source, such as `ID --revision N`. */
+type CommandFor = (...source: string[]) => string;
+
+const restoreCommand: CommandFor = (...source) => command('etcd-warden', 'restore', ...source);
+
 /**
  * A backup with a mark is chosen only if the user specifies its ID.
+ * @param rerun formats the command with which a refusal goes on
  * @throws WardenError `nothing-found`, `ambiguous`, `usage`, `refused`, `revision-compacted`, `revision-future`
  */
-export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date): ChosenBackup {
+export function chooseBackup(catalog: Catalog, selector: BackupSelector, now: Date, rerun = restoreCommand): ChosenBackup {
   requireOneSelector(selector);
   const { reference, revision } = selector;
   const time = timeIn(selector);
-  if (time !== undefined) return chooseByTime(catalog, time, { revision, now, named: reference !== undefined });
+  if (time !== undefined) return chooseByTime(catalog, time, { revision, now, named: reference !== undefined, rerun });
   if (asksForLatest(selector) || asksForLogEnd(selector)) {
     requireLatestWithData(catalog);
-    const chosen = explainChoice(catalog, newestGoodBackup(catalog), revision, catalog.backups);
+    const chosen = explainChoice(catalog, newestGoodBackup(catalog, rerun), revision, catalog.backups);
     requireSignedMarks(catalog, { id: chosen.backup.id });
     return { ...chosen, notes: [...newerUnsignedNotes(catalog, chosen.backup), ...chosen.notes] };
   }
@@ -100,27 +106,29 @@ function requireOneSelector(selector: BackupSelector): void {
 }
 
 /** @throws WardenError `nothing-found` */
-export function newestGoodBackup(catalog: Catalog): Backup {
+export function newestGoodBackup(catalog: Catalog, rerun = restoreCommand): Backup {
   if (catalog.backups.length === 0) throw noBackup(catalog);
-  return newestEligible(catalog, catalog.backups, 'exists');
+  return newestEligible(catalog, catalog.backups, undefined, rerun);
 }
 
-function newestEligible(catalog: Catalog, candidates: readonly Backup[], condition: string): Backup {
+/** @param time set if the candidates are the backups up to this time */
+function newestEligible(catalog: Catalog, candidates: readonly Backup[], time: string | undefined, rerun: CommandFor): Backup {
   const found = newestFor('restore', candidates);
   if (found !== undefined) return found;
+  const cluster = clusterText(catalog.cluster);
   const complete = candidates.findLast(isComplete);
-  const absence = `no verified backup of ${clusterText(catalog.cluster)} ${condition}`;
-  if (complete === undefined) throw nothingFound(catalog, absence);
-  const claim = countsFor('restorable', complete) ? `only a backup that needs its ID ${condition}` : absence;
+  if (complete === undefined)
+    throw nothingFound(catalog, `no verified backup of ${cluster} ${time === undefined ? 'exists' : `is as old as ${time}`}`);
+  const period = time === undefined ? '' : ` from ${time} or earlier`;
   throw nothingFound(
     catalog,
-    `${claim}: the newest complete one is ${complete.id}, but ${defectOf(complete)}`,
-    `restore it by its ID, as in \`${command('etcd-warden', 'restore', complete.id)}\`, or check it with \`${command('etcd-warden', 'verify', complete.id)}\``,
+    `the newest complete backup of ${cluster}${period} is ${complete.id}, but ${defectOf(complete)}`,
+    `to use it, give its ID: \`${rerun(complete.id)}\`. To check it first: \`${command('etcd-warden', 'verify', complete.id)}\``,
   );
 }
 
 /** @param untilMs the exclusive end of the requested time */
-function nothingAsOld(catalog: Catalog, time: string, untilMs: number): WardenError {
+function nothingAsOld(catalog: Catalog, time: string, untilMs: number, rerun: CommandFor): WardenError {
   const [oldest] = catalog.backups;
   const unsigned = unsignedBackups(catalog).findLast((id) => timeOfId(id)! < untilMs);
   if (unsigned !== undefined)
@@ -135,12 +143,12 @@ function nothingAsOld(catalog: Catalog, time: string, untilMs: number): WardenEr
     return nothingFound(
       catalog,
       `no backup of ${clusterText(catalog.cluster)} is known to be as old as ${time}: the time of ${undated.id} is uncertain`,
-      `to use that backup, give its ID: \`${command('etcd-warden', 'restore', undated.id)}\``,
+      `to use that backup, give its ID: \`${rerun(undated.id)}\``,
     );
   return nothingFound(
     catalog,
     `no backup of ${clusterText(catalog.cluster)} is as old as ${time}: the oldest backup was taken at ${oldest.manifest.time}`,
-    `that backup also contains the older data, except what was changed or deleted before it was taken: \`${command('etcd-warden', 'restore', oldest.id)}\``,
+    `that backup also contains the older data, except what was changed or deleted before it was taken: \`${rerun(oldest.id)}\``,
   );
 }
 
@@ -164,16 +172,17 @@ interface TimeOptions {
   readonly now: Date;
   /** The time identifies a backup: `10:00` means the backup that was scheduled for 10:00, which starts a few seconds later. */
   readonly named: boolean;
+  readonly rerun: CommandFor;
 }
 
-function chooseByTime(catalog: Catalog, time: string, { revision, now, named }: TimeOptions): ChosenBackup {
+function chooseByTime(catalog: Catalog, time: string, { revision, now, named, rerun }: TimeOptions): ChosenBackup {
   const period = requirePeriod(time);
   const requestedMs = requestedTimeMs(time, now);
   const untilMs = named ? period.untilMs : requestedMs + 1;
   const own = backupsFor('own', catalog.backups);
   const asOld = catalog.backups.filter((backup) => latestMs(backup, now.getTime()) < untilMs);
-  if (asOld.length === 0) throw nothingAsOld(catalog, time, untilMs);
-  const backup = newestEligible(catalog, asOld, `is as old as ${time}`);
+  if (asOld.length === 0) throw nothingAsOld(catalog, time, untilMs, rerun);
+  const backup = newestEligible(catalog, asOld, time, rerun);
   const before = backupsFor('own', asOld);
   requireSignedMarks(catalog, { id: backup.id, candidates: before });
   const gapMs = Math.max(0, requestedMs - backup.asOfMs);
@@ -246,7 +255,7 @@ function chooseByRevision(catalog: Catalog, revision: bigint): ChosenBackup {
   const eligible = catalog.backups.filter(isEligible);
   const backup = eligible.findLast((each) => containsRevision(each, revision));
   if (backup === undefined) {
-    const newest = eligible.at(-1) ?? newestEligible(catalog, catalog.backups, 'exists');
+    const newest = eligible.at(-1) ?? newestGoodBackup(catalog);
     const ineligible = findMarkedBackupWith(catalog, revision);
     throw new WardenError(
       revision > BigInt(newest.manifest.revision) ? 'revision-future' : 'revision-compacted',

@@ -39,9 +39,11 @@ export function rebuildScreen(
   const unlisted = (context.inputs.catalog?.unreachable ?? []).map(
     ({ store, error }) => `store ${store} may hold newer data: ${error.message}`,
   );
+  const startAdvice = startMaySuffice ? `${START_MAY_SUFFICE}: \`${lineOf(serviceOf(member).commands.start)}\`` : undefined;
+  const alternatives = [proposal.newerChanges, startAdvice].filter((each) => each !== undefined);
   return {
     action: 'rebuild',
-    first: startMaySuffice ? `${START_MAY_SUFFICE}: \`${lineOf(serviceOf(member).commands.start)}\`` : undefined,
+    first: alternatives.length === 0 ? undefined : alternatives.join('. '),
     headline: `Recover cluster ${context.cluster.name} on ${memberText(member.name)}${serviceText}.`,
     facts: [
       ...foundFacts(decision),

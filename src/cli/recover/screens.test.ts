@@ -28,6 +28,7 @@ interface Situation {
   /** `disk`: the other members are lost. `backup`: the cluster runs, and goes back in time. */
   readonly source: 'disk' | 'backup';
   /** The keys that going back would remove. */
+  readonly newerChanges?: string;
   readonly laterKeys?: readonly string[];
 }
 
@@ -106,6 +107,7 @@ async function screensOf(situation: Situation): Promise<{ before: string; after:
     revisions: { source: source === 'disk' ? 12_400n : 12_345n, seen: 12_400n, bump: kubernetes ? 1_000_000_000n : undefined },
     edits: size > 1 && !kubernetes ? ['/etc/default/etcd'] : [],
     sourceNotes: [],
+    newerChanges: situation.newerChanges,
     notes: [],
     warnings: [],
   };
@@ -145,6 +147,11 @@ describe.each(SITUATIONS)('a recovery on $platform with $size members, from a $s
     const { after } = await screensOf(situation);
     expect(rowsOf(after), after).toBeLessThanOrEqual(SCREEN_ROWS);
   });
+});
+
+test('newer data in the change log opens the screen', async () => {
+  const { before } = await screensOf({ platform: 'systemd', size: 1, source: 'backup', newerChanges: 'NEWER DATA EXISTS' });
+  expect(before).toMatch(/^note: NEWER DATA EXISTS/);
 });
 
 test('going back warns that disks are not rolled back, only if a volume is affected', async () => {

@@ -56,6 +56,8 @@ export interface ChosenRecoveryPoint extends ChosenBackup {
   readonly substitute?: Substitute | undefined;
   /** Set if `--latest` chose a backup, and the change log has newer data. */
   readonly leftOut?: LeftOut | undefined;
+  /** Says so, and how to include it. It is the first of the notes too. */
+  readonly newerChanges?: string | undefined;
   /** Set if the user named only a backup: the revision up to which the change log continues it. */
   readonly laterPoint?: string | undefined;
   /** Set if the stored data ends before the requested time. It is among the notes too. */
@@ -176,7 +178,7 @@ async function choose(
   const { now, stores, signal } = options;
   const { reference, revision } = selector;
   const asBackup = (notes: readonly string[] = []): ChosenRecoveryPoint => {
-    const chosen = chooseBackup(catalog, selector, now);
+    const chosen = chooseBackup(catalog, selector, now, options.rerun);
     return { ...chosen, notes: [...notes, ...chosen.notes], recoveryPoint: undefined, timeBracket: undefined };
   };
   const selectorCount = selectorCountOf(selector);
@@ -196,7 +198,8 @@ async function choose(
     const history = historyOf(chosen.backup.generationId);
     const later = revision === undefined ? laterChangesNotes(chosen.backup, history) : [];
     const leftOut = later.length === 0 ? undefined : await findLeftOut(known, chosen.backup, history, options);
-    return { ...chosen, notes: [...later, ...chosen.notes], leftOut, substitute: substituteFor(chosen.backup, revision, known) };
+    const substitute = substituteFor(chosen.backup, revision, known);
+    return { ...chosen, notes: [...later, ...chosen.notes], newerChanges: later[0], leftOut, substitute };
   }
   if (reference !== undefined) {
     const backup = findBackup(catalog, reference);

@@ -5,7 +5,7 @@ import { type Channel, serveTask, serveTransfer, type TaskRequest, type Transfer
 import { adaptRequest, readMember, type TaskContext } from '../../../recover/statefulset/task-context.ts';
 import { READ_THE_SOURCE, TASKS, USE_THE_STORES } from '../../../recover/statefulset/tasks.ts';
 import type { CommandResult } from '../../command.ts';
-import { render } from '../../output/text.ts';
+import { labelled, render } from '../../output/text.ts';
 import { rerunWithSource } from '../../rerun.ts';
 import { hasStores, settingsForFile } from '../../selection.ts';
 import { type Backups, openContext, withReachableStores } from '../context.ts';
@@ -68,7 +68,8 @@ function rerunOutside({ definition }: RecoverInvocation, { options }: TaskReques
 function rendererOf(call: Parameters<typeof rebuildScreen>[0]): TaskContext['renderRebuild'] {
   return (decision, proposal, width) => {
     const { facts, details, warnings, json } = rebuildScreen(call, decision, { proposal, steps: [], move: undefined, loss: NO_LOSS });
+    const newer = proposal.newerChanges === undefined ? [] : [proposal.newerChanges];
     const rows = facts.map(([name, text]) => [name, render(text, Infinity).split('\n')] as const);
-    return { facts: Object.fromEntries(rows), details: render(details, width), warnings, json };
+    return { facts: Object.fromEntries(rows), details: render([labelled('note', newer), details], width), warnings, json };
   };
 }
