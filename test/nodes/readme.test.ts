@@ -126,13 +126,18 @@ test("the parent of Debian's data directory is refused, and the hint names the r
   expect(refusal).toMatchObject({ code: 14, stderr: expect.stringContaining('--data-dir /var/lib/etcd/default?') });
 });
 
-test('--replace without --data-dir says that it has replaced nothing, and prints the command that does', async () => {
+test('a restore warns if etcd could not enter the new directory', async () => {
   await host.sh(['chmod', '700', HOME]);
-  const screen = await type('etcd-warden restore --latest --replace');
+  const screen = await type('etcd-warden restore --latest --data-dir other --replace');
   expect(screen).toContain(`its user may not enter ${HOME}`);
   expect(screen).toContain("etcd's data in /srv/restored was NOT REPLACED");
-  expect(await host.sh('ls /srv')).not.toContain('before-restore');
-  await followSteps(await type(commandsIn(screen).at(-1)!));
+});
+
+test('--replace without --data-dir is refused before anything is written, and prints the command that replaces the data', async () => {
+  const refusal = await host.attempt(`cd ${HOME}; etcd-warden restore --latest --replace`);
+  expect(refusal).toMatchObject({ code: 14, stderr: expect.stringContaining("leave etcd's data in /srv/restored as it is") });
+  expect(await host.sh(`ls /srv ${HOME}`)).not.toMatch(/before-restore|default\.etcd/);
+  await followSteps(await type(/`(etcd-warden restore .*)`/.exec(refusal.stderr)![1]!));
   expect(await readKeys()).toBe(KEYS);
 });
 

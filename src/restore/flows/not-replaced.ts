@@ -1,6 +1,8 @@
-/** Explains a restore that leaves etcd's data alone, and how to replace that data. Scripts rely on the default NAME.etcd, so even `--replace` writes there. */
+/** Finds a `--replace` that would leave etcd's data alone, and the command that replaces that data. */
+import { refused, type WardenError } from '../../errors.ts';
 import { isSameFile } from '../../platform/instances/files.ts';
 import { mayRecover } from '../../platform/platform.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { newCluster } from '../build/identity.ts';
 import { contentArgs, restoreArgv } from '../plan/commands.ts';
 import type { PlanInput } from '../plan/types.ts';
@@ -14,27 +16,55 @@ export interface NotReplaced {
   readonly command: string;
 }
 
+/** Without `--data-dir`, a restore writes NAME.etcd, as etcdutl does. That is rarely the directory that `--replace` means. */
+export async function findReplaceRefusal(
+  options: RestoreOptions,
+  prepared: PreparedRestore,
+  old: OldData,
+  input: PlanInput,
+): Promise<WardenError | undefined> {
+  // RKE2 and k3s have a refusal of their own, which leads to their procedure.
+  const isRancher = PLATFORM_TABLE[prepared.platform.platform].rancher !== undefined;
+  if (options.dataDir !== undefined || isRancher || !(await missesEtcdData(options, prepared, old))) return undefined;
+  const used = usedDirectoriesOf(prepared);
+  const instead = used.length === 0 ? 'which has no data to replace' : `and leave etcd's data in ${used.join(', ')} as it is`;
+  return refused(
+    `--replace needs --data-dir: the restore would write to ${writtenDirectoriesOf(prepared).join(', ')}, ${instead}`,
+    `name the directory to replace with --data-dir, or omit --replace. For etcd's own directory, run \`${command(...inPlaceArgv(options, prepared, input))}\``,
+  );
+}
+
+/** The operator may have named another directory on purpose, so the restore only reports it. */
 export async function findNotReplaced(
   options: RestoreOptions,
   prepared: PreparedRestore,
   old: OldData,
   input: PlanInput,
 ): Promise<NotReplaced | undefined> {
-  if (!options.replace) return undefined;
-  const written = prepared.request.targets.map(({ dataDir }) => dataDir);
-  const used = prepared.platform.local?.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
-  const matches = await Promise.all(used.flatMap((dataDir) => written.map((target) => isSameFile('/', dataDir, target))));
-  if (matches.includes(true)) return undefined;
-  // If this host does not show etcd's directory, one that was named or had data is taken for it.
-  const mayBeUsed = options.dataDir !== undefined || old.paths.length > 0 || prepared.platform.platform === 'kubeadm';
-  if (used.length === 0 && mayBeUsed) return undefined;
-
-  const where = used.length === 0 ? '' : ` in ${used.join(', ')}`;
-  const why = options.dataDir === undefined ? 'without --data-dir, ' : '';
+  if (!(await missesEtcdData(options, prepared, old))) return undefined;
+  const [used, written] = [usedDirectoriesOf(prepared), writtenDirectoriesOf(prepared)];
   return {
-    reason: `etcd's data${where} was NOT REPLACED: ${why}the restore wrote to ${written.join(', ')}`,
+    reason: `etcd's data in ${used.join(', ')} was NOT REPLACED: the restore wrote to ${written.join(', ')}`,
     command: command(...inPlaceArgv(options, prepared, input)),
   };
+}
+
+async function missesEtcdData(options: RestoreOptions, prepared: PreparedRestore, old: OldData): Promise<boolean> {
+  if (!options.replace) return false;
+  const [used, written] = [usedDirectoriesOf(prepared), writtenDirectoriesOf(prepared)];
+  // If this host does not show etcd's directory, one that was named or had data is taken for it.
+  const mayBeUsed = options.dataDir !== undefined || old.paths.length > 0 || prepared.platform.platform === 'kubeadm';
+  if (used.length === 0) return !mayBeUsed;
+  const matches = await Promise.all(used.flatMap((dataDir) => written.map((target) => isSameFile('/', dataDir, target))));
+  return !matches.includes(true);
+}
+
+function usedDirectoriesOf({ platform }: PreparedRestore): string[] {
+  return platform.local?.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+}
+
+function writtenDirectoriesOf({ request }: PreparedRestore): string[] {
+  return request.targets.map(({ dataDir }) => dataDir);
 }
 
 /** Returns the `recover` command for the same data, if it could replace the data of this host's etcd. */

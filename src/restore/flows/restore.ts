@@ -12,7 +12,7 @@ import type { RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { findRollbacks, type Rollback } from '../rollback.ts';
 import { readHostState } from './host-state.ts';
-import { findNotReplaced, type NotReplaced, recoverCommandOf } from './not-replaced.ts';
+import { findNotReplaced, findReplaceRefusal, type NotReplaced, recoverCommandOf } from './not-replaced.ts';
 import { inspectOldData, type OldData } from './old-data.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
 import { planInputOf } from './plan-input.ts';
@@ -73,14 +73,17 @@ export async function runRestore(
     const { source } = prepared.request;
     const old = await inspectOldData(prepared, inputs, context.signal);
     const warnings = await run.findWarnings(source.backup);
-    throwFirstRefusal(prepared, run);
+    const detected = planInputOf(options, prepared, inputs, run.flags, context);
+    // This comes first, so that nobody stops etcd for a restore that would not replace its data.
+    const notReplacing = await findReplaceRefusal(options, prepared, old, detected);
+    throwFirstRefusal([...(notReplacing === undefined ? [] : [notReplacing]), ...prepared.refusals], run);
     for (const text of [...prepared.notes, ...warnings]) run.note(text);
 
     const canCancel = run.isPrompted && old.paths.length > 0;
     const leftOutNotes = canCancel ? await findLeftOutNotes(options, prepared, inputs, context) : [];
     const dataWarnings = [...prepared.warnings, ...v2WarningsOf(prepared), ...prepared.leases.warnings];
     const host = await readHostState(prepared, context.signal);
-    const planInput = { ...planInputOf(options, prepared, inputs, run.flags, context), host };
+    const planInput = { ...detected, host };
     const plan = await completePlan(planInput, [...old.warnings, ...warnings]);
 
     // Before existing data is moved aside, show which writes that gives up, and prompt.
@@ -143,7 +146,7 @@ async function findAllRollbacks({ built }: PerformedRestore, now: Date): Promise
 }
 
 /** The other refusals become notes, so that the operator can fix all problems at once. */
-function throwFirstRefusal({ refusals }: PreparedRestore, run: RunOptions): void {
+function throwFirstRefusal(refusals: PreparedRestore['refusals'], run: RunOptions): void {
   const [first, ...others] = refusals;
   for (const { message } of others) run.note(`this restore is also refused because of another problem: ${message}`);
   if (first !== undefined) throw first;
