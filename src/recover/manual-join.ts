@@ -33,14 +33,8 @@ export async function findJoinSteps(request: JoinRequest, signal: AbortSignal): 
   const dataDir = launch?.dataDir ?? (request.dataDir && resolve(request.dataDir));
   const name = launch?.name ?? request.name;
   const stop = PLATFORM_TABLE[instance?.platform ?? 'plain'].stop(instance?.unit ?? 'etcd');
-  const replace = [
-    ...['etcd-warden', 'member', 'replace', name ?? 'NAME'],
-    ...['--endpoints', clientUrlAt(request.host, ownUrl)],
-    ...['--peer-urls', peerUrls.join(',') || 'PEER_URL'],
-    ...['--data-dir', dataDir ?? 'DATA_DIR'],
-    ...optionalFlag('--wal-dir', request.walDir ?? launch?.walDir),
-    ...request.flags,
-  ];
+  const addresses = ['--endpoints', clientUrlAt(request.host, ownUrl), '--peer-urls', peerUrls.join(',') || 'PEER_URL'];
+  const directories = ['--data-dir', dataDir ?? 'DATA_DIR', ...optionalFlag('--wal-dir', request.walDir ?? launch?.walDir)];
   const isKnown = name !== undefined && dataDir !== undefined && peerUrls.length > 0;
   return [
     {
@@ -50,10 +44,10 @@ export async function findJoinSteps(request: JoinRequest, signal: AbortSignal): 
       ...stop,
     },
     {
-      title: 'once the recovered cluster runs, add this host to it',
+      title: 'once the recovered cluster runs, add the member to it',
       why: 'the member gets its data from the cluster. Its old data is moved aside',
       where: 'this host',
-      commands: [command(...replace)],
+      commands: [command('etcd-warden', 'member', 'replace', name ?? 'NAME', ...addresses, ...directories, ...request.flags)],
       answer: 'each step and what is lost, then a question. It says when to start etcd, and with which settings',
       notes: [
         ...(isKnown ? [] : ["this host does not show all settings of its member: replace the words in capitals with etcd's values"]),

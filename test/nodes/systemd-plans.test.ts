@@ -174,3 +174,13 @@ test('the recipe without etcd-warden works with each block typed twice, and leav
   expect(await b.sh(`ls -A ${DATA_DIR}`)).toMatch(/^member\nmember\.before-restore-\w+\n$/);
   expect(await b.sh(`find ${DATA_DIR}/member -maxdepth 0 -perm /go=rx; find . /tmp -maxdepth 1 -name snapshot.db`)).toBe('');
 });
+
+test('a refusal of `recover` says to add --plan, which keeps the time that the operator has named', async () => {
+  const { time } = (await planOf(ofOneMember)).source;
+  await a.sh('etcd-warden backup; systemctl mask etcd');
+  const line = `etcd-warden recover --at ${time} --yes`;
+  const refusal = await a.attempt(line);
+  expect(refusal.code).toBe(14);
+  expect(refusal.stderr.replaceAll(/\s+/g, ' ')).toMatch(/is masked.*systemctl unmask.*add --plan to the same command/);
+  expect((JSON.parse(await a.sh(`${line} --plan --json`)) as PlanJson).source.name).toBe(ofOneMember);
+});

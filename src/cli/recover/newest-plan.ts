@@ -13,6 +13,7 @@ import { remoteDataJson } from '../restore/member-data-json.ts';
 import { etcdFor, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { makePlan, memberDataOf, planResult, replanCommand } from '../restore/plan.ts';
 import { otherHostFlags, ownFlags } from '../restore/plan-input.ts';
+import { hasStores } from '../selection.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { stepsResult } from './manual-steps.ts';
 
@@ -36,11 +37,21 @@ export async function planNewestData(invocation: RecoverInvocation, call: Restor
   // If no etcd of this host shows its directories, only the search for the newest data has found them.
   const isDirectoryKnown = given.dataDir !== undefined || platform.dataDir !== undefined;
   const ranked = withBackupPlan(found, call, isDirectoryKnown ? undefined : foundIn);
-  return planResult(call, planned, {
-    json: { newest: candidatesJson(ranked) },
-    text: candidatesText(ranked, commandBuilderFor(invocation), pods === undefined),
-    best: ranked.best,
-  });
+  const plan = { ...planned.plan, warnings: [...unlistedWarningsOf(call), ...planned.plan.warnings] };
+  return planResult(
+    call,
+    { ...planned, plan },
+    {
+      json: { newest: candidatesJson(ranked) },
+      text: candidatesText(ranked, commandBuilderFor(invocation), pods === undefined),
+      best: ranked.best,
+    },
+  );
+}
+
+function unlistedWarningsOf({ invocation, listingError }: RestoreCall): string[] {
+  if (listingError === undefined || !hasStores(invocation.loaded)) return [];
+  return [`this plan was made without the stores, which may hold newer data: ${listingError.message}`];
 }
 
 /** A restore would give up the writes of a cluster that works, so it needs a source. */

@@ -93,7 +93,7 @@ export function replanCommand({ invocation, pods }: RestoreCall, args: readonly 
 
 function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, { account, hasQuorum }: PlanLoss): Introduction {
   const advice = hasQuorum
-    ? 'The cluster has a quorum, and needs no restore to keep these writes. To save them in a backup before you go back:'
+    ? 'To keep these writes, first back up the running cluster. That backup becomes `latest`, but this plan keeps its source:'
     : 'To keep these writes, plan with the newest data instead:';
   const keepCommand = hasQuorum
     ? backupCommandOf(call, prepared.platform)

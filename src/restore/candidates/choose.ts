@@ -5,12 +5,19 @@ import type { LogApplier } from '../from-member/data-dir-source.ts';
 import type { RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 import { patternOf } from '../build/targets.ts';
 import { asksForLatest } from '../choose-backup.ts';
+import { newestFor } from '../../catalog/choice/selectors.ts';
+import { acceptedBackups } from '../../catalog/eligible.ts';
+import { acceptedAlternativeTo } from '../../catalog/generations/unaccepted.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import { storedSources } from './collect.ts';
 import { checkDisk } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
 import { requireSignedMarks } from '../../catalog/signing/unsigned-marks.ts';
 import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
+
+const UNACCEPTED = 'nobody has accepted its cluster: to use it, name its ID';
 
 export interface SearchOptions {
   /** No option named the endpoints, so they may lead to an unrelated cluster. */
@@ -39,23 +46,51 @@ export async function chooseNewestData(
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;
   // A plan must not stop a cluster for a disk that turns out to be damaged.
   const check = isForPods ? undefined : async (disk: DataSource) => (await checkDisk(disk, search.applier, inputs, context)).source;
-  const found = await rankData(where, inputs, { ...search, checkDisk: check }, context);
+  const rank = (catalog: Catalog | undefined) => rankData(where, { ...inputs, catalog }, { ...search, checkDisk: check }, context);
+  const found = await rankAcceptedFirst(inputs.catalog, rank);
   const ranked = found !== undefined && isForPods ? rankSourcesForPods(found) : found;
   const best = ranked?.best;
   const survivor = best !== undefined && isSurvivor(best) ? best : undefined;
   if (inputs.catalog !== undefined) requireLatestWithData(inputs.catalog, survivor);
   if (ranked === undefined) return { kind: 'quorum' };
-  if (best === undefined || best.kind === 'backup') return { kind: 'here', ranked, source: { latest: true } };
-  if (best.kind === 'changes') {
-    if (inputs.catalog !== undefined) requireSignedMarks(inputs.catalog, { id: best.name, revision: best.revision });
-    return { kind: 'here', ranked, source: { reference: best.name, revision: BigInt(best.revision ?? 0) } };
-  }
+  if (best === undefined || survivor === undefined) return { kind: 'here', ranked, source: storedSourceOf(best, inputs.catalog) };
   const { disk } = best;
   if (disk === undefined || isForPods) return { kind: 'elsewhere', ranked, best };
   const member = { path: disk.dataDir, walDir: disk.walDir, ...search.applier, planned: true };
   // The new members reuse the paths of the old members, even if no option specifies them.
   const foundIn = { dataDir: patternOf(disk.dataDir, best.name), walDir: disk.walDir && patternOf(disk.walDir, best.name) };
   return { kind: 'here', ranked, source: { member, revision: undefined }, foundIn };
+}
+
+/**
+ * The backup of an unaccepted cluster, such as staging under the same name, must not outrank a member of the accepted one.
+ * @returns undefined while the cluster has quorum
+ */
+async function rankAcceptedFirst(
+  catalog: Catalog | undefined,
+  rank: (catalog: Catalog | undefined) => Promise<RankedSources | undefined>,
+): Promise<RankedSources | undefined> {
+  if (catalog === undefined || !isNewestUnaccepted(catalog)) return rank(catalog);
+  const accepted = await rank({ ...catalog, backups: acceptedBackups(catalog) });
+  if (accepted === undefined) return undefined;
+  if (!accepted.sources.some((source) => isSurvivor(source) && source.unfit !== true)) return rank(catalog);
+  const other = storedSources(catalog, []).map((source) => ({ ...source, doubts: [UNACCEPTED], unfit: true as const }));
+  return { ...accepted, sources: [...accepted.sources, ...other] };
+}
+
+function isNewestUnaccepted(catalog: Catalog): boolean {
+  const newest = newestFor('restore', catalog.backups);
+  return newest !== undefined && acceptedAlternativeTo(newest, catalog) !== undefined;
+}
+
+/** `latest` explains which newer backups were passed over. But it refuses once an unaccepted cluster has the newest backup. */
+function storedSourceOf(best: DataSource | undefined, catalog: Catalog | undefined): RestoreOptions['source'] {
+  if (best === undefined || catalog === undefined) return { latest: true };
+  const isBackup = best.kind === 'backup';
+  if (isBackup && !isNewestUnaccepted(catalog)) return { latest: true };
+  const revision = isBackup ? undefined : best.revision;
+  requireSignedMarks(catalog, { id: best.name, revision });
+  return { reference: best.name, revision: revision === undefined ? undefined : BigInt(revision) };
 }
 
 export function asksForNewest({ source }: Pick<RestoreOptions, 'source'>): boolean {

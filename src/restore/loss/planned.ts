@@ -3,13 +3,16 @@ import type { JobContext } from '../../context.ts';
 import { type DataPaths, hasData } from '../../data-dir/data-dir.ts';
 import { findProcessUsing } from '../../data-dir/in-use.ts';
 import { hex } from '../../etcd/ids.ts';
+import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
+import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { memberText } from '../../util/names.ts';
 import { compareBigints } from '../../util/values.ts';
+import { inspectDisk } from '../candidates/collect.ts';
 import type { DataSource } from '../candidates/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 import type { Preview } from '../preview/preview.ts';
 import type { LossAccount } from './account/types.ts';
-import { readMemberCopy, unreadableCopy, withHistory } from './copies.ts';
+import { readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from './copies.ts';
 import { readRestoreLoss, type Replacing } from './prepared.ts';
 import type { DataCopy } from './types.ts';
 
@@ -31,20 +34,25 @@ export interface PlanLoss {
  */
 export async function readPlanLoss(planned: Planned, inputs: RestoreInputs, context: JobContext): Promise<PlanLoss | undefined> {
   const { source, prepared, preview, elsewhere } = planned;
+  const { signal } = context;
   const isClone = prepared.replacement.original.length > 0;
   if ('member' in source || (isClone && planned.replaced.length === 0)) return undefined;
 
-  const running = isClone ? undefined : await readNewestMember(prepared, inputs, context.signal);
+  const running = isClone ? undefined : await readNewestMember(prepared, inputs, signal);
   // A survivor reports its leader for a while after the quorum is lost. The comparison has tried a read.
   const current = preview?.compared?.with;
   const hasQuorum = running !== undefined && (current?.kind === 'cluster' ? current.quorum : running.copy.history.isWritable === true);
   const asCluster = hasQuorum && running !== undefined ? ({ kind: 'cluster', name: running.clusterId } as const) : {};
   const members = running === undefined ? [] : [withHistory(running.copy, { ...asCluster, isWritable: hasQuorum })];
 
-  const disks = isClone ? planned.replaced : await findOldDisks(planned);
   // A running member has more than its disk shows.
-  const replaced = running === undefined ? disks : await findUnused(disks, context.signal);
-  const others = [...members, ...elsewhere.map(reportedCopyOf)];
+  const withoutRunning = (disks: readonly DataPaths[]) => (running === undefined ? disks : findUnused(disks, signal));
+  const replaced = await withoutRunning(planned.replaced);
+  const abandoned = isClone ? [] : await withoutRunning(await findAbandonedDisks(planned, signal));
+  const onDisks = await Promise.all(
+    abandoned.map(async (disk) => withHistory(await readDiskCopy(disk, signal), { remainsIn: disk.dataDir })),
+  );
+  const others = [...members, ...onDisks, ...elsewhere.map(reportedCopyOf)];
   return { account: await readRestoreLoss({ source, prepared, replaced, others }, inputs, context), hasQuorum };
 }
 
@@ -66,14 +74,25 @@ async function readNewestMember(
 }
 
 /** The old members give up their writes even if the plan restores into other directories. */
-async function findOldDisks({ prepared, replaced }: Planned): Promise<DataPaths[]> {
-  const disks = [...replaced];
-  for (const { dataDir, walDir } of prepared.platform.local ?? []) {
-    if (dataDir === undefined || disks.some((disk) => disk.dataDir === dataDir)) continue;
+async function findAbandonedDisks({ prepared, replaced }: Planned, signal: AbortSignal): Promise<DataPaths[]> {
+  const { local } = prepared.platform;
+  const disks: DataPaths[] = [];
+  for (const { dataDir, walDir } of local ?? (await findUsualDisk(prepared, signal))) {
+    if (dataDir === undefined || replaced.some((disk) => disk.dataDir === dataDir)) continue;
     // A directory that cannot be read may well hold data.
     if (await hasData(dataDir).catch(() => true)) disks.push({ dataDir, walDir });
   }
   return disks;
+}
+
+/** A stopped etcd that a script starts leaves no other trace. */
+async function findUsualDisk({ clusterIds, summary }: PreparedRestore, signal: AbortSignal): Promise<DataPaths[]> {
+  const usual = { dataDir: USUAL_DATA_DIR, walDir: undefined };
+  const disk = await inspectDisk(usual, signal);
+  if (disk?.clusterId === undefined || !clusterIds.includes(disk.clusterId)) return [];
+  // Every etcd with default settings has the same cluster ID.
+  const isMember = disk.clusterId !== DEFAULT_CLUSTER_ID || summary?.members.some(({ name }) => name === disk.name) === true;
+  return isMember ? [usual] : [];
 }
 
 async function findUnused(disks: readonly DataPaths[], signal: AbortSignal): Promise<DataPaths[]> {
@@ -83,5 +102,5 @@ async function findUnused(disks: readonly DataPaths[], signal: AbortSignal): Pro
 
 function reportedCopyOf({ name, host, place, revision, waiting }: DataSource): DataCopy {
   const copy = unreadableCopy('disk', `the disk of ${memberText(name)} (${host}: ${place})`, 'it is on another host');
-  return withHistory(copy, { revision, unapplied: waiting });
+  return withHistory(copy, { revision, unapplied: waiting, remainsIn: copy.history.name });
 }

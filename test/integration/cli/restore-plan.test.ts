@@ -1,6 +1,6 @@
 // @programs etcd-3.6
 /** Checks the restore plan that the CLI prints, mostly for seeded backups that need no etcd. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -12,6 +12,7 @@ import { encodedSnapshot, seedSnapshot } from '../../support/database/encoded-sn
 import { seedDirectory } from '../../support/backups/seeded-directory.ts';
 import { bitnamiManifest, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
+import { splitCommand } from '../../../src/suggest/words.ts';
 import type { PlanJson } from '../../support/command-forms.ts';
 
 const NO_MEMBER = 'http://127.0.0.1:1';
@@ -264,6 +265,93 @@ describe('restore --plan for a StatefulSet', () => {
       errLines: expect.stringContaining('also needs --plan'),
     });
   });
+});
+
+describe('recover --plan', () => {
+  const where = (): string[] => ['--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory];
+  const recover = (...args: readonly string[]) => runInProcess(['recover', ...args, ...where()]);
+  const SHAPE = [
+    '--platform systemd --member m1 --data-dir /srv/data --wal-dir /srv/wal --owner 1:2 --attempt 3',
+    '--initial-cluster m1=http://127.0.0.1:2,m2=http://127.0.0.1:3 --etcd-version 3.7 --bump-revision 77',
+    '--only /a --without /a/b --defragmented --keep-leader-keys --builder native',
+  ].flatMap((flags) => flags.split(' '));
+  const commandsOf = ({ members }: Planned): string[] => members.map(({ restore }) => restore);
+
+  test.each([[[]], [['--latest']], [['--at', '2026-11-20T08:30Z']], [['20261120T09', '--accept-suspect']]])(
+    'with the source %j, gives its flags to the same commands as `restore --plan`',
+    async (source) => {
+      const expected = await call(...(source.length === 0 ? ['--latest'] : source), '--plan', ...SHAPE, ...where(), '--json');
+      const planned = await recover(...source, '--plan', ...SHAPE, '--lost', 'm2', '--yes', '--timeout', '1s', '--dry-run', '--json');
+      expect(planned.code, planned.stdout).toBe(0);
+      expect(commandsOf(planned.json<Planned>())).toEqual(commandsOf(expected.json()));
+      expect(commandsOf(expected.json())[0]).toContain('--bump-revision 77');
+    },
+  );
+
+  test('is named by a plan of a backup, with the same members and flags', async () => {
+    const named = await call('--latest', '--plan', ...SHAPE, ...where(), '--json');
+    const [, ...args] = splitCommand(JSON.parse(named.text).keepCommand).words;
+    expect(args.slice(0, 2)).toEqual(['recover', '--plan']);
+    expect(commandsOf((await runInProcess([...args, '--state-dir', directory, '--json'])).json<Planned>())).toEqual(
+      commandsOf(named.json()),
+    );
+  });
+
+  test('sends the operator to a survivor on another host, whose disk a named source gives up', async () => {
+    const { clusterId } = (await runInProcess(['show', 'latest', '--from', store, '--json'])).json<{ clusterId: string }>();
+    const survivor = ['--survivor', `name=m2,host=b,place=/data,clusterId=${clusterId},term=9,index=900,revision=800`];
+    const flags = ['--plan', '--data-dir', join(directory, 'none'), '--no-bump', ...survivor];
+    expect((await recover(...flags)).stdout).toContain('    etcd-warden restore --from-data-dir /data --plan --no-bump\n');
+    const named = (await recover('--latest', ...flags)).stdout.replaceAll(/\s+/g, ' ');
+    expect(named).toMatch(/^lost at least the writes after revision \d+ in the disk of m2 \(b: \/data\), up to revision 800/);
+    expect(named).toContain(survivor.join(' '));
+    expect(await call('--latest', ...flags, ...where())).toMatchObject({ code: 2, errLines: expect.stringContaining('recover --plan') });
+  });
+
+  test('creates no store', async () => {
+    const missing = join(directory, 'missing');
+    const args = ['recover', '--plan', '--from', missing, '--endpoints', NO_MEMBER, '--data-dir', join(directory, 'none')];
+    expect((await runInProcess(args)).code).not.toBe(0);
+    expect(existsSync(missing)).toBe(false);
+  });
+
+  test('says which flags it cannot follow', async () => {
+    expect((await recover('--plan', ...SHAPE, '--new-ca')).stderr).toContain('--new-ca has no effect with --plan');
+    expect(await recover('--plan', '--undo')).toMatchObject({ code: 2, stderr: expect.stringContaining('--dry-run') });
+    expect(await recover('--attempt', '2')).toMatchObject({ code: 2, stderr: expect.stringContaining('--attempt also needs --plan') });
+  });
+
+  test('reads a StatefulSet through kubectl, and only reads', async () => {
+    const bin = join(directory, 'bin');
+    mkdirSync(bin);
+    const manifest = sidecarManifest().replace('mountPath: /tmp', `mountPath: ${directory}`);
+    const set = readManifests(manifest, 'the manifest').find(({ kind }) => kind === 'StatefulSet');
+    writeFileSync(join(bin, 'set.json'), JSON.stringify(set));
+    const config = JSON.stringify({ 'current-context': 'a', contexts: [{ name: 'a' }, { name: 'b' }] });
+    const script = `case "$*" in *'config view'*) echo '${config}';; *'get statefulset/etcd'*) cat ${bin}/set.json;; *' get '*) ;; *) exit 1;; esac`;
+    writeFileSync(join(bin, 'kubectl'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    const inPods = (...args: readonly string[]) =>
+      runWarden(['recover', '--plan', '--statefulset', 'etcd', '--at', '2026-11-20T08:30Z', ...args], {
+        env: { PATH: `${bin}:/usr/bin:/bin` },
+      });
+
+    const [withStore, withoutStore, elsewhere] = await Promise.all([inPods(...where(), '--json'), inPods(), inPods('--context', 'b')]);
+    const jobs = withStore.json<Planned>().jobs!.filter(({ step }) => step === 'restore');
+    expect(jobs.map(({ member }) => member)).toEqual(['etcd-0', 'etcd-1', 'etcd-2']);
+    expect(withoutStore.stdout).toMatch(/exec -i etcd-0 .* recover --at 2026-11-20T08:30Z --plan --manifest -/);
+    expect(elsewhere).toMatchObject({ code: 14, stderr: expect.stringContaining('kubectl config use-context b') });
+  });
+});
+
+test('--replace without --data-dir is refused before anything is written, unless it replaces NAME.etcd', async () => {
+  const cwd = join(directory, 'work');
+  mkdirSync(cwd);
+  const restore = (...flags: readonly string[]) =>
+    runWarden(['restore', '--latest', '--from', store, '--endpoints', NO_MEMBER, '--state-dir', directory, ...flags], { cwd });
+  expect(await restore('--replace')).toMatchObject({ code: 14, stderr: expect.stringContaining('--replace needs --data-dir') });
+  expect(readdirSync(cwd)).toEqual([]);
+  expect((await restore()).code).toBe(0);
+  expect(await restore('--replace')).toMatchObject({ code: 0, stdout: expect.stringContaining('default.etcd.before-restore-') });
 });
 
 test('the flags of --check are rejected without --check', async () => {

@@ -63,6 +63,25 @@ test('a backup copied next to those of a different cluster is reported, and back
   const plan = await warden('restore', third, '--plan', '--from', ours, ...target);
   expect(`${plan.stdout}${plan.stderr}`).toMatch(new RegExp(`${third} MAY BE FROM A DIFFERENT CLUSTER[^]*${second}`));
 
+  // Without a source, `recover` goes on. A disk of the accepted cluster comes before the other cluster's backup.
+  const own = clusters.a.members[0]!;
+  const newestIn = async (dataDir: string): Promise<unknown> => {
+    const { stdout } = await warden(
+      'recover',
+      '--plan',
+      '--from',
+      ours,
+      '--endpoints',
+      'http://127.0.0.1:1',
+      '--data-dir',
+      dataDir,
+      '--json',
+    );
+    return (JSON.parse(stdout) as { newest?: { sources: unknown[] } }).newest?.sources[0] ?? stdout;
+  };
+  expect(await newestIn(site!.dataDir)).toMatchObject({ kind: 'backup', name: third });
+  expect(await newestIn(own.dataDir)).toMatchObject({ kind: 'disk', place: own.dataDir });
+
   const accepted = await warden('accept-cluster', '--from', ours, '--endpoints', a);
   expect(accepted).toMatchObject({ code: 0, stdout: expect.stringMatching(/^the running cluster \w+ is accepted/) });
   const newest = await backup(ours, a);

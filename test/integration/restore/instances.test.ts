@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { LossAccount } from '../../../src/restore/loss/account/types.ts';
 import type { RestorePlan } from '../../../src/restore/plan/types.ts';
 import { program } from '../../../tools/programs.ts';
 import { podOf } from '../../support/fake-host.ts';
@@ -45,7 +46,7 @@ const SCRIPT = `
   run no-certificate status
   mv healthcheck-client.crt server.key ${PKI}
 
-  ${GATEWAY} 2>gw.log &
+  ${GATEWAY} 2>gw.log & gw=$!
   put /registry/tenant x --endpoints 127.0.0.1:12379
   run gateway-backup backup --to ./gateway --endpoints 127.0.0.1:12379
   run several status
@@ -58,7 +59,12 @@ const SCRIPT = `
 
   put /registry/configmaps/a/later x --endpoints https://127.0.0.1:2379 $tls
   kill $cp1; wait $cp1 || true
-  run stopped recover --plan --json --from ./kubernetes`;
+  run stopped recover --plan --json --from ./kubernetes
+  run beside restore --latest --plan --json --from ./kubernetes --data-dir /var/lib/other
+
+  kill $gw; wait $gw || true
+  rm /etc/kubernetes/manifests/etcd.yaml; mount --bind /var/lib/moved /var/lib/etcd
+  run traceless restore --latest --plan --json --from ./kubernetes`;
 
 describe.runIf(canMount)('on a control plane node', () => {
   let directory: string;
@@ -136,6 +142,14 @@ describe.runIf(canMount)('on a control plane node', () => {
   test('a plan is refused while the running process and the manifest name different directories', () => {
     expect(read('conflict.code')).toBe('14\n');
     expect(read('conflict.err')).toContain('--data-dir /var/lib/next or --data-dir /var/lib/moved');
+  });
+
+  test.each([
+    ['beside', '/var/lib/moved'],
+    ['traceless', '/var/lib/etcd'],
+  ])('the plan %s names the writes in %s, which it does not replace', (name, dataDir) => {
+    const { givenUp } = JSON.parse(read(`${name}.out`)).loss as LossAccount;
+    expect(givenUp[0]).toMatchObject({ certainty: 'lost', name: dataDir, remainsIn: dataDir });
   });
 
   test('the plan for a stopped pod reads and restores its hostPath, and keeps the path in the container', () => {

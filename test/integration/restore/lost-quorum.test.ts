@@ -1,6 +1,6 @@
 // @programs etcd etcd-3.6
 /** Tests that `recover --plan` finds the newest data, and that `restore --plan` plans what is named. */
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Cluster, STABLE_LEADER, startCluster } from '../../support/etcd/cluster.ts';
@@ -29,6 +29,7 @@ interface Planned extends PrintedPlan {
   readonly outcome: string;
   readonly loss: LossAccount;
   readonly keepCommand: string;
+  readonly warnings: readonly string[];
 }
 
 function flagsAt({ endpoint, dataDir }: Member): string[] {
@@ -126,4 +127,22 @@ test('with etcd stopped, a plan of the latest backup starts with the writes that
   expect(kept.newest.sources[0]).toMatchObject({ kind: 'disk', revision });
   expect(stepNamesOf(kept)).toContain('save');
   expect(kept.members[0]!.restore).toMatch(/ --without \/cache\/ .*--no-bump| --no-bump .*--without \/cache\//);
+
+  // Only a plan without a source may do without the stores.
+  rmSync(join(directory, 'store'), { recursive: true });
+  expect((await runInProcess(['restore', '--latest', '--plan', ...flags])).code).toBe(1);
+  expect((await planOf('recover', '--plan', ...flags)).warnings[0]).toContain('made without the stores');
+});
+
+test('a refused --join says to add --plan, whose steps add this host to the recovered cluster', async () => {
+  await using old = await startCluster({ minor: '3.6' });
+  const { name, dataDir, peer } = old.members[0]!;
+  const args = ['recover', '--join', 'http://127.0.0.1:1', '--platform', 'plain', '--data-dir', dataDir];
+  expect((await runInProcess([...args, '--json'])).json()).toMatchObject({
+    error: { code: 'refused', hint: 'for the manual steps, add --plan to the same command' },
+  });
+  const { steps } = await planOf(...args, '--plan');
+  expect(steps.at(-1)!.commands).toEqual([
+    `etcd-warden member replace ${name} --endpoints http://127.0.0.1:1 --peer-urls ${peer} --data-dir ${dataDir}`,
+  ]);
 });
