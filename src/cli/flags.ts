@@ -33,7 +33,7 @@ export const FROM_WAL_DIR = [
 ] as const;
 export const WAL_REPLAY_ETCD = [
   '--etcd <path>',
-  'with a data directory: etcd binary of the same release, used to replay the WAL (default: --drill-etcd, else etcd on the PATH, else that of a unit or static pod); `auto` searches there too, but fails without one',
+  'with a data directory: etcd binary of the same release, used to replay the WAL (default: --drill-etcd, else etcd on the PATH, else that of a unit or static pod); `auto` ignores --drill-etcd',
 ] as const;
 export const ONTO_BACKUP = [
   '--onto <id>',
@@ -42,6 +42,10 @@ export const ONTO_BACKUP = [
 export const SALVAGE = [
   '--salvage',
   'if the database of a data directory is damaged and cannot be reconstructed exactly: keep what is intact, and list what is lost',
+] as const;
+export const ACCEPT_MISSING_WRITES = [
+  '--accept-missing-writes',
+  'with a data directory: give up the writes in its WAL if no etcd binary can replay them, and those that only its damaged database has',
 ] as const;
 /** Exempts one backup from `signing.trusted`. */
 export const ACCEPT_UNSIGNED = ['--accept-unsigned', 'use the backup with this ID even though no trusted key has signed it'] as const;

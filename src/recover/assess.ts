@@ -16,6 +16,7 @@ import { raftLogLossOf } from '../restore/loss/prepared.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
 import type { Preview } from '../restore/preview/preview.ts';
 import { hostOf } from '../util/net/host.ts';
+import { valueCheckSentences } from '../restore/from-member/value-check.ts';
 import { fillsQuota, configuredQuotaOf } from '../platform/quota-setting.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
@@ -110,6 +111,7 @@ export async function proposeRebuild(
       notes: prepared.notes,
       warnings: [
         ...choiceWarningsOf(chosen),
+        ...valueCheckSentences(prepared.request.source.valueCheck),
         ...service.warnings,
         ...loginWarnings,
         ...quotaWarnings,

@@ -132,17 +132,10 @@ export async function buildMember(
     await putOldDataBack(journal);
     const prepared = await prepareRestore(fixedOptionsOf(member, rebuild, request), context.inputs, context);
     try {
-      const { source, dropsLog } = rebuild;
+      const { source } = rebuild;
       const { survivor, request: built } = prepared;
       if (source.kind === 'file' && source.identity !== undefined && built.source.identity !== source.identity)
         throw refused(`${source.path} has changed since the recovery started`, 'put that file back, or run `etcd-warden recover --undo`');
-      if (survivor?.noEtcd !== undefined && survivor.lostEntries > 0 && !dropsLog)
-        throw refused(
-          `the last ${survivor.lostEntries} raft log entries would be lost, because ${survivor.noEtcd.reason}`,
-          member.pod === undefined
-            ? 'run the same command again, with --etcd and an etcd binary of the same release'
-            : "the StatefulSet's image must have an etcd of the same release on its PATH",
-        );
       const performed = await performRestore(prepared, { stores: [], loss: journal.loss, isRecovery: true }, context);
       record = performed.built.record;
       leftOutKeys = performed.built.database.leftOutKeys ?? 0;
@@ -200,8 +193,9 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
 
 /** @throws WardenError unless etcd serves the data that was built */
 export function verdictOf({ outcome, reasons }: RestoredCheck, { source }: Rebuild, hint: string): StepNote {
-  // The hash of reconstructed data was computed here, so it confirms only the copy.
-  const checked = source.kind === 'disk' && source.reconstruction !== undefined ? 'etcd has the data that was built' : 'verified the data';
+  // The hash of data from a damaged disk was computed here, so it confirms only the copy.
+  const isUnverified = source.valueCheck !== undefined || (source.kind === 'disk' && source.reconstruction !== undefined);
+  const checked = isUnverified ? 'etcd has the data that was built' : 'verified the data';
   if (outcome === 'restored') return checked;
   // Leases expire without any client, and some releases then cannot hash the earlier revision.
   if (outcome === 'agreed' || outcome === 'inconclusive')

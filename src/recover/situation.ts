@@ -12,7 +12,7 @@ import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import { graphOf } from '../format/succession-graph.ts';
 import type { StoredMember } from '../mvcc/members.ts';
 import { settingOf } from '../platform/settings.ts';
-import { type DataDirectory, inspectMemberData } from '../restore/from-member/inspect.ts';
+import { type DataDirectory, endsBefore, inspectMemberData } from '../restore/from-member/inspect.ts';
 import { traceMembers } from '../restore/from-member/member-traces.ts';
 import { parseInitialCluster } from '../restore/build/identity.ts';
 import { openBase } from '../restore/prepare/open-member.ts';
@@ -242,7 +242,7 @@ async function checkOwnDisk(
   if (disk === undefined || clusterId !== member.identity?.clusterId) return undefined;
   return {
     revision: disk.summary.head.revision,
-    isIntact: disk.log !== undefined && disk.warnings.length === 0,
+    isIntact: disk.log !== undefined && disk.warnings.length === 0 && !endsBefore(disk.log, disk.summary.head),
     differsFromBackup: differenceIn(await compareWithBackup(disk, inputs.catalog, clusterId, signal)),
     isBackupUnconfirmed: inputs.catalog !== undefined && isNewestAcceptedUnconfirmed(inputs.catalog),
   };

@@ -5,7 +5,7 @@ import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../util/mounts.ts';
-import { checkDisk, isUnreadable } from '../restore/candidates/check-disk.ts';
+import { checkDisk, isUnreadable, refuseOlderThanSalvage } from '../restore/candidates/check-disk.ts';
 import { rankData } from '../restore/candidates/choose.ts';
 import { describeSource } from '../restore/candidates/rank.ts';
 import type { DataSource, RankedSources } from '../restore/candidates/types.ts';
@@ -13,6 +13,7 @@ import { chooseBackup } from '../restore/choose-backup.ts';
 import { withFallbackHint } from '../restore/fallback-hint.ts';
 import type { LogApplier } from '../restore/from-member/data-dir-source.ts';
 import { lastPoint } from '../restore/from-member/inspect.ts';
+import { SalvageableDatabase } from '../restore/from-member/shortfall.ts';
 import { fixedSourceOf } from '../restore/loss/prepared.ts';
 import { unlistedWarnings } from '../restore/prepare/passed-over.ts';
 import { type PreparedRestore, prepareRestore, type RestoreOptions } from '../restore/prepare/prepare.ts';
@@ -70,7 +71,8 @@ export function optionsFor(member: LocalMember, options: RestoreOptions, source:
 /** Returns the options that build what the question has fixed. */
 export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options, applier }: SourceRequest): RestoreOptions {
   const { source, token, bump, etcdVersion, only, without, defragmented, dropsBumpedHistory, acceptSuspect } = rebuild;
-  const from = restoreSourceOf(source, applier);
+  const acceptsMissingWrites = rebuild.dropsLog || applier.acceptsMissingWrites;
+  const from = restoreSourceOf(source, { ...applier, acceptsMissingWrites });
   const content: RestoreOptions['content'] = {
     only: only.map((prefix) => Buffer.from(prefix)),
     without: without.map((prefix) => Buffer.from(prefix)),
@@ -85,12 +87,15 @@ export function fixedOptionsOf(member: LocalMember, rebuild: Rebuild, { options,
 
 function restoreSourceOf(source: FixedSource, applier: LogApplier): Source {
   const revision = source.revision === undefined ? undefined : BigInt(source.revision);
-  if (source.kind === 'file') return { file: source.path, revision };
+  const { valueCheck } = source;
+  const correctedBy = valueCheck?.corrected ? (valueCheck.backup ?? undefined) : undefined;
+  if (source.kind === 'file')
+    return { file: source.path, revision, withoutLog: valueCheck && { directory: applier.directory, correctedBy } };
   if (source.kind !== 'disk') return { reference: source.id, revision };
   const { path, walDir, onto } = source;
   const loss = source.reconstruction?.loss;
   const salvage = loss && { confirmed: loss };
-  return { member: { ...applier, salvage, path, walDir, onto, planned: false }, revision };
+  return { member: { ...applier, salvage, correctedBy, path, walDir, onto, planned: false }, revision };
 }
 
 /** @throws WardenError `refused` if another host has newer data; the error of the last source if none can be read */
@@ -112,11 +117,13 @@ function resolveNamedSource(given: Source, context: RecoverContext): Source {
 /** Tries the sources from the newest on. A disk is skipped if it is damaged, or turns out to be behind the stores. */
 async function openNewest(situation: Situation, request: SourceRequest, context: RecoverContext): Promise<ChosenSource> {
   const { catalog } = context.inputs;
-  const { ranked, damage } = await rank(situation, request, context);
+  const { ranked, damage, ...ranking } = await rank(situation, request, context);
+  let { salvageable } = ranking;
   const skipped = ranked.sources.filter(isUnreadable).map((disk) => `${describeSource(disk)} cannot be used: ${disk.doubts.join('; ')}`);
   let failure: ErrorCode = damage ?? 'nothing-found';
   for (const { candidate, source, label } of attemptsOf(ranked, situation, request.applier)) {
     refuseNewerElsewhere(candidate, situation);
+    refuseOlderThanSalvage(salvageable, candidate);
     if (catalog !== undefined && candidate.kind !== 'disk')
       requireSignedMarks(catalog, { id: candidate.name, revision: candidate.revision });
     try {
@@ -129,7 +136,8 @@ async function openNewest(situation: Situation, request: SourceRequest, context:
       if (refusal !== undefined) throw refusal;
       skipped.push(`${label} reaches only revision ${reached}`);
     } catch (error) {
-      if (!(error instanceof WardenError) || !provesDamage(error.code)) throw error;
+      if (error instanceof SalvageableDatabase) salvageable = error;
+      else if (!(error instanceof WardenError) || !provesDamage(error.code)) throw error;
       // Older backups are used only if the operator names one.
       if (candidate.kind !== 'disk') throw error;
       skipped.push(`${label} cannot be used: ${messageWithHint(error)}`);
@@ -160,6 +168,7 @@ interface Ranking {
   readonly ranked: RankedSources;
   /** Set if this host's disk has already turned out to be damaged. */
   readonly damage: ErrorCode | undefined;
+  readonly salvageable: SalvageableDatabase | undefined;
 }
 
 async function rank({ member, own }: Situation, { elsewhere, applier }: SourceRequest, context: RecoverContext): Promise<Ranking> {
@@ -169,11 +178,13 @@ async function rank({ member, own }: Situation, { elsewhere, applier }: SourceRe
   // The members are compared separately, and without access there is no quorum to find.
   const inputs = { ...context.inputs, catalog, access: undefined };
   let damage: ErrorCode | undefined;
+  let salvageable: SalvageableDatabase | undefined;
   const check = async (disk: DataSource): Promise<DataSource> => {
     // A readable disk is checked when it is opened.
     if (!isUnreadable(disk)) return disk;
     const checked = await checkDisk(disk, applier, inputs, context);
     damage ??= checked.damage;
+    salvageable ??= checked.salvageable;
     return checked.source;
   };
   const ranked = await rankData(member, inputs, { isAssumed: false, elsewhere, checkDisk: check }, context);
@@ -184,7 +195,7 @@ async function rank({ member, own }: Situation, { elsewhere, applier }: SourceRe
       `it is unclear which data is right for ${member.dataDir}: ${foreign.doubts.at(-1)}`,
       `name the source: ${sourceChoices({ dataDir: member.pod?.claim ?? member.dataDir, newestBackup: newestBackupIn(context) })}`,
     );
-  return { ranked, damage };
+  return { ranked, damage, salvageable };
 }
 
 interface Attempt {
@@ -204,8 +215,10 @@ function attemptsOf({ sources }: RankedSources, { disk: own, member }: Situation
       return [{ candidate, label, source: { reference: name, revision: kind === 'changes' ? BigInt(revision ?? 0) : undefined } }];
     // Without a log there is no cluster ID, so the database must at least list this member.
     const isOwn = own?.log === undefined && own?.summary.members.some((each) => each.name === member.name) === true;
-    if (unfit === true && isOwn && own.database !== undefined)
-      return [{ candidate, label: 'the database of this host', source: { file: own.database, revision: undefined } }];
+    if (unfit === true && isOwn && own.database !== undefined) {
+      const source = { file: own.database, revision: undefined, withoutLog: { directory: applier.directory } };
+      return [{ candidate, label: 'the database of this host', source }];
+    }
     const whole = { ...applier, path: disk.dataDir, walDir: disk.walDir, planned: true };
     return unfit === true ? [] : [{ candidate, label, source: { member: whole, revision: undefined } }];
   });
@@ -260,12 +273,12 @@ function findIntactPeer(
 async function openAndRead(
   source: Source,
   { member, quorum, memberResponses }: Situation,
-  { options, sink }: SourceRequest,
+  { options, applier, sink }: SourceRequest,
   context: RecoverContext,
 ): Promise<Pick<ChosenSource, 'prepared' | 'source' | 'selector'>> {
   // A member with a quorum keeps writing to its database.
   const scanFirst = quorum === undefined || undefined;
-  const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst } } : source;
+  const scanned = 'member' in source ? { ...source, member: { ...source.member, scanFirst, invokedAs: applier.invokedAs } } : source;
   const running = memberResponses.find(({ memberId }) => memberId === member.identity?.memberId)?.status?.version;
   const etcdVersion = options.etcdVersion ?? member.etcdVersion ?? running;
   const isMemberData = 'file' in source && isOwnDatabase(resolve(source.file), member);
@@ -278,7 +291,7 @@ async function openAndRead(
         `the CORRUPT alarm is active in ${source.member.path}, for ${hex(corrupt.memberId) === member.identity?.memberId ? 'this member' : `member ${hex(corrupt.memberId)}`}`,
         `if you know that this data is right, add --accept-suspect. Otherwise go back to a backup: add ${newestBackupIn(context) ?? 'its ID'}`,
       );
-    const [refusal] = prepared.refusals;
+    const [refusal = prepared.survivor?.refusal] = prepared.refusals;
     if (refusal !== undefined) throw refusal;
     await sink?.restart();
     if (quorum === undefined || prepared.survivor?.usedBy === undefined || sink !== undefined)

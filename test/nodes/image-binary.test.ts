@@ -114,10 +114,10 @@ test('a plan needs no step that gets a binary', () => {
   expect(steps.find(({ name }) => name === 'save')?.commands.join()).toContain('--etcd auto');
 });
 
-test('without access to the image, the export says what is missing and why, or fails if a binary is required', () => {
-  expect(read('without.code')).toBe('0\n');
+test('without access to the image, the export refuses, and says what would be missing and why', () => {
+  expect(read('without.code')).toBe('14\n');
   expect(read('without.err').replaceAll(/\s+/g, ' ')).toMatch(
-    /THE LAST \d+ RAFT LOG ENTRIES ARE MISSING.*3\.6\.0-0: there is no ctr on the PATH/,
+    /the last \d+ raft log entries cannot be applied.*3\.6\.0-0: there is no ctr on the PATH/,
   );
   expect(read('required.code')).toBe('14\n');
 });

@@ -1,5 +1,6 @@
 // @programs debian-root etcd-3.6 ip
-/** One member with a damaged database, and no backup. Each test continues the one before. */
+/** One member with a damaged database, and at first no backup. Each test continues the one before. */
+import { dirname } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { recover } from '../support/nodes/recovery.ts';
 import { startVictim, type Victim } from '../support/nodes/systemd/disasters.ts';
@@ -53,4 +54,50 @@ test('without the start of the log, only --salvage goes on, and it says what is 
   expect(output).toMatch(/about \d+ keys? of unknown name may be missing/);
   expect(output).toContain('Revisions are bumped');
   expect([await victim.read(host, 'key-14'), await victim.read(host, 'key-41')]).toEqual(['', valueOf(41)]);
+});
+
+const STORE = '/var/tmp/store';
+const FROM_STORE = ['--from', STORE];
+
+async function putAll(from: number, to: number): Promise<void> {
+  for (let number = from; number < to; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
+}
+
+/** Zeroes the raft log from the page that holds this text on. etcd must be stopped. */
+async function cutLog(text: string): Promise<void> {
+  const at = `$(grep -abo -m1 ${text} $wal | cut -d: -f1 | head -1)`;
+  await host.sh(
+    `wal=$(ls ${dirname(DATABASE)}/../wal/*.wal); size=$(stat -c %s $wal); truncate -s $((${at} / 4096 * 4096)) $wal; truncate -s $size $wal`,
+  );
+}
+
+test.each([
+  ['has lost its end', 100, () => cutLog('value-105-')],
+  ['is lost', 200, () => host.sh(`rm -r ${dirname(DATABASE)}/../wal`)],
+])('a torn value is taken from the backup if the log %s, and later keys are listed with exit code 3', async (_, first, damageLog) => {
+  const [torn, later] = [first + 7, first + 10];
+  await putAll(first, later);
+  await host.sh(`etcd-warden backup --to ${STORE}`);
+  await putAll(later, later + 2);
+  const tear = `printf torn | dd of=${DATABASE} bs=1 seek=$((at + 100)) conv=notrunc status=none`;
+  await host.sh(`systemctl stop etcd; for at in $(grep -abo value-${torn}- ${DATABASE} | cut -d: -f1); do ${tear}; done`);
+  await damageLog();
+  const output = await recover(host, FROM_STORE, { code: 3 });
+  expect(output).toMatch(new RegExp(`CANNOT BE CHECKED.*key-${later}, key-${later + 1}`, 's'));
+  expect(output).not.toMatch(/data is intact|verified the data/);
+  expect([await victim.read(host, `key-${torn}`), await victim.read(host, `key-${later}`)]).toEqual([valueOf(torn), valueOf(later)]);
+});
+
+test('an older backup does not replace a damaged database unless the operator chooses that', async () => {
+  await putAll(70, 76);
+  await host.sh(`etcd-warden backup --to ${STORE}`);
+  await putAll(76, 99);
+  await damage('value-90-');
+  // First the log still continues the backup, and then it ends before it.
+  for (const text of ['value-82-', 'value-73-']) {
+    await cutLog(text);
+    expect(await recover(host, FROM_STORE, { code: 14 })).toMatch(/had reached revision.*--salvage.*--accept-missing-writes/s);
+  }
+  await recover(host, [...FROM_STORE, '--accept-missing-writes']);
+  expect([await victim.read(host, 'key-75'), await victim.read(host, 'key-98')]).toEqual([valueOf(75), '']);
 });

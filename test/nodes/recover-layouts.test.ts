@@ -138,7 +138,7 @@ describe('a single member behind a symlink, with a small quota', () => {
       for (;;) await victim.etcd.etcdctl(host, 'put', 'large', value);
     }).rejects.toThrow('database space exceeded');
     await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
-    expect(await recover(host, [])).toMatch(/unreadable raft log.*defragmented it from/);
+    expect(await recover(host, [], { code: 3 })).toMatch(/unreadable raft log.*CANNOT BE CHECKED.*defragmented it from/);
     await victim.etcd.etcdctl(host, 'put', 'key', 'writable');
     expect(await victim.read(host, 'large')).toBe(value);
   });
@@ -162,7 +162,7 @@ describe('a single member behind a symlink, with a small quota', () => {
       }).rejects.toThrow('database space exceeded');
       const newest = await victim.read(host, KEY);
       await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
-      await recover(host, []);
+      await recover(host, [], { code: 3 });
       expect(await victim.read(host, KEY)).toBe(newest);
       const [{ Status: status }] = JSON.parse(await victim.etcd.etcdctl(host, 'endpoint', 'status', '-w', 'json'));
       expect(status.header.revision).toBeGreaterThan(1e9);

@@ -1,5 +1,5 @@
 import type { Invocation } from '../command.ts';
-import { YES, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
+import { ACCEPT_MISSING_WRITES, YES, FROM_STORE, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
 import { DATABASE_FLAGS } from '../restore/flags.ts';
 
 export const RECOVER_FLAGS = [
@@ -25,6 +25,7 @@ export const RECOVER_FLAGS = [
   FROM_WAL_DIR,
   ONTO_BACKUP,
   SALVAGE,
+  ACCEPT_MISSING_WRITES,
   ['--etcd <path>', "etcd binary that applies a member's raft log (default: the one on the PATH, in the unit, or in the pod's image)"],
   [
     '--survivor <output>',

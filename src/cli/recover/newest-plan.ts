@@ -10,18 +10,23 @@ import type { RestoreCall } from '../restore/call.ts';
 import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost, type ReportedSources } from '../restore/candidates-report.ts';
 import { commandBuilderFor } from '../restore/commands.ts';
 import { remoteDataJson } from '../restore/member-data-json.ts';
+import { lossPolicyOf } from '../restore/same-command.ts';
 import { etcdFor, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { makePlan, memberDataOf, planResult, replanCommand } from '../restore/plan.ts';
 import { otherHostFlags, ownFlags } from '../restore/plan-input.ts';
 import { hasStores } from '../selection.ts';
-import type { RecoverInvocation } from './flags.ts';
+import { RECOVER_FLAGS, type RecoverInvocation } from './flags.ts';
 import { stepsResult } from './manual-steps.ts';
 
 /** @param invocation has the flags for any disk that the search chooses: `--etcd` and `--salvage` */
 export async function planNewestData(invocation: RecoverInvocation, call: RestoreCall, given: RestoreOptions): Promise<CommandResult> {
   const { settings, inputs, pods, listingError } = call;
   const { context } = invocation;
-  const applier = { ...etcdFor(invocation.options.etcd, settings, context.config.stateDir), ...salvageOf(invocation) };
+  const applier = {
+    ...etcdFor(invocation.options.etcd, settings, context.config.stateDir),
+    ...salvageOf(invocation),
+    ...lossPolicyOf('recover', RECOVER_FLAGS, invocation),
+  };
   const search = { ...searchOptionsOf(call.invocation), applier };
   const choice = await chooseNewestData(pods?.podRestoreFor(given).restoreOptions ?? given, inputs, search, context);
   if (choice.kind === 'quorum') return planBesideQuorum(call);

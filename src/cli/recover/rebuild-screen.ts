@@ -12,6 +12,7 @@ import type { PreparedRebuild, PreparedResume } from '../../recover/run/rebuild.
 import type { NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
 import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues, valueCheckSentences } from '../../restore/from-member/value-check.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
@@ -143,7 +144,19 @@ export function sourceText(source: FixedSource, revision: bigint | string | unde
 
 export function sourceJson(source: FixedSource): Record<string, unknown> {
   const reconstruction = source.kind === 'disk' ? source.reconstruction : undefined;
-  return { kind: source.kind, name: 'id' in source ? source.id : source.path, time: 'id' in source ? source.time : null, reconstruction };
+  const { valueCheck } = source;
+  return {
+    kind: source.kind,
+    name: 'id' in source ? source.id : source.path,
+    time: 'id' in source ? source.time : null,
+    reconstruction,
+    valueCheck,
+  };
+}
+
+/** The result repeats it, because it is the reason for exit code 3. */
+export function uncheckedText({ valueCheck }: FixedSource): Text {
+  return hasUncheckedValues(valueCheck) && labelled('warning', valueCheckSentences(valueCheck));
 }
 
 /** The reason for the ranking is misleading if its first source turned out to be unusable. */

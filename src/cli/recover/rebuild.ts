@@ -8,11 +8,14 @@ import type { RebuildJournal } from '../../recover/journal.ts';
 import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import type { CommandResult } from '../command.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
+import { lossPolicyOf } from '../restore/same-command.ts';
+import { RECOVER_FLAGS } from './flags.ts';
 import { healthJson, healthText } from './health-text.ts';
-import { continuingScreen, rebuildScreen } from './rebuild-screen.ts';
+import { continuingScreen, rebuildScreen, uncheckedText } from './rebuild-screen.ts';
 import { memberText } from '../../util/names.ts';
 
 const NO_BACKUP = 'the new cluster has no backup, because no store was given: run `etcd-warden backup --to STORE`, or start the daemon';
@@ -55,7 +58,11 @@ export function requestOf(
   return {
     options: { ...options, owner: options.owner ?? member.owner },
     named,
-    applier: { ...etcdFor(invocation.options.etcd, context.cluster, stateDir), ...salvageOf(restore) },
+    applier: {
+      ...etcdFor(invocation.options.etcd, context.cluster, stateDir),
+      ...salvageOf(restore),
+      ...lossPolicyOf('recover', RECOVER_FLAGS, invocation),
+    },
     elsewhere: searchOptionsOf(restore).elsewhere,
     flags: remoteFlagsOf(invocation),
     controlPlane: needsControlPlane ? controlPlane : undefined,
@@ -94,11 +101,11 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
     { ...outcome, warnings },
     {
       summary: `RECOVERED: cluster ${clusterId} runs on ${memberText(member.name)}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
-      details: healthText(health, overdue),
+      details: [healthText(health, overdue), uncheckedText(journal.rebuild.source)],
       ...stepsAfterRebuild(journal, { endpoint, health, version, flags: request.flags }),
       kept,
       cleanUp: cleanUpSteps(journal, kept),
-      isPartial: hasStore && journal.owesStores === true,
+      isPartial: (hasStore && journal.owesStores === true) || hasUncheckedValues(journal.rebuild.source.valueCheck),
       json: {
         clusterId,
         revision,

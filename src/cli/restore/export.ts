@@ -12,6 +12,11 @@ import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
 import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
 import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
+import type { LossPolicy } from '../../restore/from-member/way-on.ts';
+import { ERRORS } from '../../errors.ts';
+import type { Flags } from '../options.ts';
+import { lossPolicyOf } from './same-command.ts';
 import { printNote } from '../output/terminal.ts';
 import { rerunWithSource } from '../rerun.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
@@ -65,11 +70,11 @@ export async function isDataDir(reference: string): Promise<boolean> {
   return (await stat(join(reference, 'member')).catch(() => undefined))?.isDirectory() === true;
 }
 
-export function exportDataDir(invocation: RestoreInvocation, reference: string, save: Save): Promise<CommandResult> {
-  return asDataDir(reference, (dataDir) => exportMemberData(invocation, dataDir, save));
+export function exportDataDir(invocation: RestoreInvocation, flags: Flags, reference: string, save: Save): Promise<CommandResult> {
+  return asDataDir(reference, (dataDir) => exportMemberData(invocation, lossPolicyOf('export', flags, invocation), dataDir, save));
 }
 
-async function exportMemberData(invocation: RestoreInvocation, reference: string, save: Save): Promise<CommandResult> {
+async function exportMemberData(invocation: RestoreInvocation, policy: LossPolicy, reference: string, save: Save): Promise<CommandResult> {
   const { context, output, loaded } = invocation;
   const walDir = invocation.options.fromWalDir;
   const [{ openMember }, { exportSource }] = await Promise.all([
@@ -86,14 +91,17 @@ async function exportMemberData(invocation: RestoreInvocation, reference: string
   const { onto } = invocation.options;
   const saveAll = async (inputs: Parameters<typeof openMember>[1]): Promise<CommandResult> => {
     const salvage = salvageOf(invocation).salvage && { bump: DEFAULT_REVISION_BUMP };
-    const source = await openMember({ ...location, ...etcd, onto, salvage }, inputs, context);
-    const { notes, reconstruction, databaseBytes } = source;
+    const source = await openMember({ ...location, ...etcd, ...policy, onto, salvage }, inputs, context);
+    const { notes, reconstruction, valueCheck, databaseBytes } = source;
     for (const note of notes) printNote(output, note);
     // A member's disk has no hash that would verify it.
-    const assurance = reconstruction === undefined ? 'checked' : reconstructionText(reconstruction);
+    const isUnchecked = hasUncheckedValues(valueCheck);
+    const checked = isUnchecked ? 'some values are unchecked' : 'checked';
+    const assurance = reconstruction === undefined ? checked : reconstructionText(reconstruction);
     try {
       const saved = await save(databaseBytes, (sink) => exportSource(source, reference, sink, context.signal), assurance);
-      return saved.json === undefined ? saved : { ...saved, json: { ...saved.json, notes, reconstruction } };
+      const result = isUnchecked ? { ...saved, exitCode: ERRORS.partial.exit } : saved;
+      return saved.json === undefined ? result : { ...result, json: { ...saved.json, notes, reconstruction, valueCheck } };
     } finally {
       await source.close();
     }

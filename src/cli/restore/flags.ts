@@ -1,5 +1,5 @@
 import type { Invocation } from '../command.ts';
-import { FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
+import { ACCEPT_MISSING_WRITES, FROM_STORE, FROM_WAL_DIR, WAL_REPLAY_ETCD, ONTO_BACKUP, SALVAGE, ACCEPT_UNSIGNED } from '../flags.ts';
 
 export const DATABASE_FLAGS = [
   ['--mark-compacted', 'accepted for compatibility with etcdutl; --bump-revision always does this'],
@@ -36,6 +36,7 @@ export const RESTORE_FLAGS = [
   WAL_REPLAY_ETCD,
   ONTO_BACKUP,
   SALVAGE,
+  ACCEPT_MISSING_WRITES,
   ['--accept-suspect', 'use the backup even though it is suspect or has the CORRUPT alarm'],
   ACCEPT_UNSIGNED,
   ['--skip-hash-check', 'ignore only a wrong SHA-256 at the end of a file; a copy of member/snap/db does not need this'],

@@ -11,7 +11,8 @@ import { ANY_ETCD } from '../../restore/from-member/survivor.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { Content } from '../../restore/build/types.ts';
 import { choiceOption, firstGiven, flagOf, numberOption, revisionOption } from '../options.ts';
-import type { RestoreInvocation } from './flags.ts';
+import { RESTORE_FLAGS, type RestoreInvocation } from './flags.ts';
+import { lossPolicyOf } from './same-command.ts';
 
 type RestoreArgs = Pick<RestoreInvocation, 'arguments' | 'options'>;
 
@@ -105,6 +106,7 @@ function memberDirectory(given: RestoreArgs, cluster: ClusterConfig | undefined,
     ...etcdFor(etcd, cluster, stateDir),
     ...(onto === undefined ? {} : { onto }),
     ...salvageOf(given),
+    ...lossPolicyOf('restore', RESTORE_FLAGS, given),
     planned: options.plan === true,
   };
 }

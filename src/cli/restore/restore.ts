@@ -1,6 +1,8 @@
 /** Implements `restore`: restores, plans or previews. */
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
+import { ERRORS } from '../../errors.ts';
 import type { OnSwap } from '../../restore/build/types.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';
@@ -74,7 +76,8 @@ async function restoreMembers(
     },
     context,
   );
-  return { json: restoredJson(finished), text: restoredText(finished, inputs.stores, context.now()) };
+  const exitCode = hasUncheckedValues(finished.prepared.survivor?.valueCheck) ? ERRORS.partial.exit : 0;
+  return { exitCode, json: restoredJson(finished), text: restoredText(finished, inputs.stores, context.now()) };
 }
 
 /** Without a terminal, --replace is the confirmation. */

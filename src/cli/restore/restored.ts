@@ -3,6 +3,7 @@ import type { TimeMark } from '../../changes/point-in-time.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
 import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/notes.ts';
 import { remainingSteps } from '../../restore/plan/remaining.ts';
@@ -30,6 +31,7 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
     dataText(database, prepared, now),
     leftOutKeys > 0 && `left out ${count(leftOutKeys, 'key')}`,
     omittedLeadersText(database.omittedLeaderKeys),
+    hasUncheckedValues(prepared.survivor?.valueCheck) && 'SOME VALUES CANNOT BE CHECKED: the note above lists their keys',
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
     orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
     targets.map(oldDataText),
@@ -140,6 +142,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
       ...changesJson(prepared, database),
     },
     reconstruction: prepared.survivor?.reconstruction,
+    valueCheck: prepared.survivor?.valueCheck,
     clusterId: hex(cluster.clusterId),
     token: cluster.token,
     attempt: record.attempt,

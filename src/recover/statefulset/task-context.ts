@@ -42,7 +42,14 @@ export async function readQuota({ member, signal }: TaskContext): Promise<number
 /** A raft log is applied by the etcd of the StatefulSet's image. What has to outlast the pod goes to the volume. */
 export async function adaptRequest(request: SourceRequest, { volumePath }: TaskRequest): Promise<SourceRequest> {
   const etcd = (await exists(ETCD)) ? ETCD : undefined;
-  const applier = { ...request.applier, etcd, isEtcdFromPodImage: true, directory: HELPER_DIRECTORY, olderVersionsDirectory: volumePath };
+  const applier = {
+    ...request.applier,
+    etcd,
+    isEtcdFromPodImage: true,
+    invokedAs: undefined,
+    directory: HELPER_DIRECTORY,
+    olderVersionsDirectory: volumePath,
+  };
   const { source } = request.options;
   const applied = 'member' in source ? { ...source, member: { ...source.member, ...applier } } : source;
   return { ...request, applier, options: { ...request.options, source: applied } };

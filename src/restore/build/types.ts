@@ -8,6 +8,7 @@ import type { Proof, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/owner.ts';
 import type { KeySample } from './key-sample.ts';
+import type { ValueCheck } from '../from-member/value-check.ts';
 
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
@@ -66,6 +67,8 @@ export interface RestoreSource {
   readonly encrypted: boolean;
   /** Whether a sample of the records contains Kubernetes keys; undefined if no sample was read. */
   readonly kubernetes: boolean | undefined;
+  /** Set for a member's database whose raft log cannot confirm its newest values. */
+  readonly valueCheck?: ValueCheck;
   /**
    * Reads the database, and checks its length and SHA-256 at the end. Falls back to the next copy if a copy is bad.
    * @throws WardenError `verification-failed`, `snapshot-hash-mismatch`, `key-missing`, and the error of the last copy

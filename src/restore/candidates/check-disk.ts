@@ -6,9 +6,11 @@ import { mayFollow, UntrustedLinkError } from '../../util/links.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import type { LogApplier } from '../from-member/data-dir-source.ts';
 import { reconstructionText } from '../from-member/reconstruction.ts';
+import { SalvageableDatabase } from '../from-member/shortfall.ts';
 import { openMember } from '../prepare/open-member.ts';
 import type { BackupInputs } from '../prepare/types.ts';
 import { factsOf } from './collect.ts';
+import { describeSource, isSurvivor } from './rank.ts';
 import type { DataSource } from './types.ts';
 
 /** Whether the first look at a disk found its database unreadable, or without a raft log that continues it. */
@@ -21,6 +23,8 @@ interface CheckedDisk {
   readonly source: DataSource;
   /** Set if its database can be opened, but is damaged. */
   readonly damage?: ErrorCode | undefined;
+  /** Set if its intact pages may have newer data than the source that takes its place. */
+  readonly salvageable?: SalvageableDatabase | undefined;
 }
 
 export async function checkDisk(source: DataSource, applier: LogApplier, inputs: BackupInputs, context: JobContext): Promise<CheckedDisk> {
@@ -40,10 +44,18 @@ export async function checkDisk(source: DataSource, applier: LogApplier, inputs:
     const isScratchRefused = error instanceof UntrustedLinkError && !(await mayFollow(applier.directory));
     if (isScratchRefused) throw error;
     const unfit = { ...source, doubts: [messageWithHint(error)], unfit: true } as const;
-    if (provesDamage(error.code)) return { source: unfit, damage: cannotBeOpened(error) ? undefined : error.code };
+    const salvageable = error instanceof SalvageableDatabase ? error : undefined;
+    if (provesDamage(error.code)) return { source: unfit, damage: cannotBeOpened(error) ? undefined : error.code, salvageable };
+    if (salvageable !== undefined) return { source: unfit, salvageable };
     if (error.code !== 'refused' && error.code !== 'disk-failed') throw error;
     return { source: source.unfit === true ? source : unfit };
   }
+}
+
+/** @throws WardenError `refused` if stored data would replace a damaged database that has newer writes */
+export function refuseOlderThanSalvage(salvageable: SalvageableDatabase | undefined, source: DataSource | undefined): void {
+  if (source === undefined || isSurvivor(source) || source.revision === undefined) return;
+  salvageable?.requireCoveredBy({ label: describeSource(source), clusterId: source.clusterId, revision: BigInt(source.revision) });
 }
 
 /** Such a file counts as no data, for which `recover` has its own exit code. */

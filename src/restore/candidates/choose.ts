@@ -2,6 +2,7 @@
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { JobContext } from '../../context.ts';
 import type { LogApplier } from '../from-member/data-dir-source.ts';
+import type { SalvageableDatabase } from '../from-member/shortfall.ts';
 import type { RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 import { patternOf } from '../build/targets.ts';
 import { asksForLatest } from '../choose-backup.ts';
@@ -10,7 +11,7 @@ import { acceptedBackups } from '../../catalog/eligible.ts';
 import { acceptedAlternativeTo } from '../../catalog/generations/unaccepted.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { storedSources } from './collect.ts';
-import { checkDisk } from './check-disk.ts';
+import { checkDisk, refuseOlderThanSalvage } from './check-disk.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
@@ -45,7 +46,13 @@ export async function chooseNewestData(
   const isForPods = options.purpose.kind === 'pod-plan';
   const where = isForPods ? { dataDir: undefined, walDir: undefined } : options;
   // A plan must not stop a cluster for a disk that turns out to be damaged.
-  const check = isForPods ? undefined : async (disk: DataSource) => (await checkDisk(disk, search.applier, inputs, context)).source;
+  let salvageable: SalvageableDatabase | undefined;
+  const checkOnHost = async (disk: DataSource): Promise<DataSource> => {
+    const checked = await checkDisk(disk, search.applier, inputs, context);
+    salvageable ??= checked.salvageable;
+    return checked.source;
+  };
+  const check = isForPods ? undefined : checkOnHost;
   const rank = (catalog: Catalog | undefined) => rankData(where, { ...inputs, catalog }, { ...search, checkDisk: check }, context);
   const found = await rankAcceptedFirst(inputs.catalog, rank);
   const ranked = found !== undefined && isForPods ? rankSourcesForPods(found) : found;
@@ -53,6 +60,7 @@ export async function chooseNewestData(
   const survivor = best !== undefined && isSurvivor(best) ? best : undefined;
   if (inputs.catalog !== undefined) requireLatestWithData(inputs.catalog, survivor);
   if (ranked === undefined) return { kind: 'quorum' };
+  refuseOlderThanSalvage(salvageable, best);
   if (best === undefined || survivor === undefined) return { kind: 'here', ranked, source: storedSourceOf(best, inputs.catalog) };
   const { disk } = best;
   if (disk === undefined || isForPods) return { kind: 'elsewhere', ranked, best };

@@ -81,8 +81,14 @@ function repeatedArgsOf(source: RestoreOptions['source'], input: PlanInput): str
 
 function sourceArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
   if (!('member' in source)) return [input.source.name];
-  const { path, walDir } = source.member;
-  return ['--from-data-dir', path, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir])];
+  const { path, walDir, salvage, acceptsMissingWrites } = source.member;
+  return [
+    '--from-data-dir',
+    path,
+    ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]),
+    ...(salvage === undefined ? [] : ['--salvage']),
+    ...(acceptsMissingWrites === true ? ['--accept-missing-writes'] : []),
+  ];
 }
 
 /** One command restores a single member. Several members, or an unknown directory, need a plan. */

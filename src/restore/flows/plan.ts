@@ -114,12 +114,13 @@ function plannedSurvivorOf(
 ): PlannedSurvivor {
   const base = member.onto ?? survivor.reconstruction?.backup;
   const maySalvage = member.salvage !== undefined;
+  const isComparedWithBackup = typeof survivor.valueCheck?.backup === 'string';
   // A salvage takes older versions of lost keys from the backups.
-  const mayNeedStores = base !== undefined || (maySalvage && catalog !== undefined);
+  const mayNeedStores = base !== undefined || isComparedWithBackup || (maySalvage && catalog !== undefined);
 
   const flags: string[] = [];
   if (base !== undefined) flags.push('--onto', base);
-  if (maySalvage) flags.push('--salvage');
+  else if (maySalvage) flags.push('--salvage');
   if (mayNeedStores) flags.push(...storeFlags);
   return { ...survivor, ...commands, stagingDir, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
 }

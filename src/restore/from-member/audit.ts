@@ -9,8 +9,10 @@ import { readLeaseIds } from '../../mvcc/leases.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { isTombstone } from '../../mvcc/revision.ts';
 import type { SnapshotSummary } from '../build/snapshot-summary.ts';
+import type { LogCoverage } from './compare-records.ts';
 import { explains, type NewestWrites, readNewestWrites, type StoredWrite } from './continuity.ts';
 import { type EntryWrites, holds, type Transaction, transactionOf, writesOf } from './entry-writes.ts';
+import { endsBefore } from './inspect.ts';
 import { LogIndex } from './log-index.ts';
 import { type RaftLog, readEntries } from './raft-log.ts';
 
@@ -27,10 +29,9 @@ const MAX_IDLE_ENTRIES = 1_000;
 
 /**
  * @param log from its first entry
- * @returns warnings
  * @throws WardenError `history-broken` for the first contradiction. It never shows keys, which may be secrets.
  */
-export async function auditDatabase(database: AuditedDatabase, log: RaftLog, signal: AbortSignal): Promise<string[]> {
+export async function auditDatabase(database: AuditedDatabase, log: RaftLog, signal: AbortSignal): Promise<ShortLog | undefined> {
   const { db, summary, applied } = database;
   const records = await openRecords(db, signal);
   const index = await LogIndex.read(log, { records, applied, revision: summary.head.revision }, signal);
@@ -43,16 +44,18 @@ export async function auditDatabase(database: AuditedDatabase, log: RaftLog, sig
   const leases = new Set(await Array.fromAsync(readLeaseIds(db, signal)));
   const reason = (await findWrongEnd(database, index, leases, signal)) ?? findWrongLease(summary, index, leases);
   if (reason !== undefined) throw historyBroken(reason);
-  return uncheckedWarnings(index);
+  return shortLogOf(index, summary);
 }
 
-/** A disk that has lost the end of the log may have lost other writes too. */
-export function uncheckedWarnings({ log, applied, coveredTo }: LogIndex): string[] {
-  if (log.last.index >= applied) return [];
-  const unchecked = coveredTo === undefined ? 'its values' : `the values after revision ${coveredTo}`;
-  return [
-    `the raft log is readable up to entry ${log.last.index}, and the database ends at entry ${applied}, so ${unchecked} cannot be checked`,
-  ];
+/** A raft log that ends before its database. A disk that has lost those entries may have lost other writes too. */
+export interface ShortLog {
+  /** Undefined if it confirms no record. */
+  readonly covered: LogCoverage | undefined;
+}
+
+export function shortLogOf({ log, coveredFrom: from, coveredTo: to }: LogIndex, { head }: SnapshotSummary): ShortLog | undefined {
+  if (!endsBefore(log, head)) return undefined;
+  return { covered: from === undefined || to === undefined ? undefined : { from, to } };
 }
 
 function mayHaveRejected({ auth, head }: SnapshotSummary, { lastAccessChange }: LogIndex, since: number): boolean {

@@ -17,8 +17,9 @@ import { readAhead } from '../build/database/rewrite.ts';
 import type { SnapshotSummary } from '../build/snapshot-summary.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
-import { auditDatabase } from './audit.ts';
+import { auditDatabase, type ShortLog } from './audit.ts';
 import { type EtcdSearch, findBinarySupply, findLogEtcd, type SuppliedEtcd } from './binary-supply.ts';
+import type { ValueCheckOptions } from './check-values.ts';
 import { checkContinuity, type NewestWrites, readNewestWrites } from './continuity.ts';
 import {
   type DataDirectory,
@@ -29,17 +30,19 @@ import {
   UnusableDatabase,
   walDirectoryIn,
 } from './inspect.ts';
+import { writesOf } from './entry-writes.ts';
 import { type Survivor } from './survivor.ts';
-import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
+import { type LogPoint, type RaftLog, readEntries, readRaftLog } from './raft-log.ts';
 import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
 import type { Loss, Reconstruction } from './reconstruction.ts';
+import { ACCEPT_MISSING_WRITES, type LossPolicy, sameCommandWith } from './way-on.ts';
 
-export interface DataDirOptions extends DataDirReadOptions {
+export interface DataDirOptions extends DataDirReadOptions, LossPolicy, ValueCheckOptions {
   /** The `--wal-dir` directory, if etcd used one. */
   readonly walDir: string | undefined;
   /** The etcd binary that applies the log. Defaults to the one on the PATH, or else that of a unit or static pod. */
   readonly etcd: string | undefined;
-  /** A missing binary is an error. If `etcd` is set too, no other binary is used. */
+  /** A missing binary is an error, even if the log has no further writes. If `etcd` is set too, no other binary is used. */
   readonly etcdRequired?: boolean;
   /** Set in the helper pods of `recover --statefulset`, which has no --etcd. */
   readonly isEtcdFromPodImage?: boolean;
@@ -63,7 +66,7 @@ export interface DataDirOptions extends DataDirReadOptions {
 /** The etcd binary that applies a member's raft log, its scratch directory, and whether data may be lost. */
 export type LogApplier = Pick<
   DataDirOptions,
-  'etcd' | 'etcdRequired' | 'isEtcdFromPodImage' | 'directory' | 'salvage' | 'olderVersionsDirectory'
+  'etcd' | 'etcdRequired' | 'isEtcdFromPodImage' | 'directory' | 'salvage' | 'olderVersionsDirectory' | keyof LossPolicy
 >;
 
 export interface DataDirSource extends RestoreSource {
@@ -74,6 +77,9 @@ export interface DataDirSource extends RestoreSource {
   readonly noEtcd: Survivor['noEtcd'];
   readonly etcdOrigin: Survivor['etcdOrigin'];
   readonly lostEntries: number;
+  /** Set if those entries have writes, and the operator has not accepted their loss. Only a `planned` source is opened with it. */
+  readonly refusal?: WardenError | undefined;
+  readonly shortLog?: ShortLog | undefined;
   /** Set if the member's database is damaged, and another base was found. */
   readonly reconstruction?: Reconstruction;
   readonly notes: readonly string[];
@@ -94,6 +100,7 @@ type DirectoryWithLog = DataDirectory & { readonly log: RaftLog };
 interface CheckedData {
   readonly directory: DirectoryWithLog;
   readonly readOptions: DataDirReadOptions;
+  readonly shortLog?: ShortLog | undefined;
   /** Reads the database without the rest of the log. */
   readonly readDatabase: RestoreSource['readInto'];
 }
@@ -104,7 +111,7 @@ type LogEtcd =
   | { readonly kind: 'found'; readonly supplied: SuppliedEtcd }
   | { readonly kind: 'missing'; readonly noEtcd: NonNullable<Survivor['noEtcd']> };
 
-/** @throws WardenError `refused` if a process is using the directory, and the errors of {@link inspectDataDir} */
+/** @throws WardenError `refused` if a process is using the directory, or no binary can apply the writes in its log, and the errors of {@link inspectDataDir} */
 export async function openDataDirSource(options: DataDirOptions, context: SourceContext, base?: BaseBackup): Promise<DataDirSource> {
   const { signal } = context;
   const usedBy = await findUser(options, signal);
@@ -116,6 +123,10 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
   const etcd = await findEtcdIfNeeded(options, directory, usedBy, signal);
   const appliesLog = etcd.kind === 'found' && log.entries.length > 0;
   const lastEntry = appliesLog ? lastPoint(directory) : directory.applied;
+  const missing = etcd.kind === 'missing' && (await hasWrites(log, signal)) ? missingEntriesText(log, etcd.noEtcd.reason) : undefined;
+  const isRefused = missing !== undefined && options.acceptsMissingWrites !== true;
+  const refusal = isRefused ? missingWritesError(options, missing, releaseOf(summary.head)) : undefined;
+  if (refusal !== undefined && !options.planned) throw refusal;
 
   return {
     name: options.path,
@@ -132,7 +143,9 @@ export async function openDataDirSource(options: DataDirOptions, context: Source
     noEtcd: etcd.kind === 'missing' ? etcd.noEtcd : undefined,
     etcdOrigin: etcd.kind === 'found' ? etcd.supplied.origin : undefined,
     lostEntries: etcd.kind === 'missing' ? log.entries.length : 0,
-    notes: notesOf(options, directory, etcd),
+    refusal,
+    shortLog: data.shortLog,
+    notes: notesOf(options, directory, missing),
     readInto(sink, readSignal) {
       if (!appliesLog) return data.readDatabase(sink, readSignal);
       const readContext = { ...context, signal: readSignal };
@@ -152,15 +165,37 @@ function inUseError(path: string, usedBy: UsingProcess): WardenError {
   );
 }
 
+/** Entries also record elections and members, which a restore does not need. */
+async function hasWrites(log: RaftLog, signal: AbortSignal): Promise<boolean> {
+  for await (const { bytes } of readEntries(log, {}, signal)) {
+    const { puts, deletions, grantedLease, revokedLease, changesAccess } = writesOf(bytes);
+    if (puts.length > 0 || deletions.length > 0 || grantedLease !== undefined || revokedLease !== undefined || changesAccess) return true;
+  }
+  return false;
+}
+
+function missingEntriesText({ entries }: RaftLog, reason: string): string {
+  return `the last ${plural(entries.length, 'raft log entry', `${entries.length} raft log entries`)} cannot be applied, because ${reason}`;
+}
+
+function missingWritesError(options: DataDirOptions, missing: string, release: string): WardenError {
+  return refused(
+    `${options.path} has writes that are not in its database yet: ${missing}`,
+    `${howToSupplyEtcd(options, release)}. To give up those writes, which clients may rely on, run ${sameCommandWith(options, ACCEPT_MISSING_WRITES)}`,
+  );
+}
+
 async function checkOwnData(options: DataDirOptions, usedBy: UsingProcess | undefined, context: SourceContext): Promise<CheckedData> {
   const inspected = await inspectMemberData(options.path, options.walDir, context.signal);
   const directory = requireLog(inspected);
   // Skip the scan while etcd is running, because it reuses the pages that a long read has yet to reach.
   const scansNow = usedBy === undefined || options.scanFirst === true;
-  const scanWarnings = scansNow ? await checkDatabase(options, directory, context) : [];
+  const shortLog = scansNow ? await checkDatabase(options, directory, context) : undefined;
+  const lostEnd = `the raft log is readable only up to entry ${directory.log.last.index}, and the database ends at entry ${directory.applied.index}, so later writes may be lost`;
   const readOptions = scansNow ? { ...options, scanFirst: undefined } : options;
   return {
-    directory: { ...directory, warnings: [...directory.warnings, ...scanWarnings] },
+    directory: shortLog === undefined ? directory : { ...directory, warnings: [...directory.warnings, lostEnd] },
+    shortLog,
     readOptions,
     readDatabase: (sink, signal) => readFile(directory.database, readOptions, sink, { ...context, signal }),
   };
@@ -217,18 +252,11 @@ export function howToSupplyEtcd({ isEtcdFromPodImage }: DataDirOptions, release:
   return `specify an etcd ${minor} binary with --etcd`;
 }
 
-function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, etcd: LogEtcd): string[] {
+function notesOf(options: DataDirOptions, { log, warnings }: DirectoryWithLog, missing: string | undefined): string[] {
   const owner = `${options.path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`;
   const notes = [owner, ...warnings];
-  const unapplied = log.entries.length;
   // A plan says how to get a binary instead.
-  if (etcd.kind === 'missing' && unapplied > 0 && !options.planned) {
-    const { reason, release } = etcd.noEtcd;
-    const entries = plural(unapplied, 'RAFT LOG ENTRY IS', `${unapplied} RAFT LOG ENTRIES ARE`);
-    notes.push(
-      `THE LAST ${entries} MISSING, because ${reason}. Writes that clients rely on may be lost. To restore them too, ${howToSupplyEtcd(options, release)}`,
-    );
-  }
+  if (missing !== undefined && !options.planned) notes.push(`${missing}. Writes that clients rely on may be lost`);
   return notes;
 }
 
@@ -274,13 +302,12 @@ async function requireLogOfBackup(wal: string, { applied }: DataDirectory, base:
 /**
  * The database may be damaged or replaced, or --from-wal-dir may be wrong. Database and log normally belong together, so
  * only a contradiction counts.
- * @returns warnings
  */
 async function checkDatabase(
   options: DataDirOptions,
   directory: DirectoryWithLog & { readonly database: string },
   context: SourceContext,
-): Promise<string[]> {
+): Promise<ShortLog | undefined> {
   const { summary, log, database } = directory;
   const { signal } = context;
   const wal = walDirectoryIn(options);
@@ -298,7 +325,7 @@ async function checkDatabase(
         hint: `check --from-wal-dir, apply the log to a backup with --onto, or restore the database alone (\`${command('etcd-warden', 'restore', database)}\`). Nothing was changed`,
       });
     const wholeLog = await readRaftLog(wal, 0, signal);
-    return typeof wholeLog === 'string' ? [] : await auditDatabase({ db, summary, applied, newest }, wholeLog, signal);
+    return typeof wholeLog === 'string' ? undefined : await auditDatabase({ db, summary, applied, newest }, wholeLog, signal);
   });
 }
 

@@ -149,6 +149,11 @@ async function readDatabase(path: string, signal: AbortSignal): Promise<Database
   }
 }
 
+/** Whether the database has applied entries that the log has lost. */
+export function endsBefore({ last }: Pick<RaftLog, 'last'>, { consistentIndex }: Pick<Head, 'consistentIndex'>): boolean {
+  return consistentIndex !== undefined && BigInt(last.index) < consistentIndex;
+}
+
 export function appliedIn({ consistentIndex }: Pick<Head, 'consistentIndex'>): number {
   return Math.max(Number(consistentIndex ?? 0n), FIRST_DATA_INDEX - 1);
 }

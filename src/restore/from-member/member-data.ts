@@ -8,63 +8,100 @@ import { type OpenFile, openFile } from '../../archive/file-access.ts';
 import { type Bolt, openEachMeta } from '../../boltdb/bolt.ts';
 import { asError, type ErrorCode, refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { historyBroken } from '../../mvcc/errors.ts';
-import { readMetaBucket } from '../../mvcc/head.ts';
-import { openSurvivingRecords } from '../../mvcc/surviving-records.ts';
 import { UntrustedLinkError } from '../../util/links.ts';
 import { provesDamage } from '../../verify/verify.ts';
 import { readAhead } from '../build/database/rewrite.ts';
 import { makeDrillDirectory } from '../../data-dir/drill-directory.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
-import { type BaseBackup, type DataDirOptions, type DataDirSource, findUser, identityOf, openDataDirSource } from './data-dir-source.ts';
+import { withCheckedValues } from './check-values.ts';
+import { type DataDirOptions, type DataDirSource, findUser, identityOf, openDataDirSource } from './data-dir-source.ts';
 import { replayFromStart, replayOntoBackup, replayOntoTree } from './exact-bases.ts';
 import { inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
-import { findLostLogEnd } from './log-end.ts';
 import { saveOlderVersions } from './older-versions.ts';
 import { type RaftLog, readRaftLog } from './raft-log.ts';
 import { readFile, scanFile, writeBase } from './read-database.ts';
 import { baseText, type Loss, lossSentences, type Reconstruction, reconstructionText } from './reconstruction.ts';
-import { type Attempt, findDifference, type Replayed, withDatabase } from './replay.ts';
-import { discardHistory, type Salvaged, salvageTree } from './salvage.ts';
-
-export interface StoredBase {
-  readonly id: string;
-  readonly clusterId: string;
-  readonly databaseBytes: number;
-  open(): Promise<BaseBackup>;
-}
-
-/** Provides the usable backups, newest first. It is called only for a damaged database, and the stores are open only during `work`. */
-export type WithBases = (work: (bases: readonly StoredBase[]) => Promise<void>) => Promise<void>;
-
-/** If the log continues none of the newest backups, it continues no older one. */
-const MAX_BACKUPS = 3;
+import { type Attempt, type Replayed, withDatabase } from './replay.ts';
+import { discardHistory, NO_LOSS, type Salvaged, salvageTree } from './salvage.ts';
+import { choiceOfLoss, findShortfall, readReachedRevision, SalvageableDatabase, type SalvageChance } from './shortfall.ts';
+import { newestOfCluster, type WithBases } from './stored-bases.ts';
+import { valueCheckSentences } from './value-check.ts';
 
 /** These are problems of this host. A worse base must not be used because of them. */
 const HOST_ERRORS: ReadonlySet<ErrorCode> = new Set(['disk-full', 'failed', 'timeout', 'interrupted']);
 
-/** @throws WardenError the damage of the database if no base works, and the errors of {@link openDataDirSource} */
+/**
+ * @throws SalvageableDatabase if only a loss leads on, and the operator has chosen none
+ * @throws WardenError the damage of the database if no base works, and the errors of {@link openDataDirSource}
+ */
 export async function openMemberData(options: DataDirOptions, withBases: WithBases, context: SourceContext): Promise<DataDirSource> {
-  const { signal } = context;
-  let damage: WardenError;
-  try {
-    return await openDataDirSource(options, context);
-  } catch (error) {
-    signal.throwIfAborted();
+  const source = await openDataDirSource(options, context).catch((error: unknown) => {
+    context.signal.throwIfAborted();
     if (!isUnusable(error)) throw error;
-    damage = error;
-  }
+    return reconstruct(error, options, withBases, context);
+  });
+  const { shortLog, directory } = source;
+  if (shortLog === undefined || directory.database === undefined) return source;
+  const checked = await withCheckedValues({ source, database: directory.database, covered: shortLog.covered, options }, withBases, context);
+  return { ...checked, notes: [...checked.notes, ...valueCheckSentences(checked.valueCheck)] };
+}
+
+async function reconstruct(
+  damage: WardenError,
+  options: DataDirOptions,
+  withBases: WithBases,
+  context: SourceContext,
+): Promise<DataDirSource> {
+  const { signal } = context;
   const wholeLog = await readRaftLog(walDirectoryIn(options), 0, signal).catch((error: unknown) => asError(error).message);
   if (typeof wholeLog === 'string') throw provesDamage(damage.code) ? exhausted(damage, [wholeLog], false) : damage;
   const file = await openFile(databaseIn(options)).catch(() => undefined);
   try {
     const trees = file === undefined ? [] : await openEachMeta(readAhead(file), signal).catch(() => []);
-    const search = new BaseSearch({ options, wholeLog, context }, { damage, file, trees });
-    const found = (await search.tryBackups(withBases)) ?? (await search.tryOwnFiles()) ?? (await search.trySalvage(withBases));
-    if (found === undefined) throw exhausted(damage, search.skipped, options.salvage === undefined && trees.length > 0);
-    return found;
+    const reached = await readReachedRevision(trees, signal);
+    const search = new BaseSearch({ options, wholeLog, context }, { damage, file, trees, reached });
+    const chance = { options, clusterId: hex(wholeLog.clusterId), reached, fallback: undefined };
+    const canSalvage = trees.length > 0 && !(damage instanceof UnusableDatabase);
+
+    const onBackup = await search.tryBackups(withBases);
+    const isShort = canSalvage && onBackup !== undefined && onBackup.summary.head.revision < reached;
+    const found = isShort
+      ? await chooseLoss(onBackup, chance, search, withBases)
+      : (onBackup ?? (await search.tryOwnFiles()) ?? (await search.trySalvage(withBases)));
+    if (found !== undefined) return found;
+
+    const offersSalvage = canSalvage && options.salvage === undefined;
+    const error = exhausted(damage, search.skipped, offersSalvage);
+    throw offersSalvage ? new SalvageableDatabase(error, chance) : error;
   } finally {
     await file?.close();
+  }
+}
+
+/**
+ * The raft log ends before the damaged database, so a backup with that log lacks writes that the intact pages have.
+ * @param onBackup is closed unless it is returned
+ */
+async function chooseLoss(
+  onBackup: DataDirSource,
+  chance: SalvageChance & { readonly options: DataDirOptions },
+  search: BaseSearch,
+  withBases: WithBases,
+): Promise<DataDirSource | undefined> {
+  const { salvage, acceptsMissingWrites } = chance.options;
+  const { revision } = onBackup.summary.head;
+  let chosen: DataDirSource | undefined;
+  try {
+    if (salvage?.confirmed !== undefined) chosen = await search.trySalvage(withBases);
+    else if (salvage !== undefined) chosen = (await search.trySalvage(withBases, revision)) ?? onBackup;
+    else if (acceptsMissingWrites === true) chosen = onBackup;
+    else {
+      const fallback = { label: `backup ${onBackup.reconstruction?.backup} with the readable part of the raft log`, revision };
+      throw new SalvageableDatabase(choiceOfLoss(chance, fallback), { ...chance, fallback });
+    }
+    return chosen;
+  } finally {
+    if (chosen !== onBackup) await onBackup.close();
   }
 }
 
@@ -86,6 +123,8 @@ interface DamagedDatabase {
   readonly file: OpenFile | undefined;
   /** The database as each valid meta page has it, newest first. */
   readonly trees: readonly Bolt[];
+  /** The newest revision in its intact pages. */
+  readonly reached: bigint;
 }
 
 type Base = Pick<Reconstruction, 'base' | 'backup' | 'loss'> & Partial<Pick<Reconstruction, 'revision'>>;
@@ -103,7 +142,7 @@ function databaseIn({ path }: DataDirOptions): string {
 type Salvage = Built<Salvaged> & { readonly revision: bigint };
 
 /** Each revision by which a salvage ends earlier counts as one lost record. */
-function losesLess(one: Salvage, other: Salvage): boolean {
+function losesLess(one: Salvage, other: Pick<Salvage, 'loss' | 'revision'>): boolean {
   return sizeOf(one.loss) + Number(other.revision - one.revision) < sizeOf(other.loss);
 }
 
@@ -124,7 +163,7 @@ class BaseSearch {
   async tryBackups(withBases: WithBases): Promise<DataDirSource | undefined> {
     let found: DataDirSource | undefined;
     await withBases(async (bases) => {
-      const own = bases.filter(({ clusterId }) => clusterId === hex(this.#job.wholeLog.clusterId)).slice(0, MAX_BACKUPS);
+      const own = newestOfCluster(bases, hex(this.#job.wholeLog.clusterId));
       if (own.length === 0) this.skipped.push('no backup of its cluster was found');
       for (const stored of own) {
         const build = async (attempt: Attempt): Promise<Replayed> => replayOntoBackup(await stored.open(), attempt);
@@ -144,14 +183,22 @@ class BaseSearch {
     return found;
   }
 
-  /** Salvages each tree, and keeps the result that has lost least. */
-  async trySalvage(withBases: WithBases): Promise<DataDirSource | undefined> {
+  /**
+   * Salvages each tree, and keeps the result that has lost least.
+   * @param rivalRevision where a complete result from another base ends. The salvage must lose less than that.
+   */
+  async trySalvage(withBases: WithBases, rivalRevision?: bigint): Promise<DataDirSource | undefined> {
     const { options, context } = this.#job;
     const { damage, trees } = this.#damaged;
     if (options.salvage === undefined || damage instanceof UnusableDatabase) return undefined;
     const { bump, confirmed } = options.salvage;
     const best = await this.#salvageBest(trees);
     if (best === undefined) return undefined;
+    if (rivalRevision !== undefined && !losesLess(best, { loss: NO_LOSS, revision: rivalRevision })) {
+      this.skipped.push('a salvage would lose more');
+      await best.close();
+      return undefined;
+    }
     try {
       if (confirmed !== undefined && !isSameLoss(confirmed, best.loss))
         throw refused(
@@ -195,7 +242,7 @@ class BaseSearch {
     return this.#build({ base: 'salvage' }, async (attempt) => {
       const salvaged = await salvageTree(tree, attempt);
       const revision = await withDatabase(salvaged.file, context.signal, async (_, { head }) => head.revision);
-      const lostEnd = await this.#findShortfall(salvaged, sizeOf(salvaged.loss) === 0);
+      const lostEnd = await findShortfall(salvaged, this.#damaged, sizeOf(salvaged.loss) === 0, context.signal);
       if (sizeOf(salvaged.loss) > 0) await discardHistory(salvaged.file, 0n, context.signal);
       await scanFile(salvaged.file, context);
       return { ...salvaged, revision, loss: { ...salvaged.loss, lostEnd } };
@@ -221,10 +268,10 @@ class BaseSearch {
     const buildExactly = async (attempt: Attempt): Promise<Replayed> => {
       const replayed = await build(attempt);
       await scanFile(replayed.file, attempt.context);
-      const shortfall = await this.#findShortfall(replayed, true);
+      const shortfall = await findShortfall(replayed, this.#damaged, true, attempt.context.signal);
       // Even a part of the log makes a backup newer.
       if (shortfall !== undefined && base.base !== 'backup') throw refused(shortfall, 'restore a backup');
-      return shortfall === undefined || replayed.warnings.length > 0 ? replayed : { ...replayed, warnings: [shortfall] };
+      return shortfall === undefined ? replayed : { ...replayed, warnings: [shortfall] };
     };
     const built = await this.#build(base, buildExactly, bytes);
     return built && this.#describe(base, built);
@@ -253,32 +300,7 @@ class BaseSearch {
     this.skipped.push(`${what}: ${error.message}`);
   }
 
-  /**
-   * @returns the evidence that the member had later writes than the result has
-   * @throws WardenError `history-broken` if the result contradicts what is left of the database
-   */
-  async #findShortfall({ file, log }: Replayed, isExact: boolean): Promise<string | undefined> {
-    const { signal } = this.#job.context;
-    const revision = await withDatabase(file, signal, async (_, { head }) => head.revision);
-    let shortfall = log.flaw?.kind === 'damaged' ? `the raft log is damaged: ${log.flaw.message}` : undefined;
-    let appliedInDatabase = 0;
-    for (const tree of this.#damaged.trees) {
-      const meta = await readMetaBucket(tree, signal).catch(() => undefined);
-      appliedInDatabase = Math.max(appliedInDatabase, Number(meta?.consistentIndex ?? 0n));
-      const surviving = await openSurvivingRecords(tree, { compactRevision: 0n }, signal).catch(() => undefined);
-      const different = surviving && (await findDifference(file, surviving, signal));
-      if (different === undefined) continue;
-      if (different <= revision && !isExact) continue;
-      if (different <= revision) throw historyBroken(`the result differs from the damaged database at revision ${different}`);
-      shortfall ??= `the raft log only leads to revision ${revision}, but the database had reached revision ${different}`;
-    }
-    if (shortfall !== undefined) return shortfall;
-    const committed = Math.max(log.commit, log.snapshot.index, appliedInDatabase);
-    if (committed > log.last.index) return `the raft log ends at entry ${log.last.index}, but entry ${committed} was committed`;
-    return appliedInDatabase === 0 ? findLostLogEnd(log, signal) : undefined;
-  }
-
-  async #describe(base: Base, { file, log: applied, warnings, etcdOrigin, close }: Built<Replayed>): Promise<DataDirSource> {
+  async #describe(base: Base, { file, log: applied, warnings, etcdOrigin, shortLog, close }: Built<Replayed>): Promise<DataDirSource> {
     const { options, context } = this.#job;
     const { path, walDir } = options;
     const { signal } = context;
@@ -305,6 +327,7 @@ class BaseSearch {
       noEtcd: undefined,
       etcdOrigin,
       lostEntries: 0,
+      shortLog,
       reconstruction,
       notes: [
         `${path} belongs to ${ownerText(log)}, whose raft log ends at entry ${log.last.index} of term ${log.last.term}`,

@@ -15,6 +15,7 @@ import { createDatabaseFile, HOST_ORDER } from '../build/database/file.ts';
 import { readAhead } from '../build/database/rewrite.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-summary.ts';
+import type { ShortLog } from './audit.ts';
 import { findLogEtcd } from './binary-supply.ts';
 import { type DataDirOptions, etcdSearchOf, howToSupplyEtcd } from './data-dir-source.ts';
 import { inspectRaftLog } from './inspect.ts';
@@ -39,6 +40,7 @@ export interface Replayed {
   readonly log: RaftLog;
   readonly warnings: readonly string[];
   readonly etcdOrigin: string | undefined;
+  readonly shortLog?: ShortLog | undefined;
 }
 
 export function withDatabase<Result>(

@@ -17,7 +17,7 @@ import { encodeRevision, mainOf } from '../../mvcc/revision.ts';
 import { type Hole, openSurvivingRecords } from '../../mvcc/surviving-records.ts';
 import { bigEndian, readBucketEntries, type SmallBucket } from '../build/database/cluster.ts';
 import { numberField } from '../build/directory/encoding.ts';
-import { findWrongEnd, uncheckedWarnings } from './audit.ts';
+import { findWrongEnd, shortLogOf } from './audit.ts';
 import { type Anchor, type AnchoredHole, describeLoss } from './doubtful-keys.ts';
 import { appliedIn } from './inspect.ts';
 import { LogIndex } from './log-index.ts';
@@ -63,12 +63,15 @@ export async function salvageTree(tree: Bolt, attempt: Attempt): Promise<Salvage
     const isExact = (holes.length === 0 || isRefilled) && stored.isComplete;
     const unconfirmedFrom = replayed.log.entries.length === 0 ? undefined : (start === undefined ? applied : lastAnchor!.entry) + 1;
     const damage = { holes, index, compactionFinished, unconfirmedFrom };
-    const warnings = [...replayed.warnings, ...uncheckedWarnings(index)];
-    return { ...replayed, warnings, loss: isExact ? NO_LOSS : await describeLoss(replayed.file, damage, signal) };
+    return {
+      ...replayed,
+      shortLog: shortLogOf(index, summary),
+      loss: isExact ? NO_LOSS : await describeLoss(replayed.file, damage, signal),
+    };
   });
 }
 
-const NO_LOSS: Loss = { holes: [], doubtfulKeys: [], unlistedEstimate: 0, olderVersions: null };
+export const NO_LOSS: Loss = { holes: [], doubtfulKeys: [], unlistedEstimate: 0, olderVersions: null };
 
 /** Finds the nearest anchors around each hole. */
 async function findAnchors(

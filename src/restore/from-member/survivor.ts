@@ -1,8 +1,10 @@
 /** Describes a member whose data is the source of a restore. */
 import type { UsingProcess } from '../../data-dir/in-use.ts';
+import type { WardenError } from '../../errors.ts';
 import type { Reconstruction } from './reconstruction.ts';
+import type { ValueCheck } from './value-check.ts';
 
-/** The value of `--etcd` that searches as usual, but makes a missing binary an error. */
+/** The value of `--etcd` that searches as usual, and ignores `drill.etcd`. */
 export const ANY_ETCD = 'auto';
 
 /** How a plan gets an etcd binary if the host has none. */
@@ -25,6 +27,9 @@ export interface Survivor {
   readonly etcdOrigin: string | undefined;
   /** How many raft log entries a restore omits for lack of a binary. A running member may still write more. */
   readonly lostEntries: number;
+  /** Why a restore must not omit them. A plan gets a binary first. */
+  readonly refusal?: WardenError | undefined;
+  readonly valueCheck?: ValueCheck | undefined;
   readonly reconstruction?: Reconstruction | undefined;
   /** How many raft log entries are not in the database, and what is damaged or missing in the log. */
   readonly log?: { readonly unapplied: number; readonly warnings: readonly string[] };

@@ -59,12 +59,13 @@ export function raftLogLossOf({ survivor }: PreparedRestore, { inPod = false } =
 
 export function fixedSourceOf(source: RestoreOptions['source'], { request, chosen, survivor }: PreparedRestore): FixedSource {
   const revision = (chosen?.recoveryPoint?.revision ?? request.content.revision)?.toString();
+  const { valueCheck } = request.source;
   if ('member' in source) {
     const reconstruction = survivor?.reconstruction;
     const { path, walDir, onto = reconstruction?.backup } = source.member;
-    return { kind: 'disk', path, walDir, onto, revision, reconstruction };
+    return { kind: 'disk', path, walDir, onto, revision, reconstruction, valueCheck };
   }
-  if ('file' in source) return { kind: 'file', path: resolve(source.file), identity: request.source.identity, revision };
+  if ('file' in source) return { kind: 'file', path: resolve(source.file), identity: request.source.identity, revision, valueCheck };
   const { id, asOfMs } = request.source.backup!;
   const time = new Date(chosen?.timeBracket?.before?.timeMs ?? chosen?.reachedMs ?? asOfMs).toISOString();
   return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };

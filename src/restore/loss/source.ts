@@ -2,12 +2,13 @@
 import type { Omission } from './account/types.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { lossSentences, type Reconstruction } from '../from-member/reconstruction.ts';
+import type { ValueCheck } from '../from-member/value-check.ts';
 import { endingAt, readDiskCopy, unreadableCopy, withHistory } from './copies.ts';
 import { readStoredCopy, type StoredData } from './stored.ts';
 import type { DataCopy } from './types.ts';
 
 /** Names the same data in every run. `revision` is set if the operator chose one. */
-export type FixedSource =
+export type FixedSource = { readonly valueCheck?: ValueCheck | undefined } & (
   | {
       readonly kind: 'disk';
       readonly path: string;
@@ -18,7 +19,8 @@ export type FixedSource =
     }
   | { readonly kind: 'backup' | 'changes'; readonly id: string; readonly revision: string | undefined; readonly time: string }
   /** `identity` is undefined for this member's own database. */
-  | { readonly kind: 'file'; readonly path: string; readonly identity: string | undefined; readonly revision: string | undefined };
+  | { readonly kind: 'file'; readonly path: string; readonly identity: string | undefined; readonly revision: string | undefined }
+);
 
 export interface KeptSource {
   readonly source: FixedSource;

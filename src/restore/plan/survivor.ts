@@ -172,7 +172,6 @@ function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere }
 }
 
 function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, stagingDir, etcd: named }: PlannedSurvivor): PlanStep {
-  // With --etcd, the export fails instead of omitting the end of the log.
   const etcd = noEtcd !== undefined ? `${binaryDirectoryOf(noEtcd, stagingDir)}/etcd` : etcdOrigin === undefined ? named : ANY_ETCD;
   const lost = lostEntries === 0 ? '' : `: currently ${count(lostEntries, 'raft log entry', 'raft log entries')}`;
   const args = [
@@ -194,7 +193,11 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, st
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',
-      ...(noEtcd === undefined ? [] : [`if you cannot get an etcd binary, omit --etcd. The latest writes may then be lost${lost}`]),
+      ...(noEtcd === undefined
+        ? []
+        : [
+            `if you cannot get an etcd binary, replace --etcd and its path with --accept-missing-writes. The latest writes may then be lost${lost}`,
+          ]),
       ...(etcdOrigin === undefined ? [] : [`the etcd binary is taken from ${etcdOrigin}`]),
     ],
   });

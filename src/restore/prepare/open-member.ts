@@ -5,7 +5,8 @@ import type { JobContext } from '../../context.ts';
 import { refused, usageError } from '../../errors.ts';
 import { type NewestWrites, readNewestWrites } from '../from-member/continuity.ts';
 import { type BaseBackup, type DataDirOptions, type DataDirSource, openDataDirSource } from '../from-member/data-dir-source.ts';
-import { openMemberData, type StoredBase, type WithBases } from '../from-member/member-data.ts';
+import { openMemberData } from '../from-member/member-data.ts';
+import type { StoredBase, WithBases } from '../from-member/stored-bases.ts';
 import { sourceOfBackup } from '../build/snapshot-source.ts';
 import { chooseBackup } from '../choose-backup.ts';
 import { summarizeBackup } from './summarize-backup.ts';
@@ -21,11 +22,14 @@ export async function openMember(
     const base = await openBase(member.onto, inputs, context);
     return openDataDirSource(member, context, base);
   }
-  const withBases: WithBases = (work) => {
+  return openMemberData(member, basesOf(inputs, context), context);
+}
+
+export function basesOf(inputs: BackupInputs & Pick<RestoreInputs, 'withBackups'>, context: JobContext): WithBases {
+  return (work) => {
     if (inputs.withBackups === undefined) return work(basesIn(inputs, context));
     return inputs.withBackups((backups) => work(basesIn(backups, context)));
   };
-  return openMemberData(member, withBases, context);
 }
 
 /** Lists the usable backups, newest first. */

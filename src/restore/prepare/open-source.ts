@@ -3,6 +3,7 @@ import { requireAcceptedCluster } from '../../catalog/generations/unaccepted.ts'
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
+import { withCheckedValues } from '../from-member/check-values.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { requireRevision } from '../../mvcc/state.ts';
 import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
@@ -14,7 +15,7 @@ import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseRecoveryPoint, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { downloadEarly } from './early-download.ts';
-import { openMember } from './open-member.ts';
+import { basesOf, openMember } from './open-member.ts';
 import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
@@ -45,12 +46,14 @@ export function openSource(options: RestoreOptions, inputs: RestoreInputs, conte
 }
 
 async function openSnapshotFile(
-  { file, revision }: FileSelector,
+  { file, revision, withoutLog }: FileSelector,
   { skipHashCheck }: RestoreOptions,
-  { identities }: RestoreInputs,
+  inputs: RestoreInputs,
   context: JobContext,
 ): Promise<OpenedSource> {
-  const source = await openFileSource(file, identities, context, { skipHashCheck });
+  const opened = await openFileSource(file, inputs.identities, context, { skipHashCheck });
+  const doubtful = withoutLog && { source: opened, database: file, covered: undefined, options: { ...withoutLog, path: file } };
+  const source = doubtful === undefined ? opened : await withCheckedValues(doubtful, basesOf(inputs, context), context);
   const { summary } = source;
   try {
     if (revision !== undefined) requireRevision(summary.head, revision);
@@ -70,10 +73,10 @@ async function openSnapshotFile(
 
 async function openSurvivor({ member, revision }: MemberSelector, inputs: RestoreInputs, context: JobContext): Promise<OpenedSource> {
   const source = await openMember(member, inputs, context);
-  const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries, reconstruction } = source;
+  const { summary, notes, directory, usedBy, noEtcd, etcdOrigin, lostEntries, refusal, reconstruction, valueCheck } = source;
   const { name, clusterId } = factsOf(directory);
   const log = { unapplied: directory.log?.entries.length ?? 0, warnings: directory.warnings };
-  const survivor = { name, usedBy, noEtcd, etcdOrigin, lostEntries, log, reconstruction };
+  const survivor = { name, usedBy, noEtcd, etcdOrigin, lostEntries, refusal, log, reconstruction, valueCheck };
   const passedOver = inputs.catalog === undefined ? [] : flawedBackupNotes(inputs.catalog, directory.writtenMs);
   const warnings = unlistedWarnings(inputs, directory.writtenMs);
   return { source, summary, revision, notes: [...notes, ...passedOver], passedOver, warnings, survivor, clusterId };

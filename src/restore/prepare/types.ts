@@ -2,6 +2,7 @@
 import type { Catalog } from '../../catalog/types.ts';
 import type { WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
+import type { ValueCheckOptions } from '../from-member/check-values.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
@@ -21,6 +22,8 @@ import type { PlannedTarget } from './purpose.ts';
 
 export interface FileSelector {
   readonly file: string;
+  /** Set if it is the database of a member that has lost its raft log. Its values are then compared with the backups. */
+  readonly withoutLog?: Omit<ValueCheckOptions, 'path'> | undefined;
   readonly revision: bigint | undefined;
 }
 

@@ -1,12 +1,13 @@
 // @programs etcd etcd-3.6 bbolt
 /** A member's database is damaged. Every result is compared with the client's own record. */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { readMetas } from '../../../src/boltdb/meta.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
+import { readHead } from '../../../src/mvcc/head.ts';
 import { openRecords } from '../../../src/mvcc/records.ts';
 import { openMemberData } from '../../../src/restore/from-member/member-data.ts';
 import { writeDatabase } from '../../../src/restore/from-member/replay.ts';
@@ -159,6 +160,70 @@ describe('an exact base is chosen automatically', () => {
       `reconstructed up to revision ${intact.revision} from the database's older meta page and the raft log, not verified`,
     );
     expect([hashOf(dataDir), readdirSync(join(state, 'drill'))]).toEqual([before, []]);
+  });
+});
+
+describe('without an etcd binary', () => {
+  const withoutEtcd = async (...args: readonly string[]) => {
+    const before = process.env['PATH'];
+    process.env['PATH'] = join(directory, 'missing');
+    return runInProcess([...args, '--state-dir', join(directory, 'state'), '--json']).finally(() => (process.env['PATH'] = before));
+  };
+
+  test('the writes that only the raft log has are given up only with a flag', async () => {
+    const dataDir = writeDataDir(recording, { ...intact, database: recording.moments[0]!.database }, join(directory, 'unapplied'));
+    const [file, target] = [join(directory, 'unapplied.db'), join(directory, 'unapplied-target')];
+    const [peer] = await freePorts(1);
+    const member = ['--initial-cluster', `m1=http://127.0.0.1:${peer}`, '--data-dir', target, '--platform', 'plain', ...nowhere];
+    for (const [output, args] of [
+      [file, ['export', dataDir, file]],
+      [target, ['restore', '--from-data-dir', dataDir, ...member]],
+    ] as const) {
+      const refusal = await withoutEtcd(...args);
+      const { hint } = refusal.json<{ error: { hint: string } }>().error;
+      expect([refusal.code, existsSync(output)]).toEqual([14, false]);
+      expect(hint).toMatch(new RegExp(`--etcd.*\`etcd-warden ${args[0]} .*${output}.* --accept-missing-writes`));
+      expect([(await withoutEtcd(...args, '--accept-missing-writes')).code, existsSync(output)]).toEqual([0, true]);
+    }
+  });
+});
+
+describe('a raft log that has lost its end', () => {
+  const withShortLog = (crash: Crash): Crash => ({ ...crash, wal: recording.moments.at(-50)!.wal, loggedRevision: 0 });
+
+  test('does not let a backup hide the newer pages of a damaged database', async () => {
+    const crash = withShortLog(zeroPages(intact, oldLeaf));
+    const { revision } = await readHead(await openBolt(inMemory(intact.database)));
+    const refusal = (await save(crash, '--from', store)).result;
+    expect(refusal.code).toBe(14);
+    expect(refusal.stdout).toMatch(new RegExp(`had reached revision ${revision},.*--salvage.*--accept-missing-writes`, 's'));
+
+    const accepted = await save(crash, '--from', store, '--accept-missing-writes');
+    expect(accepted).toMatchObject({ verdict: 'earlier', base: 'backup' });
+    expect(accepted.result.stdout).toContain(`the database had reached revision ${revision}`);
+    const salvaged = await save(crash, '--from', store, '--salvage');
+    expect(salvaged).toMatchObject({ verdict: 'partial', base: 'salvage' });
+    expect(salvaged.result.json<ExportedJson>().reconstruction?.revision).toBe(String(revision));
+  });
+
+  test('leaves a backup to correct a torn value, and the later keys unchecked', async () => {
+    const backedUp = recording.workload.stateAt(recording.moments[0]!.revision - 5);
+    const current = [...recording.workload.stateAt(Infinity)].filter(([key, { revision }]) => backedUp.get(key)?.revision === revision);
+    const [key, { value }] = current.findLast(([, each]) => intact.wal.includes(each.value!))!;
+    const database = Buffer.from(intact.database);
+    for (let at = database.indexOf(value!); at !== -1; at = database.indexOf(value!)) database.fill('x', at + 20, at + 60);
+    const crash = { ...intact, database, wal: intact.wal.subarray(0, intact.wal.indexOf(value!)), loggedRevision: 0 };
+
+    const corrected = await save(crash, '--from', store);
+    const { valueCheck } = corrected.result.json<ExportedJson>();
+    expect([corrected.result.code, valueCheck?.corrected?.keys]).toEqual([3, [key]]);
+    expect((await readState(corrected.file)).state.get(key)?.value).toBe(value);
+    expect(corrected.verdict).toMatch(/exact|earlier/);
+    expect(valueCheck?.unchecked?.keys).not.toContain(key);
+
+    const alone = await save(crash);
+    expect([alone.verdict, alone.result.code]).toEqual(['warned', 3]);
+    expect(alone.result.json<ExportedJson>().valueCheck?.unchecked?.keys).toContain(key);
   });
 });
 

@@ -176,12 +176,17 @@ export function differences({ workload }: Recording, state: State, revision: num
 
 /**
  * `earlier` is the exact state at a named revision before the last acknowledged one. It counts only if the log has lost
- * its end. `warned` has wrong values, but only in revisions of which a warning says that they cannot be checked.
+ * its end. `warned` has wrong values, but only in revisions that the command has reported as unchecked, with exit code 3.
  */
 export type Verdict = 'exact' | 'earlier' | 'partial' | 'warned' | 'refused' | 'wrong';
 
 export interface ExportedJson {
   readonly notes: readonly string[];
+  readonly valueCheck?: {
+    readonly backup: string | null;
+    readonly corrected: { readonly keys: readonly string[] } | null;
+    readonly unchecked: { readonly from: string; readonly keys: readonly string[] } | null;
+  };
   readonly reconstruction?: {
     readonly base: string;
     readonly backup?: string;
@@ -207,8 +212,8 @@ export async function exportCrash(recording: Recording, crash: Crash, directory:
   const common = ['--force', '--json', '--etcd', program('etcd', recording.minor), '--state-dir', join(directory, 'state')];
   const result = await runInProcess(['export', dataDir, file, ...common, ...flags]);
   if (result.code === 13 || result.code === 14) return { verdict: 'refused', base: 'none', result, file };
-  if (result.code !== 0) throw new Error(`export exited with ${result.code}: ${result.stdout}`);
-  const { reconstruction, notes } = result.json<ExportedJson>();
+  if (result.code !== 0 && result.code !== 3) throw new Error(`export exited with ${result.code}: ${result.stdout}`);
+  const { reconstruction, valueCheck } = result.json<ExportedJson>();
   const { state, revision: own } = await readState(file);
   const revision = Number(reconstruction?.revision ?? own);
   const trial = { base: reconstruction?.base ?? 'database', result, file };
@@ -223,6 +228,6 @@ export async function exportCrash(recording: Recording, crash: Crash, directory:
   if (!isPartial && revision < crash.loggedRevision) return { ...trial, verdict: 'wrong' };
   const unreported = differences(recording, state, Math.max(revision, crash.loggedRevision)).filter((each) => !isReported(each));
   if (unreported.length === 0) return { ...trial, verdict: isPartial ? 'partial' : revision >= crash.revision ? 'exact' : 'earlier' };
-  const checked = Number(/values after revision (\d+) cannot be checked/.exec(notes.join())?.[1] ?? Infinity);
-  return { ...trial, verdict: unreported.every((each) => each.revision > checked) ? 'warned' : 'wrong' };
+  const uncheckedFrom = result.code === 3 ? Number(valueCheck?.unchecked?.from) : Infinity;
+  return { ...trial, verdict: unreported.every((each) => each.revision >= uncheckedFrom) ? 'warned' : 'wrong' };
 }

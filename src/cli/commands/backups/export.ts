@@ -8,7 +8,7 @@ import { count, shortList } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { command } from '../../../util/quote.ts';
-import { ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
+import { ACCEPT_MISSING_WRITES, ACCEPT_UNSIGNED, WAL_REPLAY_ETCD, AT, FROM_WAL_DIR, ONTO_BACKUP, SALVAGE } from '../../flags.ts';
 import { firstGiven, revisionOption } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { settingsForFile, withCatalog } from '../../selection.ts';
@@ -30,6 +30,7 @@ const FLAGS = [
   WAL_REPLAY_ETCD,
   ONTO_BACKUP,
   SALVAGE,
+  ACCEPT_MISSING_WRITES,
 ] as const;
 
 type ExportInvocation = Invocation<typeof FLAGS>;
@@ -38,6 +39,7 @@ export const definition = defineCommand({
   description:
     'Exports a backup as a plain snapshot file, like that of `etcdctl snapshot save`. The file appears only after the whole snapshot has been verified. With `-` or /dev/stdout, the snapshot goes to standard output. A character device, or a FIFO that has a reader, is written to directly.\nID can also be a file, such as ./snapshot.db.zst, which is decrypted and decompressed.\nID can also be the data directory of a stopped member: its WAL is replayed onto a copy of its database.\nWith --files, the command exports the files of `backup --backup-files` instead, with their owner and mode. Only root can set the owner. With `-`, it prints them as a tar archive.',
   exitCodes: {
+    3: 'the data directory is exported, but some of its values cannot be checked',
     12: 'the key for encrypted backups is missing or wrong',
     13: 'no intact copy exists; discard anything written to standard output',
   },
@@ -78,12 +80,12 @@ export const definition = defineCommand({
     const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
     if (invocation.options.salvage === true && !isDisk)
       throw usageError(`--salvage needs a data directory, and ${reference} is none`, "specify the directory from etcd's --data-dir flag");
-    const diskFlag = isDisk ? undefined : firstGiven(invocation.options, ['fromWalDir', 'etcd', 'onto']);
+    const diskFlag = isDisk ? undefined : firstGiven(invocation.options, ['fromWalDir', 'etcd', 'onto', 'acceptMissingWrites']);
     if (diskFlag !== undefined) printNote(output, `${diskFlag} has no effect without a data directory`, 'warning');
     if (isFileReference(reference)) {
       if (selection.at !== undefined || selection.revision !== undefined) throw usageError('--at and --revision do not work with a file');
       if (isDisk)
-        return (await import('../../restore/export.ts')).exportDataDir(invocation, reference, (bytes, work, assurance) =>
+        return (await import('../../restore/export.ts')).exportDataDir(invocation, FLAGS, reference, (bytes, work, assurance) =>
           save(invocation, path, { bytes, suspect: undefined, assurance }, work),
         );
       const identities = await loadIdentities(settingsForFile(loaded));

@@ -11,7 +11,7 @@ export const definition = defineCommand({
     0: 'the cluster works, or nothing is broken; with --plan: the plan was printed',
     1: 'an error; correct its cause, and run the same command again',
     2: 'invalid command line or configuration',
-    3: 'the cluster works, but a store lacks the record of the recovery or a backup, or a pod is not ready; with --undo: a step is left for later',
+    3: 'the cluster works, but a store lacks the record of the recovery or a backup, a pod is not ready, or values of a damaged disk cannot be checked; with --undo: a step is left for later',
     10: 'no usable data was found',
     11: 'another `recover` is running on this host or StatefulSet',
     12: 'the key for the encrypted backup is missing or wrong',

@@ -15,7 +15,7 @@ export const definition = defineCommand({
   exitCodes: {
     0: 'the data directory is ready; with --check: all members have the restored data; with --preview: the data was compared',
     1: 'with --check: some members did not respond, or the data could not be compared; with --preview: there was nothing to compare with',
-    3: 'with --check: clients have written since the restore, so the members were only compared with each other; with --preview: the comparison is incomplete',
+    3: 'the data directory is ready, but some values of a damaged disk cannot be checked; with --check: clients have written since the restore, so the members were only compared with each other; with --preview: the comparison is incomplete',
     10: 'there is no such backup, or no verified one',
     12: 'the key for the encrypted backup is missing or wrong',
     13: 'no intact copy of the backup exists; with --check: there is a mismatch, so do not let clients connect',

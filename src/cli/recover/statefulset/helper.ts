@@ -29,8 +29,13 @@ function invocationFor(given: RecoverInvocation, asked: TaskRequest, { signal, p
     const fromDataDir = options.fromDataDir === undefined ? undefined : asked.member.dataDir;
     return { ...given, context, arguments: asked.arguments, options: { ...options, fromDataDir } };
   }
-  const { timeout, degraded } = options;
-  return { ...given, context, arguments: [], options: { ...given.options, acceptUnsigned: undefined, timeout, degraded } };
+  const { timeout, degraded, acceptMissingWrites } = options;
+  return {
+    ...given,
+    context,
+    arguments: [],
+    options: { ...given.options, acceptUnsigned: undefined, timeout, degraded, acceptMissingWrites },
+  };
 }
 
 async function runTask(invocation: RecoverInvocation, asked: TaskRequest, channel: Channel): Promise<unknown> {

@@ -7,10 +7,11 @@ import { podNamed, verdictOf } from '../../../recover/statefulset/plan.ts';
 import type { ExaminedPod } from '../../../recover/statefulset/pod-state.ts';
 import { perform, type PreparedRun, prepareRebuild } from '../../../recover/statefulset/run.ts';
 import { waitUntilReady } from '../../../recover/statefulset/start-watch.ts';
+import { hasUncheckedValues } from '../../../restore/from-member/value-check.ts';
 import type { CommandResult } from '../../command.ts';
 import { verbatim } from '../../output/text.ts';
 import { clusterJson, resultOf, type Screen } from '../call.ts';
-import { QUORUM_TEXT, sourceJson, sourceText } from '../rebuild-screen.ts';
+import { QUORUM_TEXT, sourceJson, sourceText, uncheckedText } from '../rebuild-screen.ts';
 import { olderVersionsWarningOf, saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, retainedSteps, type SetCall, subjectOf } from './screen.ts';
 
@@ -108,11 +109,12 @@ async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Scree
   };
   return resultOf(subject, screen, outcome, {
     summary: `RECOVERED: cluster ${clusterId} runs from revision ${revision}, and ${ready} of ${pods.length} pods are ready.`,
+    details: uncheckedText(journal.rebuild.source),
     next: [...(isComplete ? [] : [late]), ...restartSteps(journal, 'recovered')],
     later: retainedSteps(session, journal.retained),
     kept,
     cleanUp: [],
-    isPartial: journal.owesStores === true || !isComplete,
+    isPartial: journal.owesStores === true || !isComplete || hasUncheckedValues(journal.rebuild.source.valueCheck),
     json: { clusterId, revision, oldData: kept, endpoint: null, kubernetes: null },
   });
 }

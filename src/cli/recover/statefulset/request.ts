@@ -34,7 +34,7 @@ const NOT_FOR_EXPORT = ['undo', 'dryRun', 'lost', 'latest', 'at', 'revision', 'o
 /** The helper pods get these options as the operator gave them. */
 const FORWARDED: readonly string[] = [
   ...SOURCE_OPTIONS,
-  ...(['store', 'salvage', 'acceptSuspect', 'acceptUnsigned', 'degraded', 'timeout'] satisfies Option[]),
+  ...(['store', 'salvage', 'acceptMissingWrites', 'acceptSuspect', 'acceptUnsigned', 'degraded', 'timeout'] satisfies Option[]),
   ...(['bumpRevision', 'markCompacted', 'bump', 'keepLeaderKeys', 'only', 'without', 'defragmented', 'etcdVersion'] satisfies Option[]),
 ];
 
