@@ -218,6 +218,7 @@ describe('what --json prints', () => {
     await cluster.etcdctl(['put', '/k/1', 'spoilt']);
     await cluster.etcdctl(['del', '/k/2']);
     await call('get --put', ['get', 'latest', '/k/', '--put-prefix', '--dry-run', ...from()], 0);
+    await call('get --put', ['get', 'latest', '/k/', '--put-prefix', '--only-missing', '--dry-run', ...from()], 0);
     await call('get --put', ['get', 'latest', '/k/', '--put-prefix', '--yes', ...from()], 0);
     await call('get --put', ['get', 'latest', '/k/', '--put-prefix', ...from()], 0);
   });

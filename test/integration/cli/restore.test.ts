@@ -286,6 +286,25 @@ describe('the source of a restore', () => {
     expect((await restore('--at', '2020-01-01', '--data-dir', join(testDirectory, 'none'))).code).toBe(10);
   });
 
+  test('a refusal under --store names the backups in the other stores', async () => {
+    const config = join(testDirectory, 'config.yaml');
+    const stores = { full: { type: 'local', path: store }, empty: { type: 'local', path: join(testDirectory, 'empty') } };
+    mkdirSync(stores.empty.path);
+    writeFileSync(config, JSON.stringify({ stores, clusters: { [manifests()[0]!.cluster]: { endpoints: cluster.endpoints } } }));
+    const result = await runInProcess([
+      'restore',
+      '--latest',
+      '--store',
+      'empty',
+      '--config',
+      config,
+      '--data-dir',
+      join(testDirectory, 'data'),
+    ]);
+    expect(result).toMatchObject({ code: 10, stderr: expect.stringContaining('in store empty, there is no backup') });
+    expect(result.stderr).toContain(manifests().at(-1)!.id);
+  });
+
   test('a note names the leader key of Patroni unless --without covers it, and ignores the lock of the backup', async () => {
     const own = await startCluster({ minor: MINOR });
     const ownStore = join(testDirectory, 'store');

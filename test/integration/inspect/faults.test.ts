@@ -251,7 +251,7 @@ describe('files that are not snapshots', () => {
   const cases: readonly (readonly [string, () => Buffer | string, RegExp])[] = [
     ['an empty file', () => '', /empty/],
     ['noise', () => seeded(5).fill(Buffer.alloc(300_000)), /not an etcd (3 )?snapshot|not a bbolt database|no valid bbolt meta/],
-    ['a frame that claims 8 GiB', () => frameOf(8 * 2 ** 30), /128 MiB|8(\.0)? GiB|8589934592/],
+    ['a frame that claims 8 GiB', () => frameOf(8 * 2 ** 30), /a window of 8\.00 GiB/],
     ['an etcd 2 snapshot', () => `\x08\x12\x10\x34{"Root":{"Path":"/","CreatedIndex":0}}`, /etcd 2/],
     ['a JSON export', () => '{"header":{},"kvs":[]}', /JSON/],
     ['a gzip file', () => Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0]), /gzip/],
