@@ -2,6 +2,7 @@
 /** etcd-warden is upgraded or downgraded in the middle of a recovery. Each test has its own cluster. */
 import { dirname } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { JOURNAL_DIRECTORY } from '../../src/platform/attempts/journals.ts';
 import { Host } from '../support/nodes/host.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { recover, untilWaiting } from '../support/nodes/recovery.ts';
@@ -51,6 +52,16 @@ test.each([
   expect(await victim.read(host, 'key')).toBe('saved');
   await recover(host, ['--undo', ...STORE], after);
   expect(await victim.read(host, 'key')).toBe('original');
+});
+
+test('a recovery that the last release began builds the token and the revision that were confirmed then', async () => {
+  const { victim, source } = await start('same');
+  const [host] = victim.hosts;
+  await recover(host, source, { ...LAST, crashAt: 'recover-stop-etcd' });
+  const { rebuild } = JSON.parse(await host.sh(`cat ${JOURNAL_DIRECTORY}/*.json`));
+  await recover(host, source);
+  const record = JSON.parse(await host.sh('cat /var/lib/etcd/default.restore.json'));
+  expect(record).toMatchObject({ token: rebuild.token, revision: String(BigInt(rebuild.revision) + BigInt(rebuild.bump ?? 0)) });
 });
 
 test.each([
