@@ -8,6 +8,8 @@ import { IDENTITY } from '../init/encryption.ts';
 import { planInit, type InitPlan } from '../init/plan.ts';
 import { probeServices } from '../installed/prove-service.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
+import { describePolicy } from '../retention/rules.ts';
+import { policyOn } from '../retention/stores.ts';
 import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
@@ -79,13 +81,20 @@ function etcdText({ etcd, view, config, draft }: InitPlan): Text {
   return `etcd: ${etcd.name ?? endpoints[0]}; cluster ${hex(view.clusterId)} with ${count(view.members.length, 'member')}`;
 }
 
-function changesText({ files, directories, createsUser, movesExampleTo, draft }: InitPlan, tense: 'would' | 'will' | 'did'): Text {
+function retentionOf({ config, draft }: InitPlan): { readonly store: string; readonly rules: string }[] {
+  const { retention } = config.clusters[draft.cluster]!;
+  return Object.keys(config.stores).map((store) => ({ store, rules: describePolicy(policyOn(retention, store)) }));
+}
+
+function changesText(plan: InitPlan, tense: 'would' | 'will' | 'did'): Text {
+  const { files, directories, createsUser, movesExampleTo, draft } = plan;
   const verb = (base: string): string => (tense === 'did' ? `${base}d` : `${tense} ${base}`);
   return [
     movesExampleTo !== undefined && `${verb('rename')} the unchanged example configuration to ${movesExampleTo}`,
     createsUser && `${verb('create')} the system user etcd-warden`,
     directories.map((path) => `${verb('prepare')} ${path} for the user etcd-warden`),
     files.map((file) => `${file.exists ? 'unchanged:' : verb('create')} ${file.path}${'target' in file ? ` -> ${file.target}` : ''}`),
+    retentionOf(plan).map(({ store, rules }) => `retention of store ${store}: ${rules}`),
     draft.notes.length > 0 && `note: ${draft.notes.join(' ')}`,
   ];
 }
@@ -140,6 +149,7 @@ function planJson(plan: InitPlan): Record<string, unknown> {
     clusterId: hex(view.clusterId),
     endpoints: config.clusters[draft.cluster]!.endpoints,
     stores: locationsOf(plan),
+    retention: retentionOf(plan),
     encrypted: identity !== undefined,
     files: files.map((file) => ({
       path: file.path,

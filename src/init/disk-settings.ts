@@ -1,18 +1,17 @@
 /** Sets retention and drills so that the daemon stays ready with the disks and keys of this host. */
-import { isDeepStrictEqual } from 'node:util';
-import { meanGapMs } from '../config/formats/cron.ts';
 import type { Config } from '../config/types.ts';
+import type { JobContext } from '../context.ts';
 import { drillBytesOf } from '../data-dir/drill-directory.ts';
 import { refused } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
+import { addRetention } from './add-retention.ts';
 import { resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
 import type { EarlierChoices } from './earlier-choices.ts';
 import type { IdentitySource } from './encryption.ts';
 import type { ChosenEtcd } from './local-etcd.ts';
-import { retentionFor } from './retention.ts';
 
 interface HostFacts {
   readonly view: ClusterView;
@@ -23,9 +22,10 @@ interface HostFacts {
 
 /**
  * @returns warnings
- * @throws WardenError `refused` if a store is inside etcd's data directory
+ * @throws WardenError `refused` if a store is inside etcd's data directory, or the default retention would remove stored backups
  */
-export async function addDiskSettings(draft: Draft, config: Config, facts: HostFacts): Promise<string[]> {
+export async function addDiskSettings(draft: Draft, facts: HostFacts, context: JobContext): Promise<string[]> {
+  const { config } = context;
   const { dataDir = facts.etcd.dataDir } = config.clusters[draft.cluster]!;
   const stores = Object.values(config.stores);
   const paths = stores.flatMap((store) => (store.type === 'local' ? [store.path] : []));
@@ -38,23 +38,9 @@ export async function addDiskSettings(draft: Draft, config: Config, facts: HostF
     if (facts.view.members.length > 1)
       warnings.push('only one daemon of a cluster takes backups: to run it on several hosts, give them the same store');
   }
-  warnings.push(...(await addRetention(draft, config, paths, facts)));
+  warnings.push(...(await addRetention(draft, databaseBytesOf(facts.view), facts.earlier, context)));
   warnings.push(...(await addDrills(draft, config, facts)));
   return warnings;
-}
-
-/** @param paths the directories among the stores */
-async function addRetention(draft: Draft, config: Config, paths: readonly string[], { view, earlier }: HostFacts): Promise<string[]> {
-  const { backup, retention } = config.clusters[draft.cluster]!;
-  const keepOptions = Object.keys(retention).filter((name) => name.startsWith('keep'));
-  const isGiven = keepOptions.some((name) => draft.has(draft.option(`retention.${name.replace(/Ms$/, '')}`)));
-  if (isGiven) return [];
-  const freeBytes = await Promise.all(paths.map(async (path) => (await readNearestFreeBytes(path)) ?? Infinity));
-  const fitting = retentionFor(databaseBytesOf(view), Math.min(...freeBytes), meanGapMs(backup.schedule.cron, new Date()));
-  // By a later run, the backups themselves have taken free space.
-  const options = earlier?.retention ?? fitting.options;
-  for (const [name, value] of Object.entries(options)) draft.set(draft.option(`retention.${name}`), value);
-  return fitting.warning !== undefined && isDeepStrictEqual(options, fitting.options) ? [fitting.warning] : [];
 }
 
 async function addDrills(draft: Draft, config: Config, { view, etcd, identity, earlier }: HostFacts): Promise<string[]> {

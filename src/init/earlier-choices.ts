@@ -4,15 +4,18 @@
  */
 import { parse } from 'yaml';
 import { readText } from '../platform/instances/files.ts';
+import type { KeepRules } from '../retention/types.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { isRecord } from '../util/values.ts';
 import { isExample } from './packaged-files.ts';
-import { isRetentionChoice, type RetentionChoice } from './retention.ts';
+import { choiceWith } from './retention.ts';
 
 export interface EarlierChoices {
   readonly endpoints: readonly string[];
   /** Undefined if the rules are none that `init` chooses. */
-  readonly retention: RetentionChoice['options'] | undefined;
+  readonly retention: KeepRules | undefined;
+  /** The same for each store, by its name. */
+  readonly storeRetention: ReadonlyMap<string, KeepRules | undefined>;
   readonly hasDrills: boolean;
 }
 
@@ -29,12 +32,18 @@ function earlierChoicesOf(text: string): EarlierChoices | undefined {
   const clusters = recordOf(recordOf(file)['clusters']);
   const { endpoints, retention, drill } = recordOf(Object.values(clusters)[0]);
   if (!Array.isArray(endpoints)) return undefined;
-  const keepRules = Object.fromEntries(Object.entries(recordOf(retention)).filter(([name]) => name.startsWith('keep')));
+  const stores = Object.entries(recordOf(recordOf(file)['stores']));
   return {
     endpoints: endpoints.map(String),
-    retention: isRetentionChoice(keepRules) ? keepRules : undefined,
+    retention: choiceIn(retention),
+    storeRetention: new Map(stores.map(([name, store]) => [name, choiceIn(recordOf(store)['retention'])])),
     hasDrills: recordOf(drill)['schedule'] !== 'off',
   };
+}
+
+function choiceIn(retention: unknown): KeepRules | undefined {
+  const keepOptions = Object.entries(recordOf(retention)).filter(([name]) => name.startsWith('keep'));
+  return choiceWith(Object.fromEntries(keepOptions));
 }
 
 function recordOf(value: unknown): Record<string, unknown> {

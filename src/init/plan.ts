@@ -83,9 +83,9 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   draft.notes.push(...describeCompaction(preliminary.clusters[draft.cluster]!));
   const warnings = [...first.warnings, ...access.warnings];
   if (chosen.warning !== undefined) warnings.push(chosen.warning);
-  warnings.push(...(await addDiskSettings(draft, preliminary, { view, etcd, identity, earlier })));
   if (given('cluster') === undefined)
     warnings.push(...(await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary })));
+  warnings.push(...(await addDiskSettings(draft, { view, etcd, identity, earlier }, { ...context, config: draft.load().config })));
   const keyWarning = await checkExistingKey(draft, identity, { ...context, config: draft.load().config });
   if (keyWarning !== undefined) warnings.push(keyWarning);
   warnings.push(...(await addDrillBinary(draft, etcd.binary)));

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { optionsOf, RECOMMENDED } from '../retention/recommended.ts';
+import { RECOMMENDED } from '../retention/recommended.ts';
 import { retentionFor } from './retention.ts';
 
 const GIB = 2 ** 30;
 
 test.each([Infinity, 138])('a store with %d GiB free gets the recommended retention, without a warning', (free) => {
-  expect(retentionFor(GIB, free * GIB)).toEqual({ options: optionsOf(RECOMMENDED) });
+  expect(retentionFor(GIB, free * GIB)).toEqual({ rules: RECOMMENDED });
 });
 
 test.each([

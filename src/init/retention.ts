@@ -7,7 +7,8 @@ import type { KeepRules } from '../retention/types.ts';
 import { formatBytes, formatDuration, HOUR_MS } from '../util/units.ts';
 
 const SMALLEST: KeepRules = { ...NO_RULES, keepLast: 3, keepDaily: 2 };
-const CHOICES: readonly KeepRules[] = [
+/** Longest first. */
+export const CHOICES: readonly KeepRules[] = [
   RECOMMENDED,
   { ...NO_RULES, keepWithinMs: 26 * HOUR_MS, keepDaily: 7, keepWeekly: 4 },
   { ...NO_RULES, keepWithinMs: 6 * HOUR_MS, keepDaily: 7, keepWeekly: 4 },
@@ -16,15 +17,14 @@ const CHOICES: readonly KeepRules[] = [
 ];
 
 export interface RetentionChoice {
-  /** The options under `retention`. */
-  readonly options: Readonly<Record<string, string | number>>;
+  readonly rules: KeepRules;
   /** Set if the recommended rules do not fit. */
   readonly warning?: string;
 }
 
-/** Returns whether `retentionFor()` chooses these options for some size of the disk. */
-export function isRetentionChoice(options: unknown): options is RetentionChoice['options'] {
-  return CHOICES.some((rules) => isDeepStrictEqual(optionsOf(rules), options));
+/** Returns the rules that `retentionFor()` chooses for some size of the disk, if they have these options. */
+export function choiceWith(options: unknown): KeepRules | undefined {
+  return CHOICES.find((rules) => isDeepStrictEqual(optionsOf(rules), options));
 }
 
 /**
@@ -37,12 +37,12 @@ export function retentionFor(databaseBytes: number, freeBytes: number, intervalM
   const neededBytesOf = (rules: KeepRules): number => 2 * (keptCountOf(rules, intervalMs) + 1) * databaseBytes;
   const fits = (rules: KeepRules): boolean => neededBytesOf(rules) <= freeBytes;
   const rules = CHOICES.find(fits) ?? SMALLEST;
-  if (rules === RECOMMENDED) return { options: optionsOf(rules) };
+  if (rules === RECOMMENDED) return { rules };
   const limit = rules.keepWithinMs > 0 ? formatDuration(rules.keepWithinMs) : `${rules.keepLast} more backups`;
   const sentences = [
     `the disk is too small for the recommended retention: a database of ${formatBytes(databaseBytes)} needs ${formatBytes(neededBytesOf(RECOMMENDED))}, and the store has ${formatBytes(freeBytes)} free`,
-    `Instead, retention keeps ${keptCountOf(rules, intervalMs)} backups (${describePolicy(rules)})${fits(rules) ? '' : ', and even these may fill the disk'}`,
+    `Instead, this store keeps ${keptCountOf(rules, intervalMs)} backups (${describePolicy(rules)})${fits(rules) ? '' : ', and even these may fill the disk'}`,
     `The last backup before a mistake can be removed after ${limit}`,
   ];
-  return { options: optionsOf(rules), warning: sentences.join('. ') };
+  return { rules, warning: sentences.join('. ') };
 }

@@ -19,9 +19,12 @@ export const NO_RULES: KeepRules = {
  */
 export const RECOMMENDED: KeepRules = { ...NO_RULES, keepWithinMs: 48 * HOUR_MS, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 };
 
-export const RECOMMENDED_FLAGS = Object.entries(optionsOf(RECOMMENDED))
-  .map(([name, value]) => `--${name.replace('keep', 'keep-').toLowerCase()} ${value}`)
-  .join(' ');
+export const RECOMMENDED_FLAGS = flagsOf(RECOMMENDED);
+
+export function flagsOf(rules: KeepRules): string {
+  const options = Object.entries(optionsOf(rules)).filter(([name]) => name.startsWith('keep'));
+  return options.map(([name, value]) => `--${name.replace('keep', 'keep-').toLowerCase()} ${value}`).join(' ');
+}
 
 /** Returns the rules as they are written in a configuration file. */
 export function optionsOf({ keepWithinMs, ...counts }: KeepRules): Readonly<Record<string, string | number>> {

@@ -81,3 +81,10 @@ test('the retention and the drills that init chose for a smaller disk are kept, 
   edit(/keepLast: 3/, 'keepLast: 4');
   expect((await init()).code).toBe(14);
 });
+
+test('the rules that init chose for one small store are kept, and printed', async () => {
+  edit(/(^ +keep.*\n)+/m, '      keepWithin: 2d\n      keepDaily: 7\n      keepWeekly: 5\n      keepMonthly: 12\n');
+  edit(/^ {4}path: .*\n(?: {4}.*\n)*/m, '$&    retention:\n      keepLast: 3\n      keepDaily: 7\n');
+  await expectKept();
+  expect((await init()).json()).toMatchObject({ retention: [{ rules: 'keepLast 3, keepDaily 7' }] });
+});
