@@ -34,12 +34,12 @@ function asIfAccepted(generation: RetentionGeneration): RetentionGeneration {
 
 /**
  * Returns what a store may remove when it is short of space, in order: the backups that no store needs, then those
- * that wait for another store. Each group starts with the oldest.
+ * that wait for another store. Each group starts with the oldest. The caller applies `maxRemovals`.
  */
 export function expendableBackups(input: RetentionInput): RetentionVerdict[] {
   const verdicts = applyRetention({ ...input, policy: { ...input.policy, maxRemovals: Infinity } });
   const waiting = verdicts.filter(({ waitsFor }) => waitsFor !== undefined);
-  return [...verdicts.filter(({ action }) => action === 'remove'), ...waiting].slice(0, input.policy.maxRemovals);
+  return [...verdicts.filter(({ action }) => action === 'remove'), ...waiting];
 }
 
 /** An upper bound while backups continue. A rule counts only periods that have a backup. */

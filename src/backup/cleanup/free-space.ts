@@ -19,6 +19,7 @@ import { verifyCopy } from '../../verify/verify.ts';
 import { askOwner, type CheckedClearance } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
+import { isWaiting, probeAcceptsWrites, selectForReserve, storedBytesOf, trialRemovalOf } from './waiting.ts';
 import type { Warn } from '../../format/backup-warnings.ts';
 
 export interface FreeSpaceRequest {
@@ -56,6 +57,11 @@ const ENLARGE_OR_RECOVER = [
   'If you have rebuilt it, see "Full disk" in docs/backups.md',
 ].join('. ');
 
+const REMOVAL_IS_FUTILE: Obstacle = {
+  reason: 'the backups that wait for another store are kept, because removing them would not make room',
+  hint: `remove other files, or ${ENLARGE}. To give up a waiting backup anyway, run \`etcd-warden delete ID\``,
+};
+
 /** A quota does not tell how much is missing, and the next backup may be larger than the last. */
 const QUOTA_SLACK = 1.25;
 
@@ -68,23 +74,48 @@ export async function freeUpSpace(store: Store, full: StoreFull, request: FreeSp
   const { catalog, cluster, neededBytes, context } = request;
   const clearance = await askOwner(catalog, context);
   const expendable = await findExpendable(store, clearance, request);
-  let latest: StoreFull | undefined = full;
-  if (neededBytes === undefined) {
-    const unneeded = expendable.filter(({ waitsFor }) => waitsFor === undefined);
-    const waiting = expendable.slice(unneeded.length);
-    const guessBytes = QUOTA_SLACK * (catalog.backups.at(-1)?.manifest.stored.bytes ?? 0);
-    if (await removeUntil(store, full, unneeded, request, () => false)) return;
-    if (await removeUntil(store, full, waiting, request, (freedBytes) => freedBytes >= guessBytes)) return;
-  } else
-    await removeUntil(
-      store,
-      full,
-      expendable,
-      request,
-      async () => (latest = await checkStoreFull(store, neededBytes, context.signal)) === undefined,
-    );
-  if (latest === undefined) return;
-  throw storeFullError(store, latest, whyNothingIsLeft(store, clearance, cluster), request);
+  const unneeded = expendable.filter((verdict) => !isWaiting(verdict));
+  const waiting = expendable.filter(isWaiting);
+  const isMeasured = neededBytes !== undefined;
+  let latest = full;
+  const fits = async (): Promise<boolean> => {
+    if (!isMeasured) return false;
+    const stillFull = await checkStoreFull(store, neededBytes, context.signal);
+    latest = stillFull ?? latest;
+    return stillFull === undefined;
+  };
+  const remover = new Remover(store, full, request);
+  // Under a quota, only the next write shows whether the removals were enough.
+  const isWorthRetrying = (): boolean => !isMeasured && remover.hasRemoved;
+  try {
+    if ((await remover.removeUntil(unneeded, fits)) || isWorthRetrying()) return;
+    if (waiting.length > 0) {
+      const areLargeEnough = storedBytesOf(waiting, catalog) >= (latest.missingBytes ?? 0);
+      const canHelp = areLargeEnough && (await makeWritable(store, waiting, remover, request));
+      if (!canHelp) throw storeFullError(store, latest, REMOVAL_IS_FUTILE, request);
+      const guessBytes = QUOTA_SLACK * (catalog.backups.at(-1)?.manifest.stored.bytes ?? 0);
+      const isEnough = isMeasured ? fits : (): boolean => remover.freedBytes >= guessBytes;
+      if (remover.hasRemoved && (await isEnough())) return;
+      if ((await remover.removeUntil(waiting, isEnough)) || isWorthRetrying()) return;
+    }
+    throw storeFullError(store, latest, whyNothingIsLeft(store, clearance, cluster), request);
+  } finally {
+    await remover.report();
+  }
+}
+
+/** @returns whether the store accepts a small object, if necessary after one removal */
+async function makeWritable(
+  store: Store,
+  waiting: readonly Expendable[],
+  remover: Remover,
+  { catalog, context }: FreeSpaceRequest,
+): Promise<boolean> {
+  if (await probeAcceptsWrites(store, context)) return true;
+  const trial = trialRemovalOf(waiting, catalog, store.name);
+  if (trial === undefined) return false;
+  await remover.removeUntil([trial], () => true);
+  return probeAcceptsWrites(store, context);
 }
 
 function whyNothingIsLeft(store: Store, clearance: CheckedClearance, { retention }: ClusterConfig): Obstacle {
@@ -104,9 +135,16 @@ function whyNothingIsLeft(store: Store, clearance: CheckedClearance, { retention
  * @returns whether backups were removed
  */
 export async function restoreReserve(store: Store, shortage: number, request: FreeSpaceRequest): Promise<boolean> {
-  const clearance = await askOwner(request.catalog, request.context);
-  const expendable = await findExpendable(store, clearance, request);
-  return removeUntil(store, new StoreFull('the reserve is used up', shortage), expendable, request, (freedBytes) => freedBytes >= shortage);
+  const { catalog, context } = request;
+  const expendable = await findExpendable(store, await askOwner(catalog, context), request);
+  const helpful = await selectForReserve(store, expendable, { shortage, catalog }, context);
+  const remover = new Remover(store, new StoreFull('the reserve is used up', shortage), request);
+  try {
+    await remover.removeUntil(helpful, () => remover.freedBytes >= shortage);
+    return remover.hasRemoved;
+  } finally {
+    await remover.report();
+  }
 }
 
 async function findExpendable(
@@ -127,44 +165,66 @@ async function findExpendable(
   );
 }
 
-/**
- * Re-verifies the newest verified backup beforehand, because it may be the only one left if the next backup fails.
- * @returns whether backups were removed
- */
-async function removeUntil(
-  store: Store,
-  full: StoreFull,
-  expendable: readonly Expendable[],
-  request: FreeSpaceRequest,
-  isEnough: (freedBytes: number) => boolean | Promise<boolean>,
-): Promise<boolean> {
-  const { catalog, cluster, warn, context } = request;
-  const { signal, logger, progress } = context;
-  const verified = new Set<string | undefined>();
-  const removed: RetentionVerdict[] = [];
-  let freedBytes = 0;
-  try {
-    for (const verdict of expendable) {
-      const { id, newer, reasons, listed, clearance } = verdict;
-      if (!verified.has(newer)) await requireIntact(newer!, store, full, request);
-      verified.add(newer);
-      progress({ step: 'prune', message: `${store.name} is short of space: removing ${id}`, subject: store.name });
-      const backup = catalog.backups.find((each) => each.id === id)!;
-      const keepFiles = keepsFiles(backup, store.name, cluster.retention);
-      const { outcome } = await removeBackup(store, { cluster: cluster.name, id, clearance, stores: listed, newer, keepFiles, signal });
-      if (outcome === 'removed') {
-        logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
-        removed.push(verdict);
-        freedBytes += backup.manifest.stored.bytes;
-      }
+/** Removes the backups of one attempt to free up space, at most `maxRemovals` of them. */
+class Remover {
+  readonly #store: Store;
+  readonly #full: StoreFull;
+  readonly #request: FreeSpaceRequest;
+  readonly #verified = new Set<string | undefined>();
+  readonly #tried = new Set<string>();
+  readonly #removed: RetentionVerdict[] = [];
+
+  constructor(store: Store, full: StoreFull, request: FreeSpaceRequest) {
+    this.#store = store;
+    this.#full = full;
+    this.#request = request;
+  }
+
+  get hasRemoved(): boolean {
+    return this.#removed.length > 0;
+  }
+
+  get freedBytes(): number {
+    return storedBytesOf(this.#removed, this.#request.catalog);
+  }
+
+  /** @returns whether it was enough */
+  async removeUntil(expendable: readonly Expendable[], isEnough: () => boolean | Promise<boolean>): Promise<boolean> {
+    const { maxRemovals } = policyOn(this.#request.cluster.retention, this.#store.name);
+    const untried = expendable.filter(({ id }) => !this.#tried.has(id));
+    for (const verdict of untried.slice(0, maxRemovals - this.#tried.size)) {
+      await this.#remove(verdict);
       // Check after any outcome, because another process may have freed the space.
-      if (await isEnough(freedBytes)) break;
+      if (await isEnough()) return true;
     }
-  } finally {
-    const message = await recordDropped(cluster.name, store.name, removed, context);
+    return false;
+  }
+
+  /** Reports the removed backups that were waiting for another store. */
+  async report(): Promise<void> {
+    const { cluster, warn, context } = this.#request;
+    const oldestFirst = this.#removed.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+    const message = await recordDropped(cluster.name, this.#store.name, oldestFirst, context);
     if (message !== undefined) warn?.(DROPPED, message);
   }
-  return removed.length > 0;
+
+  /** Re-verifies the newest verified backup beforehand, because it may be the only one left if the next backup fails. */
+  async #remove(verdict: Expendable): Promise<void> {
+    const store = this.#store;
+    const { catalog, cluster, context } = this.#request;
+    const { signal, logger, progress } = context;
+    const { id, newer, reasons, listed, clearance } = verdict;
+    if (!this.#verified.has(newer)) await requireIntact(newer!, store, this.#full, this.#request);
+    this.#verified.add(newer);
+    this.#tried.add(id);
+    progress({ step: 'prune', message: `${store.name} is short of space: removing ${id}`, subject: store.name });
+    const backup = catalog.backups.find((each) => each.id === id)!;
+    const keepFiles = keepsFiles(backup, store.name, cluster.retention);
+    const { outcome } = await removeBackup(store, { cluster: cluster.name, id, clearance, stores: listed, newer, keepFiles, signal });
+    if (outcome !== 'removed') return;
+    logger.info({ id, store: store.name, reasons }, 'backup removed because the store is full');
+    this.#removed.push(verdict);
+  }
 }
 
 /** @throws any store error other than {@link StoreFull} */

@@ -5,7 +5,7 @@ import type { Clearance } from '../../catalog/removal/clearance.ts';
 import { isPublished } from '../../catalog/removal/removal-guard.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { type BackupRemovalRequest, removeBackup } from '../../catalog/removal/remove.ts';
-import type { Backup, Catalog } from '../../catalog/types.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
 import { obsoleteDamagedSegments, obsoleteSegments } from '../../changes/retention.ts';
 import { type ChangesLine, removeSegments } from '../../changes/remove-segments.ts';
@@ -25,6 +25,7 @@ import { DROPPED, recordDropped } from './dropped.ts';
 import { readShortage } from './reserve.ts';
 import { differingRulesNotesOf } from './rules-digest.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
+import { selectForReserve, storedBytesOf } from './waiting.ts';
 import { isDataUnclear } from '../../catalog/retention-view.ts';
 import { APPEND_ONLY_REASON, removalFailureText, requirePermission } from '../../store/append-only.ts';
 import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
@@ -89,7 +90,7 @@ export async function pruneCluster(
   const dropped: StoreNote[] = [];
   for (const store of listed) {
     const input = withRunningCopy(retentionInputOn(catalog, store.name, policy, at, changes), copying);
-    const urgent = urgentRemovals(input, await readShortage(store, catalog, 0, context.signal), backups);
+    const urgent = await findUrgentRemovals(store, input, catalog, dryRun, context);
     for (const planned of applyRetention(input)) {
       const { newer, ...verdict } = urgent.get(planned.id) ?? planned;
       const zone = goesByDays(planned, backups.get(planned.id)!, input.policy) ? { timeZone: input.policy.timeZone } : {};
@@ -133,12 +134,21 @@ export async function pruneCluster(
 }
 
 /** Returns the removals that restore the reserve of the store. They do not wait for other stores. */
-function urgentRemovals(input: RetentionInput, shortage: number, backups: ReadonlyMap<string, Backup>): Map<string, RetentionVerdict> {
+async function findUrgentRemovals(
+  store: Store,
+  input: RetentionInput,
+  catalog: Catalog,
+  dryRun: boolean,
+  context: JobContext,
+): Promise<Map<string, RetentionVerdict>> {
   const urgent = new Map<string, RetentionVerdict>();
+  const shortage = await readShortage(store, catalog, 0, context.signal);
+  if (shortage === 0) return urgent;
+  const helpful = await selectForReserve(store, expendableBackups(input), { shortage, catalog }, dryRun ? undefined : context);
   let left = shortage;
-  for (const verdict of shortage > 0 ? expendableBackups(input) : []) {
+  for (const verdict of helpful.slice(0, input.policy.maxRemovals)) {
     if (left <= 0) break;
-    left -= backups.get(verdict.id)!.manifest.stored.bytes;
+    left -= storedBytesOf([verdict], catalog);
     urgent.set(verdict.id, { ...verdict, action: 'remove', reasons: [...verdict.reasons, 'the store is short of space'] });
   }
   return urgent;

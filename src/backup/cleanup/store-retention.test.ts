@@ -174,6 +174,55 @@ describe('a backup that another store lacks and would keep', () => {
     expect(on(disk)).toEqual([2, 3, 4, 5, 6, 7]);
   });
 
+  /** The disk rejects every write while its backups and the other files fill the quota. Sizes are in backups. */
+  function underQuota(quota: number, otherFiles: number) {
+    const setup = twoStores(directory, RULES);
+    const { disk, bucket, cluster, context } = setup;
+    const backUp = (): void => void setup.backUp(24, [disk], { parent: setup.manifests.at(-1)?.id });
+    for (let day = 0; day < 8; day += 1) backUp();
+    const put = disk.put.bind(disk);
+    const isFull = (): boolean => setup.on(disk).length + otherFiles >= quota;
+    disk.put = (...args) => (isFull() ? Promise.reject(new StoreFull('quota', undefined)) : put(...args));
+    /** Each run has a new state directory, as in a CronJob. */
+    const run = async (): Promise<void> => {
+      const config = { ...context.config, stateDir: mkdtempSync(join(directory, 'job-')) };
+      const request = { stores: [disk, bucket], catalog: await setup.read(), cluster, neededBytes: undefined };
+      if (isFull()) await freeUpSpace(disk, new StoreFull('quota', undefined), { ...request, context: { ...context, config } });
+      expect(isFull()).toBe(false);
+      backUp();
+    };
+    return { ...setup, run };
+  }
+
+  test('stays if other files exceed the quota, except for one that shows that removals do not help', async () => {
+    const { run, on, disk } = underQuota(8, 20);
+    for (let attempt = 0; attempt < 4; attempt += 1) await expect(run()).rejects.toThrow('removing them would not make room');
+    expect(on(disk)).toEqual([0, 1, 2, 3, 4, 6, 7]);
+  });
+
+  test('gives way again and again if our own backups fill the quota to the last byte', async () => {
+    const { run, on, disk } = underQuota(8, 0);
+    for (let attempt = 0; attempt < 6; attempt += 1) await run();
+    expect(on(disk).slice(-2)).toEqual([12, 13]);
+    expect(on(disk).length).toBeGreaterThanOrEqual(7);
+  });
+
+  test('stays if all waiting backups together are smaller than the missing space', async () => {
+    const { disk, bucket, cluster, context, read, on, state } = days(5, 0);
+    state.capacity = 5;
+    const neededBytes = 4 * BACKUP_BYTES;
+    const request = { stores: [disk, bucket], catalog: await read(), cluster, neededBytes, context };
+    await expect(freeUpSpace(disk, new StoreFull('full', neededBytes), request)).rejects.toThrow('would not make room');
+    expect(on(disk)).toEqual([0, 1, 2, 3, 4]);
+  });
+
+  test('stays if other files have taken the reserve', async () => {
+    const setup = days(5, 0);
+    setup.disk.readSpace = async () => ({ freeBytes: 10 * BACKUP_BYTES, totalBytes: 100 * BACKUP_BYTES });
+    await setup.prune();
+    expect(setup.on(setup.disk)).toEqual([0, 1, 2, 3, 4]);
+  });
+
   test('stays if it was taken before that store was added, until it is copied', async () => {
     const setup = twoStores(directory, RULES);
     const { disk, bucket, context } = setup;
