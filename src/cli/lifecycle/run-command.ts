@@ -2,7 +2,7 @@
 import { traitsOf } from '../../config/command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
-import type { Invocation, NamedCommand } from '../command.ts';
+import type { CommandResult, Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
 import type { Flags } from '../options.ts';
 import { describeFailure } from '../output/failure.ts';
@@ -48,7 +48,7 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
     const invocation = invocationOf(request, config, reporter, stop.signal);
     const result = await withLinkWarnings(
       (message) => reporter.warn(message),
-      () => definition.run(invocation),
+      () => runWithinHeadroom(request, invocation),
     );
     return reporter.reportResult(result);
   } catch (error) {
@@ -56,6 +56,13 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
   } finally {
     stop.remove();
   }
+}
+
+async function runWithinHeadroom({ definition, args, options }: CommandRequest, invocation: Invocation<Flags>): Promise<CommandResult> {
+  if (definition.ignoresHeadroom?.(args, options) === true) return definition.run(invocation);
+  const { withScratchHeadroom } = await import('../../platform/headroom/rule.ts');
+  const { config, selected } = invocation.loaded;
+  return withScratchHeadroom(config, selected.cluster, () => definition.run(invocation));
 }
 
 async function warnOfNewStores({ config, newStoreWarnings = [] }: LoadedConfig, reporter: Reporter, signal: AbortSignal): Promise<void> {

@@ -16,7 +16,7 @@ export const DAEMON_OPTIONS = [
     path: 'diskHeadroom',
     format: 'size',
     computed: 'what etcd and the kubelet need on their disks',
-    doc: 'Free space that backups, copies, the change log and drills leave on every disk. `0` lets them fill it.',
+    doc: 'Free space that backups, copies, the change log, drills and scratch files leave on every disk. `0` lets them fill it.',
     example: '10GiB',
     flag: 'disk-headroom',
   },

@@ -29,6 +29,15 @@ export function withHeadroom<T>(config: Config, cluster: string, work: () => T):
   return withRule(new ClusterRule(config, cluster, {}), work);
 }
 
+/**
+ * Applies the headroom to the scratch files and spools of a whole command, so that no command can forget it.
+ * @param cluster undefined if the command works on a file
+ */
+export function withScratchHeadroom<T>(config: Config, cluster: string | undefined, work: () => T): T {
+  const rule = new ClusterRule(config, cluster, {});
+  return withHeadroomRule(async (disk, use, bytes) => (use === 'work' ? rule.find(disk, use, bytes) : undefined), work);
+}
+
 /** Applies the rule of a backup with the saved sizes: to import one, or to test whether a store would accept one. */
 export function withNextBackupHeadroom<T>(config: Config, cluster: string, backup: PlannedBackup, work: () => T): T {
   return withRule(new ClusterRule(config, cluster, { backup }), work);
@@ -58,7 +67,7 @@ interface Writer {
 
 class ClusterRule {
   readonly #config: Config;
-  readonly #cluster: string;
+  readonly #cluster: string | undefined;
   readonly #writer: Writer;
   /** The most that was free on each disk. A backup that has made room starts from there. */
   readonly #startFreeBytes = new Map<number, number>();
@@ -66,7 +75,7 @@ class ClusterRule {
   #sizes: Promise<ClusterSizes | undefined> | undefined;
   #expiresMs = -Infinity;
 
-  constructor(config: Config, cluster: string, writer: Writer) {
+  constructor(config: Config, cluster: string | undefined, writer: Writer) {
     this.#config = config;
     this.#cluster = cluster;
     this.#writer = writer;
@@ -121,7 +130,8 @@ class ClusterRule {
   }
 }
 
-async function readSizes(config: Config, cluster: string): Promise<ClusterSizes | undefined> {
+async function readSizes(config: Config, cluster: string | undefined): Promise<ClusterSizes | undefined> {
+  if (cluster === undefined) return undefined;
   const text = await readSmallFile(sizesPathOf(config, cluster)).catch(() => '');
   const match = /^(\d+) (\d+)\n$/.exec(text);
   return match === null ? undefined : { databaseBytes: Number(match[1]), spoolBytes: Number(match[2]) };

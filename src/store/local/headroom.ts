@@ -32,7 +32,7 @@ export interface Headroom {
 /** Returns undefined if the disk needs no headroom, or if a write of `bytes` certainly leaves it. Never rejects. */
 export type HeadroomRule = (disk: MeasuredDisk, use: DiskUse, bytes: number) => Promise<Headroom | undefined>;
 
-const HEADROOM_HINT = 'free up space, or move this directory to another disk; diskHeadroom sets how much stays free';
+const HEADROOM_HINT = 'free up space, or move this directory to another disk; diskHeadroom (--disk-headroom) sets how much stays free';
 
 /** A growing file is measured again after this many bytes. */
 const STEP_BYTES = 2 ** 20;

@@ -13,6 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
@@ -140,6 +141,28 @@ describe.runIf(canMount)("on etcd's disk", () => {
     leaveFree(300);
     expect((await warden('backup')).code).toBe(0);
     expect((await warden('drill', '--json')).stdout).toMatch(/inconclusive[^]*must stay free for etcd's WAL/);
+  });
+
+  test('no command unpacks a file into the headroom, unless a flag allows it', async () => {
+    const warden = configure();
+    const snapshot = join(temporaryDirectory('packed'), 'snapshot.db');
+    const packed = `${snapshot}.gz`;
+    leaveFree(300);
+    expect((await warden('backup')).code).toBe(0);
+    expect((await warden('export', 'latest', snapshot)).code).toBe(0);
+    writeFileSync(packed, gzipSync(readFileSync(snapshot), { level: 1 }));
+    leaveFree(HEADROOM_MIB + 2);
+    for (const args of [
+      ['keys', packed],
+      ['verify', packed],
+      ['diff', packed, 'latest'],
+      ['restore', packed, '--preview'],
+    ]) {
+      const { code, stdout, stderr } = await warden(...args);
+      expect(`${stdout}${stderr}`.replaceAll(/\s+/g, ' '), args[0]).toContain("must stay free for etcd's WAL");
+      expect(code, args[0]).not.toBe(0);
+    }
+    expect((await warden('keys', packed, '--disk-headroom', '0')).code).toBe(0);
   });
 
   test('the spool of a killed pod is named while it may be in use, and removed once it is idle', async () => {
