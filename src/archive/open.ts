@@ -87,6 +87,20 @@ export function reopenObject(
   return { ...plain, encrypted: readRecord.key !== undefined, compressed: true, close: () => Promise.resolve() };
 }
 
+/**
+ * Reads only the header of an encrypted object.
+ * @throws WardenError if the object cannot be read, or its header is damaged
+ */
+export async function canDecryptObject(store: Store, key: string, size: number, { signal, identities }: OpenOptions): Promise<boolean> {
+  try {
+    await readAgeKey(objectAccess(store, key, size, signal), identities ?? [], signal);
+    return true;
+  } catch (error) {
+    if (error instanceof WardenError && error.code === 'key-missing') return false;
+    throw error;
+  }
+}
+
 async function readSize(store: Store, key: string, signal: AbortSignal): Promise<number> {
   const info = await store.head(key, { signal });
   if (info === undefined) throw new WardenError('object-missing', `store ${store.name} has no object ${key}`);

@@ -12,6 +12,7 @@ import { sweepListed } from './cleanup/sweep.ts';
 import type { BackupHooks, BackupRequest } from './take/backup-run.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
 import { recordAttempt } from './failed-attempts.ts';
+import { findIdentityWarnings } from './identity-check.ts';
 import { checkForOtherNames } from './second-name.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';
 
@@ -28,13 +29,14 @@ export async function backUpWithoutDaemon(
   { prune }: { readonly prune: boolean },
   context: JobContext,
 ): Promise<BackupAndPruning> {
-  const { backup } = clusterOf(context.config, request.cluster);
+  const cluster = clusterOf(context.config, request.cluster);
   try {
-    const taken = await withStores(context.config, backup.stores, context.logger, (stores) =>
+    const taken = await withStores(context.config, cluster.backup.stores, context.logger, (stores) =>
       backUpTo(stores, request, { prune }, context),
     );
     await recordIfScheduled(request, undefined, context);
-    return taken;
+    const warnings = [...taken.result.warnings, ...(await findIdentityWarnings(cluster))];
+    return { ...taken, result: { ...taken.result, warnings } };
   } catch (error) {
     if (!context.signal.aborted) await recordIfScheduled(request, asError(error), context);
     throw error;

@@ -36,7 +36,7 @@ test.each([[[]], [every(0.1, 10)], [every(31, 6)]])('backups of the ages %j, whi
 
 test.each([
   ['monthly', every(31, 30), /remove 19 of the 30 backups in store disk/, { keepMonthly: 32 }],
-  ['daily', every(1, 20), /of the 20 backups/, { keepDaily: 21 }],
+  ['daily', every(1, 20), /of the 20 backups/, { keepDaily: 20 }],
   ['frequent', every(0.25, 20), /of the 20 backups/, { keepWithinMs: 6 * DAY_MS }],
   ['yearly', every(360, 3), /remove 2 of the 3 backups/, { keepMonthly: 37 }],
 ])('%s backups that the rules would remove are a refusal, whose flags keep them', async (_, ages, message, widened) => {

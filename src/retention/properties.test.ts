@@ -187,7 +187,8 @@ describe('for all backups and policies', () => {
     holds((input, _, removed) => {
       const waits = new Map(input.backups.map(({ id }) => [id, [{ store: 'bucket', why: 'which lacks it' }]]));
       expect(idsOf(applyRetention({ ...input, waits }), 'remove').size).toBe(0);
-      expect(expendableBackups({ ...input, waits }).map(({ id }) => id)).toEqual([...removed]);
+      const expendable = expendableBackups({ ...input, waits }).slice(0, input.policy.maxRemovals);
+      expect(expendable.map(({ id }) => id)).toEqual([...removed]);
     });
   });
 

@@ -18,6 +18,7 @@ import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
 import { askOwner, type CheckedClearance } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
+import { createReadablePinner } from './last-readable.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
 import { isWaiting, probeAcceptsWrites, selectForReserve, storedBytesOf, trialRemovalOf } from './waiting.ts';
 import type { Warn } from '../../format/backup-warnings.ts';
@@ -157,8 +158,10 @@ async function findExpendable(
   const unlisted = [...catalog.unreachable, ...unlistedChanges(changes)];
   const listed = stores.filter(({ name }) => !unlisted.some((each) => each.store === name));
   if (!listed.includes(store)) return [];
+  const pinReadable = createReadablePinner({ catalog, stores: listed, cluster, signal: context.signal });
+  const input = await pinReadable(retentionInputOn(catalog, store.name, cluster.retention, context.now(), changes), store.name);
   return (
-    expendableBackups(retentionInputOn(catalog, store.name, cluster.retention, context.now(), changes))
+    expendableBackups(input)
       // A second copy of one backup is not worth the only copy of another.
       .filter(({ id, waitsFor }) => copyOf === undefined || (waitsFor === undefined && id !== copyOf))
       .map((verdict) => ({ ...verdict, listed, clearance }))

@@ -22,6 +22,7 @@ import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { askOwner, refuseStranger, uncheckedOwnerNotesOf } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';
+import { createReadablePinner } from './last-readable.ts';
 import { readShortage } from './reserve.ts';
 import { differingRulesNotesOf } from './rules-digest.ts';
 import { keepsFiles, retentionInputOn } from './verdicts.ts';
@@ -88,8 +89,10 @@ export async function pruneCluster(
   const backups = new Map(catalog.backups.map((backup) => [backup.id, backup]));
   const listed = stores.filter(({ name }) => !skipped.some(({ store }) => store === name));
   const dropped: StoreNote[] = [];
+  const settings = settingsOf(context.config, cluster);
+  const pinReadable = createReadablePinner({ catalog, stores: listed, cluster: settings, signal: context.signal });
   for (const store of listed) {
-    const input = withRunningCopy(retentionInputOn(catalog, store.name, policy, at, changes), copying);
+    const input = await pinReadable(withRunningCopy(retentionInputOn(catalog, store.name, policy, at, changes), copying), store.name);
     const urgent = await findUrgentRemovals(store, input, catalog, dryRun, context);
     for (const planned of applyRetention(input)) {
       const { newer, ...verdict } = urgent.get(planned.id) ?? planned;
@@ -113,7 +116,7 @@ export async function pruneCluster(
     await pruneFilesOnlyStores(stores, clearance, new Set(gone), context);
   }
   const removed = changes && (await pruneChanges(stores, clearance, changes, { dryRun: dryRun || skipped.length > 0, now: at }, context));
-  const changesConfig = settingsOf(context.config, cluster)?.changes;
+  const changesConfig = settings?.changes;
   const differingRules = differingRulesNotesOf(catalog, policy, changesConfig?.keepMs);
   const uncheckedOwner = uncheckedOwnerNotesOf(clearance);
   // The backup has given that warning, unless it was encrypted.

@@ -248,7 +248,7 @@ test('while the change log cannot be listed, a full disk keeps its first base an
   setup.state.capacity = 10;
   expect((await setup.prune()).remarks).toEqual([]);
   expect(setup.on(setup.disk)).toEqual([2, 3, 4, 5, 6, 7, 8, 9]);
-  setup.state.capacity = 1;
+  setup.state.capacity = 5;
   const { lines, remarks } = await setup.prune();
   expect(lines[1]?.reasons).toContain('waiting for bucket, whose change log was not listed and may need it');
   expect(remarks).toMatchObject([{ code: 'backups-dropped' }]);

@@ -12,6 +12,7 @@ import { policyOn } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/types.ts';
 import { command } from '../../util/quote.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
+import { createReadablePinner, type ReadableSearch } from './last-readable.ts';
 import { foreignBackups } from '../../catalog/generations/foreign.ts';
 import { hasFilesForOthers } from '../../catalog/host-files.ts';
 
@@ -38,6 +39,25 @@ export function retentionInputOn(
 
 export function retentionVerdictsOn(...input: Parameters<typeof retentionInputOn>): RetentionVerdict[] {
   return applyRetention(retentionInputOn(...input));
+}
+
+/** Returns what a prune on this host would decide, for a listing. */
+export async function previewVerdicts(
+  search: ReadableSearch,
+  policy: RetentionConfig,
+  now: Date,
+  changes: KeptChanges | undefined,
+): Promise<(RetentionVerdict & { readonly store: string })[]> {
+  const pinReadable = createReadablePinner(search);
+  const verdicts = [];
+  for (const { name: store } of search.stores) {
+    const input = retentionInputOn(search.catalog, store, policy, now, changes);
+    // Whoever lists the backups need not be able to read the identity.
+    const pinned = await pinReadable(input, store).catch(() => input);
+    search.signal.throwIfAborted();
+    verdicts.push(...applyRetention(pinned).map((verdict) => ({ store, ...verdict })));
+  }
+  return verdicts;
 }
 
 /** With the same rules everywhere, a store keeps anyway what the others would keep. */

@@ -16,6 +16,7 @@ export interface BackupLimit {
     | 'encryption-key-missing'
     | 'encryption-key-removed'
     | 'encryption-keys-untried'
+    | 'identity-mismatch'
     | 'backups-dropped'
     | 'store-filling'
     | 'store-ephemeral'

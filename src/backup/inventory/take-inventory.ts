@@ -7,6 +7,7 @@ import type { StoredChange } from '../../changes/recorder/recording-report.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
+import { reviewIdentity } from '../identity-check.ts';
 import { breakBefore, newestChangeOf } from './change-log.ts';
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
@@ -76,7 +77,7 @@ export async function reviewListing(
     verification,
     now,
     changes,
-    limits,
+    limits: [...limits, ...(await reviewIdentity(catalog, cluster, context))],
     clusterId,
     newestChange: last.newestChange,
   });

@@ -33,7 +33,7 @@ const NOTHING: Verdict = { outcome: 'nothing', messages: [] };
 export function partsOf(cluster: ClusterConfig, jobs: JobResults, stored: StoredHistory): Part[] {
   const hasBackups = cluster.backup.enabled;
   const hasVerification = hasBackups && cluster.verify.schedule.cron !== undefined;
-  const verification = evaluateVerification(jobs);
+  const verification = evaluateVerification(jobs, stored);
   const verdicts: Record<PartName, Verdict> = {
     backup: hasBackups ? evaluateBackup(jobs, stored) : OFF,
     maintenance: cluster.maintenance.enabled ? evaluateMaintenance(jobs) : OFF,
@@ -121,9 +121,10 @@ function describeObstacles({ outcome, plan }: RoundResult): string[] {
   return [...new Set(texts)];
 }
 
-function evaluateVerification(jobs: JobResults): Verdict {
+function evaluateVerification(jobs: JobResults, { inventory }: StoredHistory): Verdict {
+  const mismatches = (inventory?.limits ?? []).filter(({ code }) => code === 'identity-mismatch').map(({ message }) => message);
   const lines = jobs.results('verify').flat();
-  const problems = [...lines.flatMap(verificationProblemsOf), ...jobs.errors('verify').map(explained)];
+  const problems = [...mismatches, ...lines.flatMap(verificationProblemsOf), ...jobs.errors('verify').map(explained)];
   if (problems.length > 0) return failed('reverification-failed', problems);
   return done(lines.filter(({ outcome }) => outcome === 'ok').map(({ id, store }) => `${id} on ${store} is intact`));
 }

@@ -17,7 +17,12 @@ export interface Fault {
   readonly otherwise: string;
 }
 
-const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([...REPLICATION_FAULT_CODES, 'backups-hidden', 'writes-left-behind']);
+const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([
+  ...REPLICATION_FAULT_CODES,
+  'backups-hidden',
+  'identity-mismatch',
+  'writes-left-behind',
+]);
 /** With a recent backup in another store, these only mean that one store is behind. */
 const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'backups-unknown', 'too-old', 'store-missing']);
 /** The finding for a member can be more specific than "unhealthy". */

@@ -201,6 +201,13 @@ export const BACKUP_FINDINGS = {
     act: 'Release 1.10.0 or earlier has stored them. Upgrade and set `encryption.recipients` wherever backups are taken, and take a backup. Then delete those that `etcd-warden list` shows as not encrypted. If you intend the change, take one backup with `etcd-warden backup --accept-less-protection`.',
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
+  'identity-mismatch': {
+    verdict: 'bad',
+    title: 'the age identity of this host cannot decrypt the newest backup',
+    why: 'Unless the matching identity exists elsewhere, nobody can restore it. Retention keeps the last backup that this host can decrypt, but that one becomes outdated.',
+    act: 'Add the new identity to the identity file. Or add the public key of this identity to `encryption.recipients` wherever backups are taken, and take a backup. If only other hosts should decrypt, remove the identity from this host.',
+    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'soon', alert: 'active-daemon' },
+  },
   'signing-stopped': {
     verdict: 'warn',
     title: 'backups are not signed, although earlier ones were',

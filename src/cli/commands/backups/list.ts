@@ -54,7 +54,7 @@ export const definition = defineCommand({
     return withCatalog(
       invocation,
       async ({ stores, cluster, settings, catalog: listed }) => {
-        const [{ retentionVerdictsOn }, { rulesByStore }, { readChangesAndBases }, { windowJson }] = await Promise.all([
+        const [{ previewVerdicts }, { rulesByStore }, { readChangesAndBases }, { windowJson }] = await Promise.all([
           import('../../../backup/cleanup/verdicts.ts'),
           import('../../../retention/stores.ts'),
           import('../../../changes/cluster-changes.ts'),
@@ -63,11 +63,8 @@ export const definition = defineCommand({
         const { catalog, changes } = await readChangesAndBases(stores, listed, invocation.context);
         const now = invocation.context.now();
         const window = changes && promisedWindow(catalog, changes, now.getTime());
-        const verdicts = stores.flatMap(({ name: store }) =>
-          settings === undefined
-            ? []
-            : retentionVerdictsOn(catalog, store, settings.retention, now, changes).map((verdict) => ({ store, ...verdict })),
-        );
+        const search = { catalog, stores, cluster: settings, signal: invocation.context.signal };
+        const verdicts = settings === undefined ? [] : await previewVerdicts(search, settings.retention, now, changes);
         const byId = Map.groupBy(verdicts, ({ id }) => id);
         const generations = catalog.generations.filter(({ state }) => state !== 'imported').map(({ id }) => id);
         const lacksOf = describeLacks(catalog.backups, (settings?.encryption.recipients.length ?? 0) > 0);

@@ -49,7 +49,9 @@ export const definition = defineCommand({
 
 async function check({ loaded, context, options }: ConfigInvocation): Promise<CommandResult> {
   const { refuseAmbiguousPeriods } = await import('../../../config/load/build-retention.ts');
+  const { requireMatchingIdentities } = await import('../../../backup/identity-check.ts');
   refuseAmbiguousPeriods(loaded.entries);
+  await requireMatchingIdentities(loaded.config);
   const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
   const { nextWindow, nextWindowText } = await import('../../output/next-window.ts');
   const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
