@@ -38,6 +38,7 @@ export interface StatusReport extends StatusFacts {
 const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set([
   'backups-stopped',
   'changes-broken',
+  'identity-mismatch',
   'verification-failed',
   'newest-suspect',
   'writes-left-behind',

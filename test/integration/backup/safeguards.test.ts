@@ -2,6 +2,7 @@
 /** Settings get lost. Without its encryption, a backup is refused. Otherwise it goes on, with a word, and the last complete one stays. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { program } from '../../../tools/programs.ts';
@@ -11,6 +12,7 @@ import { startReceiver } from '../../support/network/receiver.ts';
 import { run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
+import { runWarden } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const directory = temporaryDirectory('safeguards');
@@ -140,4 +142,34 @@ test('the last backup with the CA key stays until an operator deletes it', async
 
   expect((await warden('delete', id)).code).toBe(0);
   expect((await backUp()).codes).toEqual([]);
+});
+
+test('after half a key rotation, backups go on and fail, and the last one that this host can decrypt stays', async () => {
+  const readable = await configure('rotation', { encryption: { ...encryption, identityFile } }).backUp();
+  const next = await generateIdentity();
+  const recipients = [await identityToRecipient(next)];
+  const { warden, findings, listed } = configure('rotation', { encryption: { recipients, identityFile } });
+  expect(await warden('config', 'check')).toMatchObject({ code: 2, stderr: expect.stringContaining('recipients') });
+  const backup = await warden('backup', '--prune', '--json');
+  expect(backup.json<BackupResult>().warnings).toContainEqual(expect.objectContaining({ code: 'identity-mismatch' }));
+  expect(await runWarden(['run', '--once', '--config', join(directory, 'rotation/config.yaml')])).toMatchObject({ code: 17 });
+  expect(await listed()).toEqual([readable.id, expect.any(String)]);
+  expect(await warden('status')).toMatchObject({ code: 1, stdout: expect.stringContaining(identityFile) });
+  expect(await findings()).toContain('identity-mismatch');
+
+  // The stores have no trace of it: a host with both keys is healthy, and prunes the old backup.
+  const bothFile = join(directory, 'both.txt');
+  writeFileSync(bothFile, `${readFileSync(identityFile, 'utf8')}\n${next}\n`, { mode: 0o600 });
+  const finished = configure('rotation', { encryption: { recipients, identityFile: bothFile } });
+  expect((await finished.warden('status')).code).toBe(0);
+  expect((await finished.warden('prune')).code).toBe(0);
+  expect(await finished.listed()).not.toContain(readable.id);
+});
+
+test('with keepWithin: 6m, backups go on, and retention fails', async () => {
+  const { warden, listed } = configure('months', { retention: { keepWithin: '6m' } });
+  expect(await warden('backup', '--prune')).toMatchObject({ code: 3, stdout: expect.stringContaining('6mo') });
+  const once = await runWarden(['run', '--once', '--config', join(directory, 'months/config.yaml')]);
+  expect(once).toMatchObject({ code: 19, stdout: expect.stringContaining('6mo') });
+  expect(await listed()).toHaveLength(2);
 });
