@@ -25,7 +25,7 @@ function renderDocument(): string {
 const EXIT_CODE_LABELS: Readonly<Record<number, string>> = {
   1: 'failed',
   2: 'invalid command line or configuration; nothing was started',
-  3: 'partial success: completed on only some stores',
+  3: 'partial success: completed on only some stores, or with a shortfall',
   10: 'nothing found',
   11: 'locked by another process',
   12: 'the private key (identity) is missing or wrong',

@@ -4,7 +4,7 @@ export const ERRORS = {
   failed: { exit: 1, meaning: 'unexpected error; the message names the cause' },
   usage: { exit: 2, meaning: 'the command line is invalid' },
   'config-invalid': { exit: 2, meaning: 'the configuration has errors; the message lists all of them' },
-  partial: { exit: 3, meaning: 'the backup reached only some of the intended stores' },
+  partial: { exit: 3, meaning: 'the backup reached only some of the intended stores, or falls short of its configuration' },
   'nothing-found': { exit: 10, meaning: 'no backup matches' },
   locked: { exit: 11, meaning: 'another process holds the cluster lock' },
   'key-missing': { exit: 12, meaning: 'the object is encrypted, and the private key (identity) is missing or wrong' },

@@ -2,12 +2,45 @@
 import { plural } from '../util/plural.ts';
 import type { BackupResult } from './backup.ts';
 import type { PruneResult } from './cleanup/prune.ts';
+import { shortfallsOf } from '../format/backup-warnings.ts';
+import { ERRORS } from '../errors.ts';
+import { NO_QUORUM_WARNING } from '../format/no-quorum.ts';
 
-export function backupShortcomingsOf({ id, suspect, stores }: Pick<BackupResult, 'id' | 'suspect' | 'stores'>): string[] {
+/** What a stored backup lacks, apart from copies. */
+export interface Shortfall {
+  readonly id: string;
+  readonly reasons: readonly string[];
+}
+
+type Outcome = Pick<BackupResult, 'id' | 'suspect' | 'stores' | 'warnings'>;
+
+/** Whether this process took a backup that has all that was configured. Only then is a heartbeat sent. */
+export function isSuccess(result: BackupResult): boolean {
+  return result.outcome !== 'skipped' && backupShortcomingsOf(result).length === 0;
+}
+
+/** Removes the shortfall that an operator expects of a safety copy. The manifest keeps it. */
+export function acceptingNoQuorum(result: BackupResult): BackupResult {
+  return { ...result, warnings: result.warnings.filter(({ code }) => code !== NO_QUORUM_WARNING) };
+}
+
+/** Returns the exit code of `backup`. */
+export function exitCodeOfBackup(result: Outcome, prune: PruneResult | Error | undefined): number {
+  if (result.suspect !== undefined) return ERRORS['verification-failed'].exit;
+  return runShortcomingsOf(result, prune).length > 0 ? ERRORS.partial.exit : 0;
+}
+
+export function runShortcomingsOf(result: Outcome, prune: PruneResult | Error | undefined): string[] {
+  return [...backupShortcomingsOf(result), ...(prune === undefined ? [] : pruneShortcomingsOf(prune))];
+}
+
+export function backupShortcomingsOf({ id, suspect, stores, warnings }: Outcome): string[] {
+  const shortfalls = shortfallsOf({ warnings }).map((reason) => `backup ${id} is stored, but falls short: ${reason}`);
   const missing = stores
     .filter(({ outcome }) => outcome !== 'stored')
     .map(({ store, error }) => `backup ${id} is not on store ${store}: ${error?.message ?? 'unknown reason'}`);
-  return suspect === undefined ? missing : [`backup ${id} is suspect: ${suspect}`, ...missing];
+  const doubts = suspect === undefined ? [] : [`backup ${id} is suspect: ${suspect}`];
+  return [...doubts, ...missing, ...shortfalls];
 }
 
 export function pruneShortcomingsOf(prune: PruneResult | Error): string[] {

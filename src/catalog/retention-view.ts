@@ -2,6 +2,7 @@ import type { Backup, Catalog } from './types.ts';
 import { contestedIdsOf } from './generations/successions.ts';
 import { currentGeneration } from './generations/states.ts';
 import { currentDisagreement } from './majority.ts';
+import { isShortfall } from '../format/backup-warnings.ts';
 
 /**
  * Builds the retention input for one store, without the policy and the time. Only backups with a readable manifest are
@@ -68,6 +69,7 @@ export function isDataUnclear({ backups, generations }: Catalog): boolean {
 }
 
 /** Converts one copy to the form that src/retention uses. */
-export function retentionBackup({ id, asOfMs, doubt, undated = false, generationId, suspect }: Backup, verified: boolean) {
-  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated };
+export function retentionBackup({ id, asOfMs, doubt, undated = false, generationId, suspect, manifest }: Backup, verified: boolean) {
+  const shortfall = manifest.warnings.some(isShortfall) && { hasShortfall: true };
+  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated, ...shortfall };
 }

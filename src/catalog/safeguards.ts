@@ -103,7 +103,7 @@ function hadQuorum({ manifest }: Backup): boolean {
 }
 
 /** Files whose check has failed may be incomplete, so they do not replace those of an earlier backup. */
-const DOUBTFUL_FILES: ReadonlySet<string> = new Set(['file-unread', 'files-of-other-cluster', 'files-unchecked']);
+const DOUBTFUL_FILES: ReadonlySet<string> = new Set(['file-not-stored', 'file-unread', 'files-of-other-cluster', 'files-unchecked']);
 
 function hasCompleteFiles({ manifest: { warnings } }: Backup): boolean {
   return filesGapOf(warnings).filesGap === undefined && !warnings.some(({ code }) => DOUBTFUL_FILES.has(code));

@@ -12,6 +12,7 @@ import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
 import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
 import { version } from '../version.ts';
 import { readPreviousReport, writeReport } from './report-file.ts';
+import { isShortfall } from '../format/backup-warnings.ts';
 
 /** Counters are omitted, because they would reset on every run. */
 const EXPORTED_METRICS =
@@ -113,14 +114,14 @@ function recordBackups(metrics: Metrics, subject: Subject, run: RunOutcome, prev
   }
   if (backup === undefined) return;
 
+  const failures = previousValueOf(FAILURES) ?? 0;
   if (backup instanceof Error) {
     const error = backup instanceof WardenError ? backup : new WardenError('failed', backup.message);
-    const failures = previousValueOf(FAILURES) ?? 0;
     // If the lock is never released, the age of the newest backup raises an alert.
     recordFailure(metrics, cluster, error, isLockTaken(error) ? failures : failures + 1);
     return;
   }
-  recordBackup(metrics, cluster, backup);
+  recordBackup(metrics, cluster, backup, backup.warnings.some(isShortfall) ? failures + 1 : 0);
   const takenAt = (nowMs - backup.durationMs) / 1000;
   if (backup.outcome === 'complete') metrics.set(SUCCESS, { cluster, store: '' }, takenAt);
   for (const { store, outcome } of backup.stores) if (outcome === 'stored') metrics.set(SUCCESS, { cluster, store }, takenAt);

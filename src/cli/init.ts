@@ -14,12 +14,13 @@ import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
-import { backupText, exitCodeOf } from './commands/backups/backup.ts';
+import { backupText } from './commands/backups/backup.ts';
 import { initRecord } from './init-record.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
 import { probeText } from './output/service-probe.ts';
 import { indented, labelled, render, verbatim, type Text } from './output/text.ts';
 import { maskQueriesIn } from '../util/net/mask-query.ts';
+import { exitCodeOfBackup } from '../backup/shortcomings.ts';
 
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;
@@ -47,7 +48,8 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
   const probes = await probeServices(plan.draft.path, context);
   const problems = probes.flatMap((probe) => probe.problems);
   return {
-    exitCode: backup === undefined ? 0 : exitCodeOf(backup, undefined),
+    // The host is set up even if its first backup has a shortfall. The text names it, and each later backup reports it.
+    exitCode: backup === undefined ? 0 : exitCodeOfBackup({ ...backup, warnings: [] }, undefined),
     json: { ...planJson(plan), dryRun, loss, backup, probes, warnings: [...plan.warnings, ...warnings, ...problems] },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],

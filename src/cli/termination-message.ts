@@ -1,8 +1,5 @@
 /** Writes the file of `--termination-message`. Kubernetes shows its text in the pod status. */
 import { writeFile } from 'node:fs/promises';
-import type { BackupResult } from '../backup/backup.ts';
-import type { PruneResult } from '../backup/cleanup/prune.ts';
-import { backupShortcomingsOf, pruneShortcomingsOf } from '../backup/shortcomings.ts';
 import { asError, WardenError } from '../errors.ts';
 import { describeFailure } from './output/failure.ts';
 import { writeReport } from './report-file.ts';
@@ -18,9 +15,4 @@ export async function writeTerminationMessage(path: string, failure: Error | rea
   await writeReport(path, content, () => writeFile(path, content)).catch((error: unknown) => {
     throw new WardenError('disk-failed', `cannot write the termination message to ${path}: ${asError(error).message}`);
   });
-}
-
-/** Lists the reasons why a backup that was taken does not count as a success. */
-export function shortcomingsOf(result: BackupResult, prune: PruneResult | Error | undefined): string[] {
-  return [...backupShortcomingsOf(result), ...(prune === undefined ? [] : pruneShortcomingsOf(prune))];
 }

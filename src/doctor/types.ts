@@ -33,6 +33,8 @@ export interface Finding {
   readonly isCutOff?: true;
   /** With `no-quorum`: no member responds, so the quorum is unknown. Not part of the JSON output. */
   readonly isUnreached?: true;
+  /** With `backup-failed`: the backup is stored, but falls short of its configuration. Not part of the JSON output. */
+  readonly isShortfall?: true;
   /** Further measurements, one sentence each, the most significant first. */
   readonly evidence?: readonly string[];
   /** What to do in this cluster, as one sentence. Defaults to `act` in the FINDINGS table. */

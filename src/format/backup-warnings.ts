@@ -4,15 +4,17 @@
  * A shortfall is a backup that is stored, but lacks something that was asked for. It is no success: the exit code, the
  * heartbeat, the metrics, `status` and the status page all take that from this table.
  */
+import type { Manifest } from './types.ts';
 
 interface WarningRow {
-  /** Whether the backup falls short of what was configured. The next backup must be able to end that, or an option. */
+  /** Whether the backup falls short of what was configured. An operator must be able to end that, by a fix or an option. */
   readonly isShortfall: boolean;
 }
 
 export const BACKUP_WARNINGS = {
   // Encryption and signatures.
   'not-signed': { isShortfall: true },
+  'signer-untrusted': { isShortfall: true },
   'signing-stopped': { isShortfall: true },
   'encryption-stopped': { isShortfall: true },
   // Only the result of the command has this one, because another host may have the key.
@@ -42,9 +44,8 @@ export const BACKUP_WARNINGS = {
   'object-lock-unknown': { isShortfall: false },
   'old-versions-stay': { isShortfall: false },
 
-  // The data may not be that of the cluster that clients use.
+  // Clients may have written newer data to the other members.
   'no-quorum': { isShortfall: true },
-  superseded: { isShortfall: true },
 
   // The state of the cluster, which the backup shows as it is. Wrong data makes a backup suspect instead.
   cluster: { isShortfall: false },
@@ -60,6 +61,7 @@ export const BACKUP_WARNINGS = {
   'members-differ-unclear': { isShortfall: false },
   'history-unclear': { isShortfall: false },
   'restored-data-lost': { isShortfall: false },
+  superseded: { isShortfall: false },
   'other-cluster': { isShortfall: false },
   'other-cluster-name': { isShortfall: false },
 
@@ -103,4 +105,9 @@ const SHORTFALL_CODES: ReadonlySet<string> = new Set(
 
 export function isShortfall({ code }: { readonly code: string }): boolean {
   return SHORTFALL_CODES.has(code);
+}
+
+/** Returns the messages of the warnings that are shortfalls. */
+export function shortfallsOf({ warnings }: Pick<Manifest, 'warnings'>): string[] {
+  return warnings.filter(isShortfall).map(({ message }) => message);
 }

@@ -16,6 +16,7 @@ const fullManifest: Required<Manifest> = {
   ...(sampleManifest() as Required<Manifest>),
   label: 'x',
   host: 'db1',
+  failedStores: ['local'],
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 1,

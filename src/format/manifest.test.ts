@@ -11,6 +11,7 @@ const full = sampleManifest({
   voters: 3,
   label: 'before upgrade',
   host: 'db1',
+  failedStores: ['local'],
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 3,

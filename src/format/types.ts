@@ -110,6 +110,8 @@ export interface Manifest {
   readonly retention?: string;
   /** Names of the intended stores. */
   readonly stores: readonly string[];
+  /** The intended stores that had failed when the manifest was built. They may get a copy later. */
+  readonly failedStores?: readonly string[];
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
   /** The snapshot file, written by another tool, from which the backup was imported. */
   readonly imported?: {
@@ -255,6 +257,8 @@ export interface DrillStats {
   readonly sampled?: number;
   /** The version of the etcd that was started. */
   readonly etcd?: string;
+  /** The revision that was restored from the change log, and the ID of its base backup. */
+  readonly pointInTime?: { readonly base: string; readonly revision: string };
 }
 
 export const ACCEPTANCE_KINDS = ['accept', 'restore', 'release', 'ended', 'succession', 'clone'] as const;

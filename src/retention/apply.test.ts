@@ -158,6 +158,21 @@ describe('backups that do not count', () => {
   });
 });
 
+describe('backups with a shortfall', () => {
+  const short = (times: readonly string[]): RetentionBackup[] =>
+    times.map((time) => backup(`2026-11-21T${time}:00Z`, { hasShortfall: true }));
+
+  test('the retries of one Job displace only one good backup', () => {
+    const { kept } = decide([...sixDays, ...short(['06:00', '06:01', '06:03', '06:12'])], { keepLast: 3 });
+    expect(kept).toEqual(['2026-11-19', '2026-11-20', '2026-11-21T06:01:00Z', '2026-11-21T06:03:00Z', '2026-11-21T06:12:00Z']);
+  });
+
+  test('count once their runs are apart, so that a lasting shortfall keeps no more than the rule says', () => {
+    const runs = short(['06:00', '07:00', '08:00', '09:00']);
+    expect(decide([...sixDays, ...runs], { keepLast: 3 }).kept).toEqual(runs.slice(1).map(({ id }) => id));
+  });
+});
+
 describe('pins', () => {
   test('a held backup is kept, with the reason for the hold', () => {
     const { kept, reasons } = decide(sixDays, { keepLast: 1 }, { pins: [{ id: '2026-11-16', reason: 'held: before upgrade' }] });

@@ -23,6 +23,9 @@ const RULES: readonly Rule[] = [
   { name: 'keepYearly', count: (policy) => policy.keepYearly, period: (_, { year }) => year, reason: (period) => `yearly ${period}` },
 ];
 
+/** By default, a Job has seven attempts, with pauses that add up to less than 11 minutes. */
+const RETRY_PERIOD_MS = 30 * 60_000;
+
 /** Calendar names are cached because they are slow to compute, and every backup with an uncertain time needs those of all newer backups. */
 const namesCache = new WeakMap<object, { readonly timeZone: string; readonly names: CalendarNames }>();
 
@@ -86,10 +89,32 @@ export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: R
       }
     }
   }
+  for (const { id } of displacedByRetries(newestFirst, policy.keepLast))
+    reasons.get(id)!.push(`last ${policy.keepLast}, without the retries of a backup with a shortfall`);
   // Backups that are newer than the newest verified backup have a negative age.
   const young = policy.keepWithinMs > 0 ? agesOf(newestFirst, policy) : [];
   for (const { backup, ageMs } of young) if (ageMs < policy.keepWithinMs) reasons.get(backup.id)!.push('within keepWithin');
   return reasons;
+}
+
+/**
+ * A Job retries on exit code 3, and each attempt stores another backup with the same shortfall. Returns the backups
+ * without a shortfall that `keepLast` would keep if those attempts counted as one.
+ *
+ * With `keepLast: 3`, the good backups g1, g2 and g3, and then the attempts a1, a2 and a3, the rule keeps only the
+ * attempts. This adds g2 and g3. Later runs count, so a lasting shortfall does not keep them for ever.
+ */
+function displacedByRetries(newestFirst: readonly RetentionBackup[], keepLast: number): RetentionBackup[] {
+  const good = newestFirst.filter(isGood);
+  const runs: RetentionBackup[] = [];
+  for (const backup of good) {
+    if (runs.length >= keepLast) break;
+    const next = runs.at(-1);
+    const wasRetried = backup.hasShortfall === true && next !== undefined && next.timeMs - backup.timeMs < RETRY_PERIOD_MS;
+    if (!wasRetried) runs.push(backup);
+  }
+  const kept = new Set(good.slice(0, keepLast));
+  return runs.filter((backup) => backup.hasShortfall !== true && !kept.has(backup));
 }
 
 /**

@@ -52,9 +52,16 @@ export const METRICS = {
   etcd_warden_backup_max_age_seconds: gauge('Maximum age of the newest backup before /readyz fails.', CLUSTER),
   etcd_warden_backup_interval_seconds: gauge('Interval between the next two scheduled backups; absent without a schedule.', CLUSTER),
   etcd_warden_backup_next_timestamp_seconds: gauge('Time of the next scheduled backup.', CLUSTER),
-  etcd_warden_backups_total: counter('Backup attempts by outcome.', ['cluster', 'outcome'], 'outcome: complete, partial, skipped, failed'),
+  etcd_warden_backups_total: counter(
+    'Backup attempts by outcome. A backup with a shortfall counts as partial.',
+    ['cluster', 'outcome'],
+    'outcome: complete, partial, skipped, failed',
+  ),
   etcd_warden_backup_failures_total: counter('Failed backup attempts by error code.', ['cluster', 'code'], 'code: docs/errors.md'),
-  etcd_warden_backup_consecutive_failures: gauge('Number of failed backup attempts since the last success.', CLUSTER),
+  etcd_warden_backup_consecutive_failures: gauge(
+    'Number of backup attempts that failed or had a shortfall since the last success.',
+    CLUSTER,
+  ),
   etcd_warden_backup_duration_seconds: histogram('Duration of complete and partial backups.', CLUSTER, JOB_BUCKETS_SECONDS),
   etcd_warden_backup_bytes: gauge(
     'Size of the newest backup.',
@@ -191,7 +198,7 @@ export const METRICS = {
 
   etcd_warden_run_exit_code: gauge('Exit code of the last run; only in the file of --metrics-file.', CLUSTER),
   etcd_warden_run_failed: gauge(
-    '1 for each part that failed in the last run that tried it; only in the file of --metrics-file. A taken lock is no failure.',
+    '1 for each part that failed in the last run that tried it, in the file of --metrics-file. A taken lock is no failure. A daemon sets it only for the backup, while the newest backup has a shortfall.',
     ['cluster', 'code'],
     'code: backup-failed, maintenance-failed, maintenance-refused, verification-failed, copies-missing, retention-failed',
   ),

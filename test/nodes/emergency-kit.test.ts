@@ -44,7 +44,9 @@ test('a plan from a pod reads the backup on another node, and gets the keys of t
   for (const { restore } of plan.members) expect(restore).toMatch(/ --from s3:.* --data-dir \/var\/lib\/etcd .*--replace$/);
   await node.sh(plan.notInSnapshot[0]!.where);
   await node.sh('for key in ca.key sa.key etcd/ca.key; do cmp {host-files,}/etc/kubernetes/pki/$key; done');
-  expect(await cluster.paste(`${inPod} show latest --json`)).not.toMatch(/files-incomplete|control-plane-keys-missing|file-unread/);
+  expect(await cluster.paste(`${inPod} show latest --json`)).not.toMatch(
+    /files-incomplete|control-plane-keys-missing|file-unread|file-not-stored/,
+  );
 });
 
 test('a Job without an fsGroup reads the backup, with the store settings of the planning shell', async () => {

@@ -43,7 +43,7 @@ test('recover prefers the change log to the uncommitted entries of a leader that
   await writeAndRecord('/test/acknowledged');
   await Promise.all(others.map((host) => host.powerOff()));
   const lostMs = Date.now();
-  await leader.sh(`etcd-warden backup --no-coordinate --to ${STORE}; systemctl stop etcd`);
+  await leader.sh(`etcd-warden backup --accept-no-quorum --no-coordinate --to ${STORE}; systemctl stop etcd`);
   const disk = await leader.sh('etcd-warden restore --from-data-dir /var/lib/etcd/default --preview');
   expect(disk).toMatch(/uncommitted=\d\d/);
 

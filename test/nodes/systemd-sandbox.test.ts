@@ -108,7 +108,7 @@ test('the daemon stores the current host files wherever they lie, and reports on
   const schedule = ['--schedule=*/10 * * * * *', '--max-age=1h'];
   await initAndStart(host, ['--encrypt', '--to=/opt/closed/backups', `--backup-files=${configured}`, ...schedule]);
   await host.sh('systemctl start etcd-warden-backup');
-  expect(await host.sh('cat /opt/closed/backups/main/*.json')).not.toContain('file-unread');
+  expect(await host.sh('cat /opt/closed/backups/main/*.json')).not.toMatch(/file-unread|file-not-stored/);
 
   for (const path of [...followed, ...alone]) await host.sh(`printf new >${path}.new; mv ${path}.new ${path}`);
   await host.sh('mv /home/ops/moved /home/ops/moved.old; printf new >/home/ops/moved');

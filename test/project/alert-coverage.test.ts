@@ -22,7 +22,9 @@ const LOADED = loadableFrom(readSources(join(ROOT, 'src')), EXPORTERS, MANUAL_CH
 
 /** Elsewhere, a code is only looked up, or is a warning of a command. */
 const MAKES_FINDINGS = /^(?:daemon|doctor(?!\/advice)|backup\/inventory|catalog|format|etcd\/log|maintenance)\//;
-const FINDERS = LOADED.filter(({ path }) => MAKES_FINDINGS.test(path));
+/** It lists the codes of warnings, some of which are findings too, and finds none. */
+const WARNING_TABLE = 'format/backup-warnings.ts';
+const FINDERS = LOADED.filter(({ path }) => MAKES_FINDINGS.test(path) && path !== WARNING_TABLE);
 const WRITERS = LOADED.filter(({ path }) => path !== 'telemetry/metric-table.ts');
 
 const isFoundByDaemon = (code: string): boolean => FINDERS.some(({ text }) => text.includes(`'${code}'`));

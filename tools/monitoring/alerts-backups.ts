@@ -79,7 +79,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       summary:
         'The last {{ if gt $value 1.0 }}{{ $value }} attempts{{ else }}attempt{{ end }} to back up cluster {{ $labels.cluster }} failed',
       check:
-        'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)). A daemon fires it after three attempts, and a timer after one run.',
+        'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)). A daemon fires it after three attempts, and a timer after one run. One backup with a [shortfall](backups-reference.md#shortfalls) fires it too: `etcd-warden status` names the cause.',
       ends: 'With the next successful backup. A timer with `--no-backups` keeps an earlier failure until you delete its metrics file.',
     },
     {

@@ -17,6 +17,7 @@ export const RUN_ALERTS: AlertGroup = {
 |---|---|---|---|
 | no run, or no complete backup | | \`EtcdWardenBackupTooOld\`, \`EtcdWardenNoBackup\`, \`EtcdWardenGone\` | \`EtcdWardenJobBackupTooOld\`, \`EtcdWardenJobNotStarted\`, \`EtcdWardenJobSuspended\`, \`EtcdWardenJobGone\` |
 | the backup failed | 1, 2, 12 | \`EtcdWardenBackupsFail\`, \`EtcdWardenDiskFull\` | \`EtcdWardenJobFails\` |
+| it has a [shortfall](backups-reference.md#shortfalls) | 3 | \`EtcdWardenBackupsFail\` | \`EtcdWardenJobFails\` |
 | some stores lack it | 3 | \`EtcdWardenRunCopiesMissing\` | \`EtcdWardenJobFails\`, unless a retry succeeds |
 | the lock is taken | 11 | none | \`EtcdWardenJobFails\`, unless a retry succeeds |
 | the backup is suspect | 13 | \`EtcdWardenBackupSuspect\`, \`EtcdMembersDisagree\` | \`EtcdWardenJobFails\` |

@@ -15,6 +15,7 @@ import { archiveFiles, type ArchivedFiles } from './archive.ts';
 import { type FileProblem, reasonWithAdvice } from './read.ts';
 import { selectFiles } from './selection.ts';
 import type { Warn } from '../../format/backup-warnings.ts';
+import { findListedLosses } from './listed.ts';
 
 export interface FilesResult {
   /** The number of stored files, directories and symlinks. */
@@ -84,17 +85,12 @@ export class BackupFiles {
     this.#object = archive.object;
     const unread = archive.problems.filter(({ kind }) => kind !== 'skipped');
     this.#missing = unread.length;
-    for (const problem of unread.slice(0, MAX_WARNINGS)) {
-      const outcome = problem.kind === 'unread' ? 'is not stored' : 'may be stored in an inconsistent state';
-      this.#warn('file-unread', `${problem.path} ${outcome}: ${reasonWithAdvice(problem)}`);
-    }
+    const losses = await findListedLosses(this.#cluster.backup.files, archive.problems, this.#context.signal);
+    const harmless = unread.filter((problem) => !losses.includes(problem));
+    this.#warnOfProblems('file-not-stored', losses);
+    this.#warnOfProblems('file-unread', harmless);
     this.#warnOfStaleFiles(archive.problems);
-    const rest = unread.slice(MAX_WARNINGS);
-    const moreFiles = plural(rest.length, '1 more file is', `${rest.length} more files are`);
-    if (rest.length > 0) this.#warn('file-unread', `${moreFiles} not stored or may be inconsistent; see the log`);
     const { logger } = this.#context;
-    for (const { path, reason } of rest.slice(0, MAX_LOGGED_FILES))
-      logger.warn({ path, reason }, 'the file is not stored or may be inconsistent');
     const skipped = archive.problems.filter(({ kind }) => kind === 'skipped');
     const [first] = skipped;
     if (first !== undefined) {
@@ -109,7 +105,20 @@ export class BackupFiles {
     return { ...this.#object.files, ...(hasSeparateStores ? { stores: filesStores } : {}) };
   }
 
-  /** This warning becomes a finding. The files also keep `file-unread`, for which retention keeps an earlier backup. */
+  #warnOfProblems(code: 'file-not-stored' | 'file-unread', problems: readonly FileProblem[]): void {
+    for (const problem of problems.slice(0, MAX_WARNINGS)) {
+      const isStored = problem.kind === 'changed' || problem.kind === 'stale';
+      const outcome = isStored ? 'may be stored in an inconsistent state' : 'is not stored';
+      this.#warn(code, `${problem.path} ${outcome}: ${reasonWithAdvice(problem)}`);
+    }
+    const rest = problems.slice(MAX_WARNINGS);
+    const moreFiles = plural(rest.length, '1 more file is', `${rest.length} more files are`);
+    if (rest.length > 0) this.#warn(code, `${moreFiles} not stored or may be inconsistent; see the log`);
+    for (const { path, reason } of rest.slice(0, MAX_LOGGED_FILES))
+      this.#context.logger.warn({ path, reason }, 'the file is not stored or may be inconsistent');
+  }
+
+  /** This warning becomes a finding. Each file also has its own, for which retention keeps an earlier backup. */
   #warnOfStaleFiles(problems: readonly FileProblem[]): void {
     const paths = problems.filter(({ kind }) => kind === 'stale').map(({ path }) => path);
     if (paths.length === 0) return;

@@ -38,8 +38,11 @@ export interface FileProblem {
   readonly reason: string;
   /** How to give the service or the pod access, if its sandbox can be the cause. */
   readonly advice?: string | undefined;
-  /** `changed`: stored, but possibly inconsistent. `stale`: stored with old content. `skipped`: omitted on purpose, such as a socket. */
-  readonly kind: 'unread' | 'changed' | 'stale' | 'skipped';
+  /**
+   * `changed`: stored, but possibly inconsistent. `removed`: deleted from its directory during the backup. `stale`: stored
+   * with old content. `skipped`: omitted on purpose, such as a socket in a directory.
+   */
+  readonly kind: 'unread' | 'changed' | 'removed' | 'stale' | 'skipped';
 }
 
 export function reasonWithAdvice({ reason, advice }: FileProblem): string {
@@ -67,6 +70,7 @@ export class FilesReader {
   readonly #limits: ReadLimits;
   readonly #limited: AbortSignal;
   readonly #onFile: FileObserver | undefined;
+  #requested: readonly string[] = [];
 
   constructor(signal: AbortSignal, limits: ReadLimits = READ_LIMITS, onFile?: FileObserver) {
     this.#signal = signal;
@@ -82,6 +86,7 @@ export class FilesReader {
    */
   async *read(paths: readonly string[]): AsyncGenerator<Buffer> {
     this.#signal.throwIfAborted();
+    this.#requested = paths;
     const found = new Map<string, FoundEntry>();
     for (const path of paths) {
       if (isTimeUp(this.#limited)) this.#report(path, this.#timeoutReason());
@@ -140,7 +145,7 @@ export class FilesReader {
           // A configured symlink would store no content without its target.
           if (next === path) pending.push(await this.#abortable(realpath(next)));
         } else if (stats.isFile()) below.set(next, { path: next, stats });
-        else this.#report(next, `it is ${kindOf(stats)}, which has no content to store`, 'skipped');
+        else this.#report(next, `it is ${kindOf(stats)}, which has no content to store`, next === path ? 'unread' : 'skipped');
       } catch (error) {
         this.#fail(next, error);
       }
@@ -207,7 +212,9 @@ export class FilesReader {
     this.#signal.throwIfAborted();
     const code = errnoOf(thrown);
     const reason = isTimeUp(this.#limited) ? this.#timeoutReason() : (ERRNO_REASONS[code ?? ''] ?? code ?? asError(thrown).message);
-    this.problems.push({ path, reason, kind: 'unread', advice: accessAdviceOf(path, code, sandboxOf()) });
+    const wasRemoved = code === 'ENOENT' && !this.#requested.includes(path);
+    if (wasRemoved) this.#report(path, 'it was removed while its directory was read', 'removed');
+    else this.problems.push({ path, reason, kind: 'unread', advice: accessAdviceOf(path, code, sandboxOf()) });
   }
 
   #timeoutReason(): string {

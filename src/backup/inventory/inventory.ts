@@ -38,6 +38,8 @@ import { runAdvisory, uncheckedOf } from '../advisory.ts';
 import { withoutBan } from '../../catalog/encryption/plain-data.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import { type SkippedPlainData, skippedPlainDataOf } from '../transfer/plain-copies.ts';
+import { isShortfall } from '../../format/backup-warnings.ts';
+import { type Rejections, rejectionsOf } from './rejections.ts';
 
 /** Times are in ms since the epoch. */
 export interface BackupInventory {
@@ -121,6 +123,8 @@ export interface StoreInventory {
   readonly waiting?: number;
   /** The plain data that the store would get if the cluster did not encrypt. Absent if there is none. */
   readonly skippedPlain?: SkippedPlainData;
+  /** Set if the newest backup was meant for this store, and has not reached it. */
+  readonly rejections?: Rejections | undefined;
   /** Set if the store could not be listed. */
   readonly error?: { readonly code: string; readonly message: string; readonly hint?: string } | undefined;
 }
@@ -133,6 +137,8 @@ export interface InventoryBackup {
   readonly storedBytes: number;
   readonly suspect: string | undefined;
   readonly kubernetes?: KubernetesNeeds | undefined;
+  /** What the backup lacks of its configuration. Absent if it lacks nothing. */
+  readonly shortfalls?: Manifest['warnings'];
   readonly filesGap?: FilesGap;
   /** The warning about host files that were stored with old content. */
   readonly staleFiles?: string;
@@ -249,6 +255,7 @@ export function inventoryOf(
             ? pendingCopiesFor(catalog, store, policy).length + pendingSegmentsFor(catalog, changes, store, now.getTime()).length
             : 0,
         oldestMs: held.find((backup) => backup.undated !== true && isRestorableFrom(store, backup))?.asOfMs,
+        rejections: rejectionsOf(own, store, error === undefined),
         ...(policy.stores && {
           rules: describePolicy(policyOn(policy, store)),
           waiting: retentionVerdictsOn(catalog, store, policy, now, changes).filter(({ waitsFor }) => waitsFor !== undefined).length,
@@ -336,7 +343,14 @@ function newestReadable(backups: readonly Backup[]): string | undefined {
   })?.id;
 }
 
-function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, kubernetes, warnings }, suspect }: Backup): InventoryBackup {
+function inventoryBackupOf({ id, timeMs, manifest, suspect, copies }: Backup): InventoryBackup {
+  const { revision, plain, stored, kubernetes, warnings } = manifest;
+  // A store gets the host files after the manifest is built, so the manifest cannot name that failure.
+  const withoutFiles = copies.filter((copy) => copy.manifest === 'present' && copy.files === 'missing');
+  const shortfalls = [
+    ...warnings.filter(isShortfall),
+    ...withoutFiles.map(({ store }) => ({ code: 'files-missing', message: `store ${store} lacks its host files` })),
+  ];
   const needs = kubernetes === undefined ? {} : { kubernetes };
   return {
     id,
@@ -346,6 +360,7 @@ function inventoryBackupOf({ id, timeMs, manifest: { revision, plain, stored, ku
     storedBytes: stored.bytes,
     suspect,
     ...needs,
+    ...(shortfalls.length > 0 && { shortfalls }),
     ...filesGapOf(warnings),
     ...staleFilesOf(warnings),
     ...uncheckedOf(warnings),

@@ -134,7 +134,7 @@ async function warnOfMissingVolumes({ cluster, warn, context }: SnapshotRun): Pr
   const option = context.config.file === undefined ? 'add --ephemeral-store' : `set \`ephemeral: true\` for ${names}`;
   warn(
     'no-lasting-store',
-    `no store outlasts this pod or container: mount a persistent volume for ${names}, or use a bucket; if something else copies the backups out, ${option}`,
+    `no store outlasts this pod or container: use a bucket, or a persistent volume for ${names}; if something else copies the backups out, ${option}`,
   );
 }
 

@@ -52,7 +52,7 @@ export interface CheckedSnapshot {
   readonly kubernetes: Manifest['kubernetes'];
 }
 
-export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' | 'warnings'> {
+export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' | 'failedStores' | 'warnings'> {
   /** Undefined if no member returned the member list. */
   readonly voters?: number | undefined;
   readonly retention: string;
@@ -69,7 +69,7 @@ export function composeManifest(
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
   const { status } = candidate;
   const { encoded, head, scanResult, storageVersion } = attempt;
-  const { id, cluster, startedAt, label, host, stores, warnings, totalMs, voters, retention } = facts;
+  const { id, cluster, startedAt, label, host, stores, failedStores = [], warnings, totalMs, voters, retention } = facts;
   // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
   const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
   return {
@@ -99,6 +99,7 @@ export function composeManifest(
     timings: { streamMs: Math.round(attempt.streamMs), totalMs: Math.round(totalMs) },
     retention,
     stores,
+    ...(failedStores.length === 0 ? {} : { failedStores }),
     warnings,
     ...(files === undefined ? {} : { files }),
     ...(kubernetes === undefined ? {} : { kubernetes }),

@@ -7,14 +7,25 @@ import type { Manifest } from '../../format/types.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 
-/** A key that cannot be loaded is only a warning, because a backup without a signature is better than none. */
+/** A key that cannot be loaded is a shortfall and no failure, because a backup without a signature is better than none. */
 export function openSigner(run: SnapshotRun): Signer | undefined {
   try {
-    return loadSigner(run.cluster);
+    const signer = loadSigner(run.cluster);
+    if (signer !== undefined) warnIfUntrusted(run, signer);
+    return signer;
   } catch (error) {
     run.warn('not-signed', `the backup is not signed: ${asError(error).message}`);
     return undefined;
   }
+}
+
+function warnIfUntrusted({ cluster, warn }: SnapshotRun, { publicKey }: Signer): void {
+  const trust = trustOf(cluster);
+  if (trust === undefined || trust.keys.has(publicKey)) return;
+  warn(
+    'signer-untrusted',
+    `restores ignore this backup, because its signing key is not trusted: add this line to signing.trusted: ${publicKey}`,
+  );
 }
 
 export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefined, files: Manifest['files']): void {

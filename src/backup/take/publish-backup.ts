@@ -57,6 +57,7 @@ export function buildManifest(run: SnapshotRun, id: string, snapshot: CheckedSna
     host: hostname(),
     totalMs: performance.now() - run.startedMs,
     stores: targetStoresOf(cluster),
+    failedStores: run.destinations.failed,
     retention: rulesDigestOf(cluster.retention, cluster.changes.keepMs),
     warnings: run.warnings,
     voters: view.listed === undefined ? undefined : view.voters,

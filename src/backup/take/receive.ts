@@ -115,11 +115,10 @@ function warnOfLag(run: SnapshotRun, { revision }: Head, { status }: Candidate, 
     run.warn('older-than-last', `revision ${revision} is lower than revision ${parent.manifest.revision} of the last backup ${parent.id}`);
 }
 
-function warnOfNoQuorum({ cluster, warn }: SnapshotRun, { status }: Candidate): void {
+function warnOfNoQuorum({ warn }: SnapshotRun, { status }: Candidate): void {
   const member = memberText(status.name || status.endpoint);
-  const heartbeat = cluster.backup.heartbeatUrl === undefined ? '' : ' No heartbeat is sent.';
   warn(
     NO_QUORUM_WARNING,
-    `this backup may be stale: ${member} has no quorum, and the other members may have accepted newer writes.${heartbeat} Check those members, and the network to them`,
+    `this backup may be stale: ${member} has no quorum, and the other members may have accepted newer writes. Check those members, and the network to them`,
   );
 }

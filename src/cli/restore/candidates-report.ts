@@ -105,7 +105,7 @@ export function planOnOtherHost(
             title: `take a backup of ${memberText(name)} while it is still running`,
             why: 'the backup contains nearly everything, and preserves the data if a later step fails',
             where: 'this host',
-            commands: [warden('backup')],
+            commands: [warden('backup', '--accept-no-quorum')],
             answer: '"complete"',
           },
         ]

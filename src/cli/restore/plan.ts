@@ -119,7 +119,7 @@ function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform,
   const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
   return {
     storeFlags: storeFlags(invocation),
-    backup: hasStore ? warden('backup') : warden('backup', '--to', directory),
+    backup: warden('backup', '--accept-no-quorum', ...(hasStore ? [] : ['--to', directory])),
     accept: hasStore ? warden('accept-cluster') : undefined,
   };
 }

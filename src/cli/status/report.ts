@@ -8,7 +8,7 @@ import type { Finding } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { type Step, stepJson } from '../../step.ts';
-import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { catalogJson } from '../output/backups.ts';
 import { hintLine } from '../output/hint.ts';
 import { changeLogNotes, windowText } from '../output/recovery-window.ts';
@@ -119,12 +119,18 @@ function backupsText(stores: ListedStores, report: StatusReport): Text {
   const mismatch = facts.inventory?.mismatch;
   return [
     protectionText(protectionOf(catalog, viewOf(report)), catalog, { maxAgeMs, nowMs, foreign, firstSinceMs, isLimited, mismatch }),
-    assessment.findings.filter(({ code }) => DETAILED_CODES.has(code)).map(alarmLine),
+    assessment.findings.filter(needsDetails).map(alarmLine),
     labelled('note', [...notes, ...standbyNotes(stores)]),
     labelled('warning', measurementsOf(hidden)),
     windowText(changes && promisedWindow(catalog, changes, nowMs)),
     labelled('note', changeLogNotes(catalog, changes, nowMs)),
   ];
+}
+
+/** The last line has only the title of a fault. For these, no other line gives the cause. */
+function needsDetails({ code, subject, isShortfall }: Finding): boolean {
+  const isStoreTooOld = code === 'too-old' && subject !== undefined;
+  return isShortfall === true || isStoreTooOld || DETAILED_CODES.has(code);
 }
 
 function standbyNotes({ facts }: ListedStores): string[] {
@@ -162,8 +168,8 @@ function measurementsOf(findings: readonly Finding[]): string[] {
   return findings.map(({ measured }) => measured);
 }
 
-function alarmLine({ code, measured }: Finding): Text {
-  return colored('red', `${FINDINGS[code].title.toUpperCase()}: ${measured}`);
+function alarmLine(finding: Finding): Text {
+  return colored('red', `${findingTextOf(finding).title.toUpperCase()}: ${finding.measured}`);
 }
 
 function errorText(subject: string, error: Error): Text {

@@ -1,7 +1,7 @@
 /** Takes the backups of one cluster, on schedule and on API request. */
 import { uncheckedOf } from '../../backup/advisory.ts';
 import type { BackupResult } from '../../backup/backup.ts';
-import { isHeartbeatDue } from '../../backup/heartbeat-rule.ts';
+import { isSuccess, type Shortfall } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
 import { filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
@@ -15,6 +15,7 @@ import { isActive } from './leader-election.ts';
 import { recordBackup, recordFailure } from './job-metrics.ts';
 import { clockIsSet, decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type Decision, type SlotState, type Slots } from './slots.ts';
 import type { StateFile } from '../../store/local/state-file.ts';
+import { isShortfall, shortfallsOf } from '../../format/backup-warnings.ts';
 
 export interface ScheduleContext extends ClusterContext {
   readonly postBackupTasks: PostBackupTasks;
@@ -40,6 +41,8 @@ export interface ScheduleStatus {
   readonly lastServedMs?: number | undefined;
   readonly consecutiveFailures: number;
   readonly lastError: JobFailure | undefined;
+  /** Set if the last backup of this process has a shortfall. */
+  readonly lastShortfall?: Shortfall | undefined;
 }
 
 /** These errors persist until an operator changes something or the daemon restarts. */
@@ -88,6 +91,9 @@ export class BackupSchedule {
   #failures = 0;
   #failureTimesMs: readonly number[] = [];
   #lastError: JobFailure | undefined;
+  #lastShortfall: Shortfall | undefined;
+  /** Counted apart from the failures, because they cause neither a retry nor a handover. */
+  #shortfalls = 0;
   /** Since when the backup that failed last has been wanted: the first attempt of its slot, or else its failure. */
   #wantedSinceMs: number | undefined;
   /** When a job last crashed or stalled. It may have recorded its slot and filled a store before that. */
@@ -132,7 +138,7 @@ export class BackupSchedule {
       return;
     }
     metrics.set('etcd_warden_backup_max_age_seconds', { cluster }, maxAgeMs / 1000);
-    metrics.set('etcd_warden_backup_consecutive_failures', { cluster }, this.#failures);
+    metrics.set('etcd_warden_backup_consecutive_failures', { cluster }, this.#failures + this.#shortfalls);
     if (this.#slots !== undefined) return;
     metrics.remove('etcd_warden_backup_interval_seconds', { cluster });
     metrics.remove('etcd_warden_backup_next_timestamp_seconds', { cluster });
@@ -141,7 +147,7 @@ export class BackupSchedule {
   /** Starts a backup if a slot is due. @returns when to call this again */
   tick(nowMs: number): number {
     const { postBackupTasks, leadership, random, stopping } = this.#context;
-    if (this.#isFailureSuperseded(nowMs)) this.#forgetFailure();
+    if (this.#isFailureSuperseded(nowMs) || this.#isShortfallSuperseded()) this.#forgetFailure();
     if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
     const { schedule, catchUpMs } = this.#config.backup;
     const before = this.#state;
@@ -216,6 +222,7 @@ export class BackupSchedule {
       lastServedMs: this.#context.lastServedMs(),
       consecutiveFailures: this.#failures,
       lastError: this.#lastError,
+      lastShortfall: this.#lastShortfall,
     };
   }
 
@@ -352,6 +359,13 @@ export class BackupSchedule {
     return newestMs !== undefined && newestMs > Math.max(sinceMs, this.#crashedMs) && newestMs <= nowMs;
   }
 
+  /** Whether an operator or another daemon has taken a backup without a shortfall since. */
+  #isShortfallSuperseded(): boolean {
+    const { newest } = this.#context.postBackupTasks.stored;
+    if (this.#lastShortfall === undefined || this.hasFailed || newest === undefined) return false;
+    return newest.id > this.#lastShortfall.id && newest.shortfalls === undefined;
+  }
+
   #forgetFailure(): void {
     const { metrics, postBackupTasks } = this.#context;
     this.#clearFailures();
@@ -362,6 +376,8 @@ export class BackupSchedule {
 
   #clearFailures(): void {
     this.#failures = 0;
+    this.#shortfalls = 0;
+    this.#lastShortfall = undefined;
     this.#failureTimesMs = [];
     this.#lastError = undefined;
     this.#wantedSinceMs = undefined;
@@ -388,7 +404,7 @@ export class BackupSchedule {
     }
     this.#lastError = failureAt(clock.now(), error);
     this.#wantedSinceMs = this.#run?.sinceMs ?? clock.now();
-    recordFailure(metrics, this.#config.name, error, this.#failures);
+    recordFailure(metrics, this.#config.name, error, this.#failures + this.#shortfalls);
     if (isPostponed) logger.warn({ error }, 'the backup was not taken, because another process holds the lock');
     else logger.error({ error, failures: this.#failures }, 'the backup failed');
   }
@@ -396,10 +412,16 @@ export class BackupSchedule {
   #handleSuccess(result: BackupResult): void {
     const { postBackupTasks, clock, logger, metrics, onNoSpace } = this.#context;
     const { id, revision, plainBytes, storedBytes, suspect, kubernetes, outcome, durationMs, warnings } = result;
+    const reasons = outcome === 'skipped' ? [] : shortfallsOf(result);
+    const earlierShortfalls = this.#shortfalls;
     this.#clearFailures();
+    if (reasons.length > 0) {
+      this.#shortfalls = earlierShortfalls + 1;
+      this.#lastShortfall = { id, reasons };
+    }
     this.#lastSuccessMs = clock.now();
     this.#saveAttempt(undefined);
-    recordBackup(metrics, this.#config.name, result);
+    recordBackup(metrics, this.#config.name, result, this.#shortfalls);
     if (warnings.some(({ code }) => code === 'nospace-armed')) onNoSpace();
     if (outcome === 'skipped') {
       logger.info({}, 'another daemon has already taken this scheduled backup');
@@ -414,11 +436,12 @@ export class BackupSchedule {
       storedBytes,
       suspect,
       kubernetes,
+      ...(reasons.length > 0 && { shortfalls: warnings.filter(isShortfall) }),
       ...filesGapOf(warnings),
       ...staleFilesOf(warnings),
       ...uncheckedOf(warnings),
     });
-    if (isHeartbeatDue(result)) this.#heartbeat = this.#sendHeartbeat();
+    if (isSuccess(result)) this.#heartbeat = this.#sendHeartbeat();
     this.#reportBackup(result);
   }
 
@@ -445,8 +468,10 @@ export class BackupSchedule {
       logger.warn({ id, store }, 'the backup did not wait for a slow store; it will be copied there later');
     }
     const fields = { id, revision, bytes: plainBytes, storedBytes, durationMs, member, role };
-    if (outcome === 'complete') logger.info(fields, 'backup complete');
-    else logger.warn({ ...fields, missing }, 'backup partial: some stores do not have it');
+    const shortfalls = shortfallsOf(result);
+    if (outcome === 'partial') logger.warn({ ...fields, missing }, 'backup partial: some stores do not have it');
+    if (shortfalls.length > 0) logger.error({ ...fields, shortfalls }, 'the backup is stored, but falls short of its configuration');
+    else if (outcome === 'complete') logger.info(fields, 'backup complete');
   }
 
   async #sendHeartbeat(): Promise<void> {

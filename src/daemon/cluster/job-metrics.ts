@@ -9,6 +9,7 @@ import type { ActionResult, LastDone, RoundResult } from '../../maintenance/type
 import { codeLabel, type Metrics } from '../../telemetry/metrics.ts';
 import type { ProveResult } from '../../verify/proof/deferred.ts';
 import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
+import { isShortfall } from '../../format/backup-warnings.ts';
 
 /** The metrics that a cluster has only while its backups are enabled. */
 export const BACKUP_METRICS = /^etcd_warden_(backup|proof|members_disagree|generation|disk_full|store_|verif|drill|retention|changes_)/;
@@ -41,12 +42,14 @@ export function initCounters(metrics: Metrics, { name: cluster, backup }: Cluste
   }
 }
 
-export function recordBackup(metrics: Metrics, cluster: string, result: BackupResult): void {
-  metrics.add('etcd_warden_backups_total', { cluster, outcome: result.outcome });
+/** @param consecutive the number of attempts since the last one without a failure or a shortfall */
+export function recordBackup(metrics: Metrics, cluster: string, result: BackupResult, consecutive: number): void {
+  const fallsShort = result.outcome === 'complete' && result.warnings.some(isShortfall);
+  metrics.add('etcd_warden_backups_total', { cluster, outcome: fallsShort ? 'partial' : result.outcome });
   if (result.outcome === 'skipped') return;
   metrics.observe('etcd_warden_backup_duration_seconds', { cluster }, result.durationMs / 1000);
   recordNewest(metrics, cluster, result);
-  metrics.set('etcd_warden_backup_consecutive_failures', { cluster }, 0);
+  metrics.set('etcd_warden_backup_consecutive_failures', { cluster }, consecutive);
   if (result.files !== undefined) metrics.set('etcd_warden_backup_files_missing', { cluster }, result.files.missing);
   recordProof(metrics, cluster, result);
   const isFull = result.stores.some(({ error }) => error?.code === 'disk-full');

@@ -8,7 +8,7 @@ import { exitCodeOf, type Part, partsOf } from './parts.ts';
 type Ended = Partial<Record<JobKind, unknown>>;
 
 const cluster = { backup: { enabled: true }, maintenance: { enabled: true }, verify: { schedule: { cron: '0 3 * * *' } } } as ClusterConfig;
-const complete = { id: 'new', revision: '7', storedBytes: 100, stores: [{ store: 'disk', outcome: 'stored' }] };
+const complete = { id: 'new', revision: '7', storedBytes: 100, warnings: [], stores: [{ store: 'disk', outcome: 'stored' }] };
 const partial = { ...complete, stores: [...complete.stores, { store: 'bucket', outcome: 'failed' }] };
 const crash = new WardenError('job-crashed', 'the process was killed');
 
@@ -27,6 +27,7 @@ test.each<[string, number, Ended]>([
   ['a partial backup that a copy completed', 0, { backup: partial, copy: [{ id: 'new', to: 'bucket', outcome: 'copied' }] }],
   ['a backup that was pruned during its verification', 0, { verify: [{ outcome: 'inconclusive' }] }],
   ['a failed backup, whatever else failed', 11, { backup: new WardenError('locked', 'busy'), maintain: crash }],
+  ['a backup with a shortfall', 3, { backup: { ...complete, warnings: [{ code: 'not-signed', message: 'no key' }] } }],
   ['a partial backup', 3, { backup: partial, copy: [{ id: 'old', to: 'bucket', outcome: 'copied' }] }],
   ['a suspect backup', 13, { backup: { ...partial, suspect: 'the hashes differ' } }],
   ['a member that is down', 16, { maintain: refusedBy('member-down'), prune: crash }],

@@ -9,6 +9,7 @@ import { codesWhere, FINDINGS, type FindingCode } from '../../telemetry/findings
 import type { JobKind } from '../jobs/registry.ts';
 import type { JobResults } from './job-results.ts';
 import { hasFailed, type FailedPart, type Part, type PartName } from './parts.ts';
+import { isShortfall } from '../../format/backup-warnings.ts';
 
 export interface RunProblems {
   /** The parts that failed, by the codes of their notifications. */
@@ -77,6 +78,7 @@ export function problemsOfSingleRun({ parts, jobs, assessed, ofDisks, isUnchecke
 function failuresOf(part: FailedPart, backup: BackupResult | Error | undefined): FindingCode[] {
   const isStored = part.part === 'backup' && backup !== undefined && !(backup instanceof Error);
   if (!isStored) return [failureCodeOf(part)];
+  if (backup.warnings.some(isShortfall)) return ['backup-failed'];
   return part.code === 'partial' ? ['copies-missing'] : [];
 }
 
@@ -87,6 +89,7 @@ export function problemsOfBackup(outcome: BackupAndPruning | Error): RunProblems
   const { result, prune } = outcome;
   const failures: FindingCode[] = [];
   const isPartial = result.outcome === 'partial';
+  if (result.warnings.some(isShortfall)) failures.push('backup-failed');
   if (isPartial) failures.push('copies-missing');
   if (prune !== undefined && pruneShortcomingsOf(prune).length > 0) failures.push('retention-failed');
   // Nothing is pruned after a partial backup.

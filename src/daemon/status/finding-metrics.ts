@@ -12,6 +12,7 @@ type Reported = Pick<Condition, 'cluster' | 'code' | 'subjects'>;
 export class FindingMetrics {
   readonly #metrics: Metrics;
   #exported = new Map<string, Labels>();
+  #withShortfall: readonly string[] = [];
   #findings: ReadonlyMap<string, readonly Finding[]> = new Map();
 
   constructor(metrics: Metrics) {
@@ -31,6 +32,16 @@ export class FindingMetrics {
     for (const [key, labels] of this.#exported) if (!current.has(key)) this.#metrics.remove('etcd_warden_finding', labels);
     for (const labels of current.values()) this.#metrics.set('etcd_warden_finding', labels, 1);
     this.#exported = current;
+    this.#exportShortfalls();
+  }
+
+  /** A backup with a shortfall is not retried, so one must fire the alert, as one failed run of a timer does. */
+  #exportShortfalls(): void {
+    const code = 'backup-failed';
+    const clusters = [...this.#findings].filter(([, found]) => found.some(({ isShortfall }) => isShortfall)).map(([cluster]) => cluster);
+    for (const cluster of this.#withShortfall) this.#metrics.remove('etcd_warden_run_failed', { cluster, code });
+    for (const cluster of clusters) this.#metrics.set('etcd_warden_run_failed', { cluster, code }, 1);
+    this.#withShortfall = clusters;
   }
 
   /** Returns the earlier findings that are only absent because they cannot be checked. */

@@ -8,6 +8,8 @@ import { assessCluster } from './assess.ts';
 import { listedFactsOf } from './backups.ts';
 import type { BackupTaker } from './facts.ts';
 import { backupFaults } from './faults.ts';
+import { WardenError } from '../../errors.ts';
+import type { Manifest } from '../../format/types.ts';
 
 const NOW = Date.parse('2026-11-22T12:30:00Z');
 const HOURS = ['08', '09', '10', '11', '12'];
@@ -62,9 +64,9 @@ describe.each(EVERYONE)('with backups taken by $kind', (takenBy) => {
       expect(assess(inventory, takenBy)).toMatchObject({ ...EXPOSED, codes: [code] });
   });
 
-  test('a bucket that has stopped receiving backups is reported, but does not fail `status`', async () => {
+  test('a bucket that has stopped receiving backups fails `status`', async () => {
     const result = assess(await listStores({ disk: 5, bucket: 2 }), takenBy);
-    expect(result).toMatchObject({ ...EXPOSED, failsStatus: false, codes: ['too-old', 'copies-missing'] });
+    expect(result).toMatchObject({ ...EXPOSED, codes: ['too-old', 'copies-missing'] });
     expect(result.texts).toContain('store bucket lacks 3 backups; its newest backup is 3h30m old');
   });
 
@@ -101,6 +103,48 @@ describe.each([
     const texts = [expect.stringContaining('the active daemon is h1 pid 7')];
     expect(assess(await listStores({ disk }), STANDBY)).toMatchObject({ ...EXPOSED, texts });
   });
+});
+
+/** Lists only `disk`, which has five hourly backups. @param fieldsAt returns more fields for the manifest of that hour */
+async function listWithoutBucket(fieldsAt: (hour: string) => Partial<Manifest>): Promise<BackupInventory> {
+  const disk = memoryStore('disk');
+  for (const hour of HOURS) seedBackup([disk], { time: `2026-11-22T${hour}:00:00.000Z`, stores: ['disk', 'bucket'], ...fieldsAt(hour) });
+  const bucket = {
+    ...memoryStore('bucket'),
+    list: () => {
+      throw new WardenError('store-denied', 'the key is wrong');
+    },
+  };
+  const catalog = await readCatalog([disk, bucket], 'prod', { signal: new AbortController().signal });
+  return inventoryOf(catalog, ['disk', 'bucket'], { policy: clusterConfig().retention, maxAgeMs: 2 * 3_600_000, now: new Date(NOW) });
+}
+
+describe('a bucket that this shell cannot list', () => {
+  const failedAt = async (...hours: string[]) =>
+    assess(await listWithoutBucket((hour) => (hours.includes(hour) ? { failedStores: ['bucket'] } : {})), { kind: 'unknown' });
+
+  test('fails `status` if it has rejected every backup for longer than maxAge', async () => {
+    const result = await failedAt('11', '12');
+    expect(result).toMatchObject({ ...EXPOSED, codes: ['too-old', 'store-unreachable'] });
+    expect(result.texts).toContain('store bucket has received no backup for 2h30m, the limit is 2h');
+  });
+
+  test.each([
+    ['no backup', []],
+    ['only the last backup', ['12']],
+    ['only earlier backups', ['08', '09', '10', '11']],
+  ])('is only a warning if it has rejected %s', async (_, hours) => {
+    expect(await failedAt(...hours)).toMatchObject({ ...HEALTHY, codes: ['store-unreachable'] });
+  });
+});
+
+test('a shortfall fails `status` until the next backup, and leaves the daemon ready', async () => {
+  const shortAt = async (at: string) => {
+    const warnings = [{ code: 'file-not-stored', message: '/key is not stored' }];
+    return assess(await listWithoutBucket((hour) => (hour === at ? { warnings } : {})), STANDBY);
+  };
+  expect(await shortAt('12')).toMatchObject({ isReady: true, failsStatus: true, codes: ['store-unreachable', 'backup-failed'] });
+  expect(await shortAt('11')).toMatchObject({ ...HEALTHY, codes: ['store-unreachable'] });
 });
 
 describe('an active daemon without a backup schedule', () => {

@@ -64,7 +64,7 @@ export function hasCaveat({ findings, backups }: Assessment): boolean {
   caveats.delete('lifecycle-conflict');
   caveats.delete('retention-failed');
   caveats.delete('store-filling');
-  return findings.some(({ code }) => caveats.has(code));
+  return findings.some(({ code, isShortfall }) => isShortfall === true || caveats.has(code));
 }
 
 /** A command reports what its one probe shows. A daemon first waits whether a problem of the members lasts. */

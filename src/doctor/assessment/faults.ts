@@ -8,6 +8,7 @@ import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import type { Finding } from '../types.ts';
 import { type Assessment, endsProtection } from './assess.ts';
 import { alarmFinding } from './alarms.ts';
+import { evaluateRejections } from '../backups/rejections.ts';
 
 /** A reason for exit code 1. */
 export interface Fault {
@@ -23,7 +24,7 @@ const ALWAYS_FAILING: ReadonlySet<FindingCode> = new Set([
   'identity-mismatch',
   'writes-left-behind',
 ]);
-/** With a recent backup in another store, these only mean that one store is behind. */
+/** With a recent backup in another store, these only mean that one store is behind, unless it has been for too long. */
 const ONE_STORE_CODES: ReadonlySet<FindingCode> = new Set(['no-backup', 'backups-unknown', 'too-old', 'store-missing']);
 /** The finding for a member can be more specific than "unhealthy". */
 const UNHEALTHY_CODES = ['member-down', 'no-spare-member', 'foreign-member', 'removed-member', 'endpoint-silent'] as const;
@@ -49,8 +50,10 @@ export function backupFaults({ findings, backups }: Assessment, nowMs: number): 
   if (backups === undefined) return [];
   const verified = backups.inventory?.newestVerified;
   const hasRecentCopy = verified !== undefined && nowMs - verified.timeMs <= backups.maxAgeMs;
-  const failing = findings.filter(endsProtection).filter(({ code }) => !hasRecentCopy || !ONE_STORE_CODES.has(code));
-  const faults = failing.map(faultOf);
+  const isOnlyBehind = hasRecentCopy && evaluateRejections(backups, nowMs).length === 0;
+  const failing = findings.filter(endsProtection).filter(({ code }) => !isOnlyBehind || !ONE_STORE_CODES.has(code));
+  const shortfalls = findings.filter(({ isShortfall }) => isShortfall);
+  const faults = [...failing, ...shortfalls].map(faultOf);
   if (backups.foreign !== undefined) faults.push({ codes: [], otherwise: 'the backups do not belong to this cluster' });
   return faults;
 }

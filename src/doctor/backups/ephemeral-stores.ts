@@ -1,5 +1,5 @@
 /** Finds the stores whose backups would disappear with this container or pod. */
-import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import type { BackupInventory, InventoryBackup } from '../../backup/inventory/inventory.ts';
 import type { BackupLimit } from '../../backup/inventory/limits.ts';
 import type { StoreConfig } from '../../config/types.ts';
 import { findStoresOnNoVolume } from '../../store/local/no-volume.ts';
@@ -17,5 +17,12 @@ export async function recheckEphemeralStores(inventory: BackupInventory, stores:
   const { limits = [] } = inventory;
   const others = limits.filter(({ code }) => code !== 'store-ephemeral');
   if (others.length === limits.length) return inventory;
-  return { ...inventory, limits: [...others, ...(await findEphemeralStores(stores))] };
+  const ephemeral = await findEphemeralStores(stores);
+  const isLasting = ephemeral.length < stores.length;
+  const newest = isLasting ? inventory.newest && withoutEphemeralShortfall(inventory.newest) : inventory.newest;
+  return { ...inventory, newest, limits: [...others, ...ephemeral] };
+}
+
+function withoutEphemeralShortfall(backup: InventoryBackup): InventoryBackup {
+  return { ...backup, shortfalls: backup.shortfalls?.filter(({ code }) => code !== 'no-lasting-store') ?? [] };
 }

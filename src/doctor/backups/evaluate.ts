@@ -9,6 +9,8 @@ import { evaluateDrills } from './drills.ts';
 import { failureText, type BackupFacts, type StoresInventory } from './facts.ts';
 import { evaluateEncryptionKeys } from './encryption-keys.ts';
 import { evaluateLosses } from './losses.ts';
+import { evaluateRejections } from './rejections.ts';
+import { evaluateShortfall } from './shortfall.ts';
 
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
@@ -81,7 +83,13 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       measured: `the stored backups do not belong to this cluster: ${foreign}`,
       ...(mismatch?.kind === 'emptied' ? { remedy: `${mismatch.remedy}.`, emptied: mismatch.emptied } : FOREIGN_REMEDY),
     });
-  return [...findings, ...evaluateProof(facts, nowMs), ...evaluateSignatures(inventory), ...evaluateAttempts(facts)];
+  return [
+    ...findings,
+    ...evaluateProof(facts, nowMs),
+    ...evaluateSignatures(inventory),
+    ...evaluateAttempts(facts),
+    ...evaluateShortfall(facts, nowMs),
+  ];
 }
 
 function firstBackupAdvice({ cluster }: BackupFacts): Partial<Finding> {
@@ -103,7 +111,9 @@ function disagreementFinding({ reason, wrong = [] }: NonNullable<BackupFacts['di
 function evaluateStoresAndAge(facts: BackupFacts, nowMs: number): Finding[] {
   const ofStores = evaluateStores(facts, nowMs);
   const { missing = [], others = [] } = Object.groupBy(ofStores, ({ code }) => (code === 'store-missing' ? 'missing' : 'others'));
-  return [...missing, ...evaluateAge(facts, nowMs), ...others];
+  const ofAge = evaluateAge(facts, nowMs);
+  // Where one verified copy counts, the age alone does not show a store that gets no backups.
+  return [...missing, ...(ofAge.length > 0 ? ofAge : evaluateRejections(facts, nowMs)), ...others];
 }
 
 function evaluateAge(facts: BackupFacts, nowMs: number): Finding[] {

@@ -1,7 +1,8 @@
 import type { InventoryBackup, BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
+import type { Shortfall } from '../../backup/shortcomings.ts';
 
-type KnownBackup = Pick<InventoryBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes' | 'filesGap' | 'staleFiles'>;
+type KnownBackup = Pick<InventoryBackup, 'id' | 'timeMs' | 'suspect' | 'kubernetes' | 'shortfalls' | 'filesGap' | 'staleFiles'>;
 
 /**
  * The input for evaluating the backups. The daemon has it in memory (ClusterStatus), and a command gets it from an
@@ -30,13 +31,14 @@ export interface BackupFacts {
   /** Only the daemon counts failures. */
   readonly consecutiveFailures?: number;
   readonly lastError?: Failure | undefined;
+  readonly lastShortfall?: Shortfall | undefined;
 }
 
 export interface StoresInventory extends Pick<
   BackupInventory,
   'newestVerified' | 'damagedNewest' | 'changeLogBreak' | 'losses' | 'directories' | 'window' | 'mismatch'
 > {
-  readonly stores: readonly Pick<BackupInventory['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'error'>[];
+  readonly stores: readonly Pick<BackupInventory['stores'][number], 'store' | 'newestVerifiedMs' | 'missing' | 'rejections' | 'error'>[];
   readonly verification: Pick<BackupInventory['verification'], 'failed'>;
   readonly proof: Pick<BackupInventory['proof'], 'newestProvedMs' | 'wanting'>;
   readonly unsigned?: BackupInventory['unsigned'];

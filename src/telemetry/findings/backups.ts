@@ -1,6 +1,13 @@
 import { actWithNote } from './remedy.ts';
 import type { FindingRow } from './types.ts';
 
+/** Replaces the text of `backup-failed` for a backup that is stored. */
+export const SHORTFALL_TEXT = {
+  title: 'the newest backup falls short of its configuration',
+  why: 'The backup is stored, but a restore may ignore it, or lack something that you asked for.',
+  act: 'Fix the reported cause, then run `etcd-warden backup`.',
+} as const;
+
 export const BACKUP_FINDINGS = {
   'no-backup': {
     verdict: 'bad',
@@ -431,7 +438,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'backups are on no persistent volume',
     why: "The store is in the container's own file system, or on an emptyDir of its pod. Its backups are lost when the container or the pod is removed or created again, as in an upgrade.",
-    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorial-compose.md.',
+    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorial-compose.md. If something else copies the backups out, set `ephemeral: true` for the store.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',

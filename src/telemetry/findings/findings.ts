@@ -1,5 +1,5 @@
 /** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes. */
-import { BACKUP_FINDINGS } from './backups.ts';
+import { BACKUP_FINDINGS, SHORTFALL_TEXT } from './backups.ts';
 import type { Behavior, Need } from './behavior.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
 import { DAEMON_FINDINGS } from './daemon.ts';
@@ -49,8 +49,17 @@ export function isAboutBackups(code: string): boolean {
 }
 
 /** Returns the text for one finding, which claims a lost quorum only if that was seen. */
-export function findingTextOf({ code, isUnreached }: { readonly code: FindingCode; readonly isUnreached?: true }): FindingText {
+export function findingTextOf({
+  code,
+  isUnreached,
+  isShortfall,
+}: {
+  readonly code: FindingCode;
+  readonly isUnreached?: true;
+  readonly isShortfall?: true;
+}): FindingText {
   const { behavior: _behavior, ...text } = FINDINGS[code];
+  if (isShortfall === true) return { ...text, ...SHORTFALL_TEXT };
   return isUnreached === true ? { ...text, ...UNREACHED_TEXT } : text;
 }
 

@@ -212,13 +212,15 @@ describe('files stored with a backup', () => {
     const metrics = join(directory, 'backup.prom');
     const backupRun = await warden(instance, 'backup', '--json', '--metrics-file', metrics);
     const result = backupRun.json<{ id: string; revision: string }>();
-    expect(backupRun.code).toBe(0);
+    expect(backupRun.code).toBe(3);
     expect(result).toMatchObject({ outcome: 'complete', files: { count: 7, missing: 2 } });
     expect(readManifest(instance.disk, result).warnings.filter(({ code }) => code.startsWith('file'))).toEqual([
-      { code: 'file-unread', message: `${join(directory, 'missing')} is not stored: it does not exist` },
-      { code: 'file-unread', message: expect.stringContaining('specify smaller directories') as string },
+      { code: 'file-not-stored', message: `${join(directory, 'missing')} is not stored: it does not exist` },
+      { code: 'file-not-stored', message: expect.stringContaining('specify smaller directories') as string },
     ]);
     expect(readFileSync(metrics, 'utf8')).toContain('etcd_warden_backup_files_missing{cluster="main"} 2');
+    expect(readFileSync(metrics, 'utf8')).toContain('etcd_warden_run_failed{cluster="main",code="backup-failed"} 1');
+    expect(await warden(instance, 'status')).toMatchObject({ code: 1, stdout: expect.stringContaining('FALLS SHORT') });
   });
 
   test('are verified, copied and removed with their backup', async () => {
@@ -295,5 +297,10 @@ describe('files stored with a backup', () => {
     );
     expect(filesIn(disk)).not.toEqual([]);
     expect(daemon.output()).toContain(`${join(directory, 'missing')} is not stored`);
+    const isAlerting = async (): Promise<boolean> =>
+      (await daemon.metric('etcd_warden_run_failed', { cluster: 'main', code: 'backup-failed' })) === 1;
+    await until(isAlerting, () => daemon.output());
+    expect(await daemon.metric('etcd_warden_backup_consecutive_failures', { cluster: 'main' })).toBeGreaterThan(0);
+    expect(await daemon.metric('etcd_warden_backups_total', { cluster: 'main', outcome: 'complete' })).toBe(0);
   });
 });

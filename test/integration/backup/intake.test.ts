@@ -241,7 +241,9 @@ describe('a cluster of three with a learner', () => {
     onTestFinished(() => monitor.close());
     const args = ['backup', '--endpoints', survivor.endpoint, '--to', join(directory, 'cron'), '--quiet'];
     const job = await runWarden(args, { env: { ETCD_WARDEN_HEARTBEAT_URL: monitor.url } });
-    expect(job).toMatchObject({ code: 0, stderr: expect.stringMatching(/may be stale.*No\s+heartbeat/s) });
+    expect(job).toMatchObject({ code: 3, stderr: expect.stringContaining('may be stale') });
+    const safetyCopy = await runWarden([...args, '--accept-no-quorum'], { env: { ETCD_WARDEN_HEARTBEAT_URL: monitor.url } });
+    expect(safetyCopy).toMatchObject({ code: 0, stderr: expect.stringContaining('may be stale') });
     expect(monitor.heard).toEqual([]);
   });
 });

@@ -3,10 +3,12 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupResult } from '../../../src/backup/backup.ts';
+import { isShortfall } from '../../../src/format/backup-warnings.ts';
+import * as container from '../../../src/util/container.ts';
 import { program } from '../../../tools/programs.ts';
-import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
+import { OPENSSH_KEY, OPENSSH_PUBLIC, PEM_KEY } from '../../support/backups/signing-keys.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { run } from '../../support/processes.ts';
@@ -40,8 +42,8 @@ function configure(name: string, options: Readonly<Record<string, unknown>> = {}
     warden,
     async backUp(...flags: string[]): Promise<{ id: string; codes: string[] }> {
       const result = await warden('backup', '--json', ...flags);
-      expect(result.code, result.stdout + result.stderr).toBe(0);
       const { id, warnings } = result.json<BackupResult>();
+      expect(result.code, result.stdout + result.stderr).toBe(warnings.some(isShortfall) ? 3 : 0);
       return { id, codes: warnings.map(({ code }) => code).filter((code) => code !== 'shared-device') };
     },
     findings: async () => (await warden('status', '--json')).json<{ findings: { code: string }[] }>().findings.map(({ code }) => code),
@@ -118,7 +120,7 @@ test.each(['when it was taken', 'later'])('the last backup that was signed %s st
   expect(unsigned.codes).toEqual(['signing-stopped']);
   expect(await lost.listed()).toEqual([id, unsigned.id]);
   expect((await lost.warden('prune', '--dry-run')).stdout).toContain('the last signed backup');
-  expect(await lost.findings()).toEqual(['signing-stopped']);
+  expect(await lost.findings()).toEqual(['signing-stopped', 'backup-failed']);
 
   const repaired = configure(name, { signing });
   const signed = await repaired.backUp('--prune');
@@ -172,4 +174,44 @@ test('with keepWithin: 6m, backups go on, and retention fails', async () => {
   const once = await runWarden(['run', '--once', '--config', join(directory, 'months/config.yaml')]);
   expect(once).toMatchObject({ code: 19, stdout: expect.stringContaining('6mo') });
   expect(await listed()).toHaveLength(2);
+});
+
+test('a backup whose signing key is not trusted or gone is stored, but exits with 3, sends no heartbeat and fails `status`', async () => {
+  const monitor = await startReceiver();
+  onTestFinished(() => monitor.close());
+  const rotated = join(directory, 'rotated-key');
+  const signing = { keyFile: rotated, trusted: [OPENSSH_PUBLIC] };
+  writeFileSync(rotated, OPENSSH_KEY, { mode: 0o600 });
+  const { warden } = configure('signer', { signing, backup: { heartbeatUrl: monitor.url } });
+  const outcome = async (): Promise<unknown> => {
+    const backup = await warden('backup', '--json');
+    const shortfalls = backup.json<{ shortfalls: { code: string }[] }>().shortfalls.map(({ code }) => code);
+    return { backup: backup.code, shortfalls, heartbeats: monitor.heard.length, status: (await warden('status')).code };
+  };
+  expect(await outcome()).toEqual({ backup: 0, shortfalls: [], heartbeats: 1, status: 0 });
+  writeFileSync(rotated, PEM_KEY);
+  expect(await outcome()).toEqual({ backup: 3, shortfalls: ['signer-untrusted'], heartbeats: 1, status: 1 });
+  rmSync(rotated);
+  expect(await outcome()).toEqual({ backup: 3, shortfalls: ['signing-stopped', 'not-signed'], heartbeats: 1, status: 1 });
+  writeFileSync(rotated, OPENSSH_KEY, { mode: 0o600 });
+  expect(await outcome()).toEqual({ backup: 0, shortfalls: [], heartbeats: 2, status: 0 });
+});
+
+test('a backup that only an emptyDir has exits with 3, unless that is meant or another store lasts', async () => {
+  const [emptyDir, volume] = [join(directory, 'empty-dir'), join(directory, 'volume')];
+  const isOnEmptyDir = vi.spyOn(container, 'isOnEmptyDir').mockImplementation((path) => Promise.resolve(path === emptyDir));
+  onTestFinished(() => isOnEmptyDir.mockRestore());
+  const backUp = (...flags: string[]) => runInProcess(['backup', '--endpoints', cluster.endpoints[0]!, '--to', emptyDir, ...flags]);
+
+  expect(await backUp()).toMatchObject({ code: 3, stderr: expect.stringContaining('--ephemeral-store') });
+  expect(await backUp('--ephemeral-store')).toMatchObject({ code: 0, stdout: expect.not.stringContaining('emptyDir') });
+  expect(await backUp('--to', volume)).toMatchObject({ code: 0, stdout: expect.stringContaining('emptyDir') });
+});
+
+test('the manifest names a store that has failed, for hosts that cannot list it', async () => {
+  const [working, broken] = [join(directory, 'working'), join(keyFile, 'below-a-file')];
+  const stores = { working: { type: 'local', path: working }, broken: { type: 'local', path: broken } };
+  const { id } = await product({ directory: join(directory, 'failed-store'), cluster, options: { stores } }).backup();
+  const name = readdirSync(join(working, 'main')).find((each) => each.startsWith(id) && each.endsWith('.json'))!;
+  expect(JSON.parse(readFileSync(join(working, 'main', name), 'utf8'))).toMatchObject({ failedStores: ['broken'] });
 });

@@ -75,6 +75,11 @@ export class Destinations {
     return this.#ready;
   }
 
+  /** The names of the stores that have failed so far. One that is only slow has not. */
+  get failed(): string[] {
+    return [...this.#failures].filter(([, error]) => errorDetails(error).code !== 'store-slow').map(([name]) => name);
+  }
+
   /** The stores that respond quickly, or all stores if none does. The spool must not be on a slow store. */
   get responsive(): readonly Store[] {
     const quick = this.#ready.filter(({ name }) => !this.#late.has(name));

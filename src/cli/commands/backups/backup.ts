@@ -1,6 +1,6 @@
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
-import { isHeartbeatDue } from '../../../backup/heartbeat-rule.ts';
+import { acceptingNoQuorum, exitCodeOfBackup, isSuccess, runShortcomingsOf } from '../../../backup/shortcomings.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
@@ -8,7 +8,7 @@ import { clusterText, memberText } from '../../../util/names.ts';
 import { count, plural } from '../../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../../util/units.ts';
 import { asError, errorDetails, explained } from '../../../errors.ts';
-import { NO_QUORUM_WARNING, noQuorumWarningOf } from '../../../format/no-quorum.ts';
+import { isShortfall, shortfallsOf } from '../../../format/backup-warnings.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
 import { ACCEPT_CLUSTER, RECEIVER_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
@@ -25,6 +25,7 @@ const FLAGS = [
   YES,
   ACCEPT_CLUSTER,
   ['--accept-less-protection', 'from now on, accept backups without the encryption, signature or host files of earlier ones'],
+  ['--accept-no-quorum', 'exit with 0 although the member has no quorum, as for a safety copy; no heartbeat is sent'],
   ['--metrics-file <path>', "write metrics to this file for node_exporter's textfile collector; the name must end in .prom"],
   TERMINATION_MESSAGE,
 ] as const;
@@ -35,8 +36,8 @@ export const definition = defineCommand({
   description:
     'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.\nIf `notify` has receivers, they are told about a failure, and about the next success.',
   exitCodes: {
-    0: 'the backup is on every store',
-    3: 'some stores lack the backup, or --prune could not remove every expired backup',
+    0: 'the backup is on every store, and has all that was configured',
+    3: 'some stores lack the backup; it falls short of the configuration, such as by a missing signature or host file; or --prune could not remove every expired backup',
     11: 'another process is still working on the members after ten minutes',
     13: "the backup was stored, but is suspect: it is damaged or differs from the members' data",
     14: 'refused: the endpoints belong to a different cluster than the earlier backups, or the backup would lack their encryption',
@@ -79,7 +80,8 @@ export const definition = defineCommand({
     const writeMetrics = async (outcome: BackupAndPruning | Error): Promise<void> => {
       if (metricsFile === undefined) return;
       const { outcomeOfBackup, outcomeOfError, writeRunMetrics } = await import('../../backup-metrics.ts');
-      const run = outcome instanceof Error ? outcomeOfError(outcome) : outcomeOfBackup(outcome, exitCodeOf(outcome.result, outcome.prune));
+      const run =
+        outcome instanceof Error ? outcomeOfError(outcome) : outcomeOfBackup(outcome, exitCodeOfBackup(outcome.result, outcome.prune));
       await writeRunMetrics(metricsFile, cluster, run, context).catch((error: unknown) => printNote(output, asError(error).message));
     };
     const messageFile = invocation.options.terminationMessage;
@@ -103,18 +105,16 @@ export const definition = defineCommand({
     };
     const accepts = invocation.options.acceptCluster === true;
     const loss = accepts ? await (await import('../../accept-generation.ts')).showLossOfFlag(invocation, cluster).catch(fail) : undefined;
-    const taken = await takeBackup(cluster.name, invocation).catch(fail);
+    const stored = await takeBackup(cluster.name, invocation).catch(fail);
+    const taken = invocation.options.acceptNoQuorum === true ? { ...stored, result: acceptingNoQuorum(stored.result) } : stored;
     const { result, prune } = taken;
     await writeMetrics(taken);
-    if (exitCodeOf(result, prune) !== 0) {
-      const { shortcomingsOf } = await import('../../termination-message.ts');
-      await reportFailure(shortcomingsOf(result, prune));
-    }
-    // Cron jobs usually discard standard output, and the exit code does not show this problem.
-    const noQuorum = noQuorumWarningOf(result);
-    if (noQuorum !== undefined) printNote(output, noQuorum, 'warning');
+    const shortcomings = runShortcomingsOf(result, prune);
+    if (shortcomings.length > 0) await reportFailure(shortcomings);
+    // Cron jobs usually discard standard output.
+    for (const reason of shortfallsOf(stored.result)) printNote(output, reason, 'warning');
     const { heartbeatUrl } = cluster.backup;
-    if (heartbeatUrl !== undefined && isHeartbeatDue(result)) {
+    if (heartbeatUrl !== undefined && isSuccess(stored.result)) {
       const { sendHeartbeat } = await import('../../../notify/heartbeat.ts');
       const error = await sendHeartbeat(heartbeatUrl, context.signal);
       if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
@@ -153,20 +153,18 @@ async function takeBackup(cluster: string, invocation: BackupInvocation): Promis
   );
 }
 
-export function exitCodeOf(result: Pick<BackupResult, 'outcome' | 'suspect'>, prune: PruneResult | Error | undefined): number {
-  if (result.suspect !== undefined) return 13;
-  const unpruned = prune instanceof Error || (prune?.skipped.length ?? 0) > 0 || prune?.lines.some(({ outcome }) => outcome === 'failed');
-  return result.outcome === 'partial' || unpruned === true ? 3 : 0;
-}
-
 function backupCommandResult(
   result: BackupResult & { readonly loss: LossAccount | undefined },
   prune: PruneResult | Error | undefined,
   { options }: BackupInvocation,
 ): CommandResult {
   return {
-    exitCode: exitCodeOf(result, prune),
-    json: { ...result, prune: prune instanceof Error ? { error: errorDetails(prune) } : prune },
+    exitCode: exitCodeOfBackup(result, prune),
+    json: {
+      ...result,
+      shortfalls: result.warnings.filter(isShortfall),
+      prune: prune instanceof Error ? { error: errorDetails(prune) } : prune,
+    },
     text: [
       backupText(result),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
@@ -181,7 +179,7 @@ export function backupText(result: BackupResult): Text {
   // Missing keys are reported as warnings.
   const keys = kubernetes?.keys?.filter(({ fault }) => fault === undefined) ?? [];
   return [
-    `backup ${id} of ${clusterText(cluster)}: ${outcome === 'partial' ? 'PARTIAL, not on every store' : outcome}`,
+    `backup ${id} of ${clusterText(cluster)}: ${outcomeText(result)}`,
     indented(
       [
         `revision ${revision} from ${memberText(member)} (${role}), ${formatBytes(plainBytes)} stored as ${formatBytes(storedBytes)} in ${formatDurationShort(durationMs)}`,
@@ -193,8 +191,10 @@ export function backupText(result: BackupResult): Text {
         result.files !== undefined &&
           `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
         keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
-        // The proof line already explains why there is no proof, and a lack of quorum goes to standard error.
-        result.warnings.filter(({ code }) => code !== 'unproved' && code !== NO_QUORUM_WARNING).map(({ message }) => `warning: ${message}`),
+        // The proof line already explains why there is no proof.
+        result.warnings
+          .filter(({ code }) => code !== 'unproved')
+          .map((each) => `${isShortfall(each) ? 'SHORTFALL' : 'warning'}: ${each.message}`),
         takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
         newGeneration !== undefined && `a new generation starts: ${newGeneration.reason}`,
         newGeneration?.accepted === false && 'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
@@ -205,6 +205,11 @@ export function backupText(result: BackupResult): Text {
       2,
     ),
   ];
+}
+
+function outcomeText(result: BackupResult): string {
+  if (result.outcome === 'partial') return 'PARTIAL, not on every store';
+  return result.warnings.some(isShortfall) ? 'stored, but FALLS SHORT of the configuration' : result.outcome;
 }
 
 function proofText({ proof, unproved, keyCount, stall }: BackupResult): string {

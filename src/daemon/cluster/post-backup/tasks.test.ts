@@ -413,7 +413,7 @@ describe('proofs', () => {
 
   test('have metrics for their results and their cost', async () => {
     const metrics = createMetrics();
-    const record = (part: Parameters<typeof backupResult>[0]): void => recordBackup(metrics, 'prod', backupResult(part));
+    const record = (part: Parameters<typeof backupResult>[0]): void => recordBackup(metrics, 'prod', backupResult(part), 0);
     record({ proof, disagreement, stall: { predictedMs: 500, longestMs: 470 } });
     expect(await metrics.text()).toMatch(/etcd_warden_members_disagree\{cluster="prod"\} 1/);
     for (const code of ['differs', 'inconclusive', 'stall-too-long', 'disabled']) record({ unproved: { code, reason: 'why' } });

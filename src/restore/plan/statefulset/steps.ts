@@ -180,6 +180,7 @@ function backupFirst(plan: JobPlan, kubectl: (...args: readonly string[]) => str
     title: 'take a fresh backup, if a member still responds',
     why: 'a pod of the Bitnami chart can remove its member from the cluster when it stops, so the old data directories alone may not be enough to roll back',
     ...backupProcedure(plan, kubectl),
+    notes: ['without quorum, the backup is stored, but exits with code 3. In that case, continue'],
   });
 }
 
