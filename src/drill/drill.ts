@@ -1,6 +1,6 @@
 /**
  * Runs a restore drill on the newest backup in each store, reading from that store alone. If there is a change log, the
- * drill restores a random point in time instead. Without an etcd binary on this host, only the restored files are
+ * drill then restores a random point in time as well. Without an etcd binary on this host, only the restored files are
  * checked. The results are written to every store of the cluster.
  *
  * `failed` means that a restore would not reproduce the data in the backup. `inconclusive` means that the drill could
@@ -13,7 +13,7 @@ import { findBackup } from '../catalog/find.ts';
 import { wasRemoved } from '../catalog/removal/removal-guard.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import { factContext } from '../catalog/signing/settings.ts';
-import type { Backup } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import { clusterIdsOf } from '../catalog/generations/cluster-ids.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
@@ -41,6 +41,7 @@ import { chooseServer } from './choose-server.ts';
 import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
 import { readStoreIdentity } from '../catalog/checks/store-identity.ts';
+import { newestFor } from '../catalog/choice/selectors.ts';
 
 export interface DrillRequest {
   readonly cluster: string;
@@ -116,31 +117,80 @@ function directoryOf({ drill }: DrillSubject['settings'], { config }: JobContext
   return drill.folder ?? config.stateDir;
 }
 
+/** One restore of a drill. */
+interface Attempt {
+  readonly result: DrillResult;
+  /** The backup with which the result is recorded. Undefined if the result says nothing about any. */
+  readonly recordedWith: Backup | undefined;
+}
+
+/** What an attempt restores: a backup, or a point in time with its base backup. */
+interface Target {
+  readonly backup: Backup;
+  readonly pointInTime?: RecoveryPoint;
+}
+
+/** @returns undefined if there is nothing to restore */
+type ChooseTarget = (catalog: Catalog, options: ReadSegmentOptions) => Promise<Target | undefined>;
+
 async function drillStore(store: Store, stores: readonly Store[], subject: DrillSubject, context: JobContext): Promise<DrillResult> {
-  const { cluster, id, settings, changeStores = stores } = subject;
+  const { cluster, id, changeStores = stores } = subject;
+  const attempt = (choose: ChooseTarget): Promise<Attempt | undefined> => restoreTarget(store, changeStores, choose, subject, context);
+  const chooseBackup: ChooseTarget = (catalog) =>
+    Promise.resolve({ backup: id === undefined ? newestBackupOf(catalog) : findBackup(catalog, id) });
+  const choosePointInTime: ChooseTarget = async (catalog, options) => {
+    const { segments } = await readStoredChanges(changeStores, cluster, options.signal);
+    const pointInTime = await keepIfTrusted(randomRecoveryPoint(catalog, segments, Math.random()), options);
+    return pointInTime && { backup: pointInTime.backup, pointInTime };
+  };
+
+  const ofBackup = (await attempt(chooseBackup))!;
+  const mayGoOn = id === undefined && ofBackup.result.outcome === 'ok';
+  const ofPointInTime = mayGoOn ? await attempt(choosePointInTime) : undefined;
+  const { result, recordedWith } = ofPointInTime === undefined ? ofBackup : combineAttempts(ofBackup, ofPointInTime);
+  if (recordedWith !== undefined) await recordResult(result, recordedWith, stores, context);
+  return result;
+}
+
+/** A damaged backup counts, or the drill would restore an older one and report success. */
+function newestBackupOf(catalog: Catalog): Backup {
+  return newestFor('drill', catalog.backups) ?? newestGoodBackup(catalog);
+}
+
+/** A store has one result, so that the success of one restore cannot end the failure of the other. */
+function combineAttempts(ofBackup: Attempt, ofPointInTime: Attempt): Attempt {
+  const { outcome, reason, pointInTime } = ofPointInTime.result;
+  if (outcome === 'ok') return { ...ofBackup, result: { ...ofBackup.result, ...(pointInTime && { pointInTime }) } };
+  const which = pointInTime === undefined ? 'a point in time' : `revision ${pointInTime.revision}`;
+  const result = { ...ofPointInTime.result, reason: `the newest backup ${ofBackup.result.id} was restored, but not ${which}: ${reason}` };
+  return { ...ofPointInTime, result };
+}
+
+async function restoreTarget(
+  store: Store,
+  changeStores: readonly Store[],
+  choose: ChooseTarget,
+  subject: DrillSubject,
+  context: JobContext,
+): Promise<Attempt | undefined> {
+  const { cluster, settings } = subject;
   const { timeoutMs } = settings.drill;
   const signal = abortAfter(timeoutMs, context.signal);
   const timedContext = { ...context, signal };
   let backup: Backup | undefined;
   let level: DrillResult['level'];
-  let result: DrillResult;
+  let named: Pick<DrillResult, 'store' | 'id' | 'pointInTime'> = { store: store.name };
   try {
     const catalog = await loadCatalog([store], cluster, timedContext, subject);
     const identities = await loadIdentities(settings);
-    const pointInTime =
-      id === undefined
-        ? await keepIfTrusted(
-            randomRecoveryPoint(catalog, (await readStoredChanges(changeStores, cluster, signal)).segments, Math.random()),
-            {
-              stores: changeStores,
-              identities,
-              signal,
-            },
-          )
-        : undefined;
-    backup = pointInTime?.backup ?? (id === undefined ? newestGoodBackup(catalog) : findBackup(catalog, id));
+    const target = await choose(catalog, { stores: changeStores, identities, signal });
+    if (target === undefined) return undefined;
+    const { pointInTime } = target;
+    backup = target.backup;
+    named = { ...named, id: backup.id, ...(pointInTime && { pointInTime: { base: backup.id, revision: String(pointInTime.revision) } }) };
     const what = `${backup.id}${pointInTime === undefined ? '' : ` with the changes up to revision ${pointInTime.revision}`}`;
     context.progress({ step: 'drill', message: `running a restore drill of ${what} from ${store.name}`, subject: store.name });
+    requireData(backup, store);
     const { encryption } = backup.manifest.stored;
     if (encryption === 'age' && identities === undefined)
       throw new WardenError('key-missing', `${backup.id} is encrypted and no identity is configured, so this host cannot restore it`, {
@@ -162,7 +212,7 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
     const reason = why === undefined ? {} : { reason: `${why}: only the restored files were checked, which is a weaker check` };
     const { kubernetes } = backup.manifest;
     const needs = kubernetes === undefined ? {} : { needs: describeNeeds(kubernetes) };
-    result = { store: store.name, id: backup.id, outcome: 'ok', level, ...reason, ...needs, ...stats };
+    return { result: { ...named, outcome: 'ok', level, ...reason, ...needs, ...stats }, recordedWith: backup };
   } catch (thrown) {
     context.signal.throwIfAborted();
     const timeoutError = new WardenError('timeout', `the drill did not finish within ${formatDuration(timeoutMs)}`, {
@@ -171,27 +221,28 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
     const error = isTimeUp(signal) ? timeoutError : asError(thrown);
     const { code, message, hint } = errorDetails(error);
     context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
+    const overtaken = (reason: string): Attempt => ({ result: { ...named, outcome: 'inconclusive', reason }, recordedWith: undefined });
     if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))
-      return { store: store.name, id: backup.id, outcome: 'inconclusive', reason: `${backup.id} was removed while it was being read` };
-    if (backup !== undefined && isSegmentGone(error))
-      return {
-        store: store.name,
-        id: backup.id,
-        outcome: 'inconclusive',
-        reason: `the change log was joined or pruned meanwhile: ${message}`,
-      };
-    result = {
-      store: store.name,
-      ...(backup === undefined ? {} : { id: backup.id }),
+      return overtaken(`${backup.id} was removed while it was being read`);
+    if (backup !== undefined && isSegmentGone(error)) return overtaken(`the change log was joined or pruned meanwhile: ${message}`);
+    const result: DrillResult = {
+      ...named,
       outcome: provesDamage(code) ? 'failed' : 'inconclusive',
       ...(level === undefined ? {} : { level }),
       // Stores and /readyz show only the reason, so it must include the hint.
       reason: code === 'refused' && hint !== undefined ? `${message} (${hint})` : message,
       code,
     };
+    return { result, recordedWith: backup };
   }
-  if (backup !== undefined) await recordResult(result, backup, stores, context);
-  return result;
+}
+
+/** @throws WardenError that proves damage if the listing shows that the data is missing or cut */
+function requireData({ id, copies }: Backup, { name }: Store): void {
+  const copy = copies.find(({ store }) => store === name);
+  if (copy?.data === 'missing') throw new WardenError('object-missing', `${name} has the manifest of ${id}, but not its data`);
+  if (copy?.data === 'wrong-size')
+    throw new WardenError('verification-failed', `the data of ${id} on ${name} does not have the size in its manifest`);
 }
 
 /** The drill has just listed the segment, so its absence means a removal since then. */

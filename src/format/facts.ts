@@ -55,6 +55,7 @@ export const DRILL_FIELDS: Fields<DrillStats> = {
   keyCount: optional(integer),
   sampled: optional(integer),
   etcd: optional(text),
+  pointInTime: optional(record<NonNullable<DrillStats['pointInTime']>>({ base: id, revision: decimal })),
 };
 
 export const CHECK_FIELDS: Fields<StoredCheck> = {

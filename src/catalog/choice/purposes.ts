@@ -24,7 +24,7 @@ interface PurposeDefinition {
 export const PURPOSES = {
   // What a command means by "latest".
   restore: {
-    use: '`restore` and `recover` without an ID, drills, and the base backups of the recovery window',
+    use: '`restore` and `recover` without an ID, and the base backups of the recovery window',
     why: 'They replace data, so only an operator may choose a backup with a mark.',
     marks: { imported: NO, clone: NO, superseded: NO, suspect: NO, emptied: NO, lagging: NO, damaged: NO, unverified: NO },
   },
@@ -42,6 +42,11 @@ export const PURPOSES = {
     use: '`verify latest`, on each store',
     why: 'A damaged backup counts, or a second run would verify an older one and report success. With a lagging backup, it also verifies the one that a restore uses.',
     marks: { imported: LAST, clone: YES, superseded: YES, suspect: YES, emptied: YES, lagging: YES, damaged: YES, unverified: YES },
+  },
+  drill: {
+    use: 'a drill without an ID, on each store',
+    why: 'It tests the backup that a restore should use. A damaged backup counts, or the drill would restore an older one and report success.',
+    marks: { imported: NO, clone: NO, superseded: NO, suspect: NO, emptied: NO, lagging: NO, damaged: YES, unverified: YES },
   },
   status: {
     use: '`latest` in `status`, among the backups of the running cluster',
@@ -66,7 +71,7 @@ export const PURPOSES = {
 
   // Which backups belong to the cluster.
   own: {
-    use: 'the backups that etcd-warden took: for `--at`, the timeline, drill schedules and lost protection',
+    use: 'the backups that etcd-warden took: for `--at`, drill schedules and lost protection',
     why: 'Another tool had its own schedule and settings.',
     marks: { imported: NO, clone: YES, superseded: YES, suspect: YES, emptied: YES, lagging: YES, damaged: YES, unverified: YES },
   },

@@ -39,13 +39,21 @@ describe('the status of a cluster in the API', () => {
       keyCount: 9,
       sampled: 3,
       etcd: '3.6.16',
+      pointInTime: { base: 'a', revision: '7' },
     } as const;
     const failed = { atMs: NOW - 1000, id: 'b', outcome: 'failed', reason: 'page 7' } as const;
     const stores = [{ store: 'local', firstMs: NOW, last: succeeded, sound: succeeded, failed }];
     const drills = { enabled: true, maxAgeMs: 3_600_000, nextMs: NOW, running: 'local', stores };
-    const nothing = { level: null, recoveryMs: null, keyCount: null, sampled: null, etcd: null };
+    const nothing = { level: null, recoveryMs: null, keyCount: null, sampled: null, etcd: null, pointInTime: null };
     const success = { time: '2026-11-22T12:00:00.000Z', id: 'a', outcome: 'ok', reason: null };
-    const stats = { level: 'started', recoveryMs: 1500, keyCount: 9, sampled: 3, etcd: '3.6.16' };
+    const stats = {
+      level: 'started',
+      recoveryMs: 1500,
+      keyCount: 9,
+      sampled: 3,
+      etcd: '3.6.16',
+      pointInTime: { base: 'a', revision: '7' },
+    };
     expect(clusterJson(clusterStatus(undefined, { drills }))['drills']).toEqual({
       enabled: true,
       running: 'local',

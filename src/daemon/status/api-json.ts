@@ -135,8 +135,8 @@ function drillsJson({ enabled, maxAgeMs, running, nextMs, stores }: DrillStatus)
   });
 }
 
-function drillJson({ atMs, id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd }: DrillRecord): object {
-  return nullable({ time: time(atMs), id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd });
+function drillJson({ atMs, id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd, pointInTime }: DrillRecord): object {
+  return nullable({ time: time(atMs), id, outcome, level, reason, recoveryMs, keyCount, sampled, etcd, pointInTime });
 }
 
 function changesJson({ recording, inventory }: ClusterStatus): object | undefined {

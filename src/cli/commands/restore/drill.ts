@@ -7,7 +7,7 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    'Tests a restore: restores the newest verified backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). Everything is removed afterwards, and the result is recorded in the stores. docs/drill.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.',
+    'Tests a restore: restores the newest backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). With a change log, it then does the same with a random point in time. Everything is removed afterwards, and the result is recorded in the stores. docs/drill.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.',
   exitCodes: {
     1: 'no drill was possible',
     3: 'some stores could not be tested',
@@ -47,7 +47,7 @@ export const definition = defineCommand({
       return {
         exitCode: exitCodeOf(lines),
         json: { cluster, results: lines },
-        text: [table(COLUMNS, lines), requiredKeysText(lines), advice(lines)],
+        text: [table(COLUMNS, lines), pointsInTimeText(lines), requiredKeysText(lines), advice(lines)],
       };
     }),
 });
@@ -58,6 +58,15 @@ function exitCodeOf(lines: readonly DrillResult[]): number {
   if (inconclusive.length === 0) return 0;
   if (inconclusive.length < lines.length) return 3;
   return inconclusive.every(({ code }) => code === 'key-missing') ? 12 : 1;
+}
+
+function pointsInTimeText(lines: readonly DrillResult[]): readonly string[] {
+  const restored = lines.flatMap(({ store, outcome, pointInTime }) =>
+    outcome === 'ok' && pointInTime !== undefined
+      ? `- ${store}: revision ${pointInTime.revision}, from ${pointInTime.base} and the change log`
+      : [],
+  );
+  return restored.length === 0 ? [] : ['', 'Points in time that were restored as well:', ...restored];
 }
 
 /** Lists the required API server keys. A drill starts no API server, so it cannot detect a missing key. */
