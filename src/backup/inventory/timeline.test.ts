@@ -29,3 +29,19 @@ test('the timeline counts the backups and proofs of each day, and shows the wors
   const [day] = timelineOf(await readCatalog([a, b], 'prod', { signal }), Date.parse('2026-11-22T12:00:00.000Z'));
   expect(day).toMatchObject({ backups: 2, faulty: 2, proved: 0 });
 });
+
+test('the timeline shows imported backups, and does not call a backup partial for a store that cannot be listed', async () => {
+  const a = memoryStore('a');
+  seedBackup([a], { time: '2026-11-20T08:00:00.000Z', lineage: '0'.repeat(16) });
+  seedBackup([a], { time: '2026-11-22T08:00:00.000Z', stores: ['a', 'b'] });
+  const down = {
+    ...memoryStore('b'),
+    list: () => {
+      throw new Error('down');
+    },
+  };
+  expect(timelineOf(await readCatalog([a, down], 'prod', { signal }), Date.parse('2026-11-22T12:00:00.000Z'))).toMatchObject([
+    { startMs: Date.parse('2026-11-20'), backups: 1, faulty: 0 },
+    { startMs: Date.parse('2026-11-22'), backups: 1, faulty: 0 },
+  ]);
+});

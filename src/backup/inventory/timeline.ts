@@ -1,6 +1,5 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
-import { isProved, type Catalog } from '../../catalog/types.ts';
+import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
 import { DAY_MS } from '../../util/units.ts';
 
 /** One day in UTC. The inventory omits days without a backup or drill. */
@@ -22,13 +21,16 @@ export function startOfDay(ms: number): number {
 }
 
 /** Returns the days oldest first. Retention removes old backups, so the first weeks have fewer. */
-export function timelineOf({ backups, drills: recorded }: Pick<Catalog, 'backups' | 'drills'>, nowMs: number): TimelineDay[] {
+export function timelineOf(
+  { backups, unreachable, drills: recorded }: Pick<Catalog, 'backups' | 'unreachable' | 'drills'>,
+  nowMs: number,
+): TimelineDay[] {
   const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
   const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
-  const own = backupsFor('own', backups);
   const byDay = Map.groupBy(
-    own.filter(({ timeMs }) => isShown(timeMs)),
-    ({ timeMs }) => startOfDay(timeMs),
+    // Imported backups count, as in the backup history, unless their time is unknown.
+    backups.filter(({ asOfMs, undated }) => undated !== true && isShown(asOfMs)),
+    ({ asOfMs }) => startOfDay(asOfMs),
   );
   const drills = new Map<number, 'ok' | 'failed'>();
   for (const { time, outcome } of recorded.map(({ check }) => check)) {
@@ -43,9 +45,15 @@ export function timelineOf({ backups, drills: recorded }: Pick<Catalog, 'backups
       return {
         startMs,
         backups: taken.length,
-        faulty: taken.filter(({ state }) => state !== 'complete').length,
+        faulty: taken.filter((backup) => isFaulty(backup, unreachable)).length,
         proved: taken.filter(isProved).length,
         drill: drills.get(startMs),
       };
     });
+}
+
+/** A store that cannot be listed may have its copy. */
+function isFaulty({ state, incompleteOn = [] }: Backup, unreachable: Catalog['unreachable']): boolean {
+  const isUnknown = incompleteOn.length > 0 && incompleteOn.every((name) => unreachable.some(({ store }) => store === name));
+  return state !== 'complete' && !isUnknown;
 }

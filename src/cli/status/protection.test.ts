@@ -32,3 +32,14 @@ test('a newest backup that a restore would not take is labelled', async () => {
   const { id } = seedBackup([store], { time: '2026-11-22T11:00:00.000Z', lineage: GENERATION_TWO, empty: true });
   expect(await textOf()).toMatch(new RegExp(`newest verified backup: ${id}.*\n +not used by a restore: .*would refuse`));
 });
+
+test('a cluster is protected since its first own backup, not since the oldest import', async () => {
+  const store = memoryStore('local');
+  seedBackup([store], { time: '2025-01-01T00:00:00.000Z', lineage: '0'.repeat(16) });
+  seedBackup([store], { time: '2026-11-22T10:00:00.000Z' });
+  const catalog = await readCatalog([store], 'prod', { signal: new AbortController().signal });
+  const options = { maxAgeMs: Infinity, nowMs: 0, foreign: undefined, firstSinceMs: undefined };
+  expect(render(protectionText(protectionOf(catalog), catalog, options), Infinity)).toContain(
+    'protected since 2026-11-22T10:00:00.000Z: 2 backups, 0 incomplete, 0 suspect, 1 imported',
+  );
+});

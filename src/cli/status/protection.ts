@@ -28,7 +28,10 @@ export function protectionOf(catalog: Catalog, view?: ClusterView) {
   const { backups } = catalog;
   const good = backupsFor('restorable', backups);
   const clusterId = view && hex(view.clusterId);
-  const latest = newestFor('status', backupsOfCluster(catalog, clusterId));
+  const own = backupsOfCluster(catalog, clusterId);
+  const latest = newestFor('status', own);
+  // An imported snapshot can be restored, but does not show that the cluster has had backups since its time.
+  const [firstOwn] = backupsFor('restorable', own);
   const proved = backups.findLast(isProved);
   const disagreement = unrepaired(proofHistory(catalog, generationFor(catalog, clusterId)?.id).disagreement, view);
   return {
@@ -41,7 +44,9 @@ export function protectionOf(catalog: Catalog, view?: ClusterView) {
       restoreLatest: otherRestoreChoiceOf(catalog, latest),
     },
     since: good[0] && timeOf(good[0]),
+    protectedSince: firstOwn && timeOf(firstOwn),
     backups: backups.length,
+    imported: backups.length - backupsFor('own', backups).length,
     partial: backups.filter(({ state }) => state !== 'complete').length,
     suspect: backups.filter(({ suspect }) => suspect !== undefined).length,
     proved: proved?.proof && { id: proved.id, time: timeOf(proved), members: proved.proof.members },
@@ -86,10 +91,11 @@ export function protectionText(
     readonly mismatch?: Mismatch | undefined;
   },
 ): Text {
-  const { latest, proved, drills, disagreement, since, backups, partial, suspect } = protection;
+  const { latest, proved, drills, disagreement, protectedSince, backups, imported, partial, suspect } = protection;
   const ago = ({ time }: { readonly time: string }): string => formatAgo(nowMs - Date.parse(time));
   const late = latest !== undefined && nowMs - Date.parse(latest.time) > maxAgeMs ? `, OLDER than ${formatDurationShort(maxAgeMs)}` : '';
-  const total = `since ${since}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect`;
+  const imports = imported === 0 ? '' : `, ${imported} imported`;
+  const total = `since ${protectedSince}: ${count(backups, 'backup')}, ${partial} incomplete, ${suspect} suspect${imports}`;
   return [
     foreign !== undefined && colored('red', `NOT PROTECTED: the stored backups do not belong to this cluster: ${foreign}`),
     firstSinceMs !== undefined

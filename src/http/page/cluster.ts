@@ -1,11 +1,11 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
-import { count } from '../../util/plural.ts';
+import { count, listText } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { isOutage } from '../../doctor/assessment/outage.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { memberSection, quotaSection } from './etcd.ts';
 import { findingList } from './findings.ts';
-import { protectionOf } from './summary.ts';
+import { newestLabelOf, protectionOf } from './summary.ts';
 import { type Content, html, type Html, name, tableContent } from './html.ts';
 import { icon, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageJob, PageStore } from './model.ts';
@@ -68,25 +68,12 @@ function keyFacts(cluster: PageCluster, nowMs: number): Html {
 function noBackupText(cluster: PageCluster, nowMs: number): string {
   if (cluster.backupsOff === true) return 'backups are off';
   if (cluster.listing === true) return 'listing backups';
-  return protectionOf(cluster, nowMs) === 'unlisted' ? 'backups unknown' : 'no backup';
+  if (protectionOf(cluster, nowMs) === 'unlisted') return 'backups unknown';
+  return cluster.backups.partial > 0 ? 'no complete backup' : 'no backup';
 }
 
 function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
-  const {
-    newestMs,
-    maxAgeMs,
-    oldestMs,
-    provedMs,
-    drilledMs,
-    verifiedMs,
-    nextMs,
-    needs = [],
-    complete,
-    partial,
-    damaged,
-    days,
-    recoveryWindow,
-  } = cluster.backups;
+  const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, needs = [], days, recoveryWindow } = cluster.backups;
   const protection = protectionOf(cluster, nowMs);
   if (cluster.listing === true || protection === 'unlisted')
     return html`<section>
@@ -94,24 +81,36 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
       <p>${protection === 'unlisted' ? 'Unknown until every store can be listed.' : 'The stores are being listed.'}</p>
     </section>`;
   const exposed = protection === 'exposed';
-  const faulty = [partial > 0 && `${partial} partial`, damaged > 0 && `${damaged} damaged`].filter((text) => text !== false);
   const never = 'never';
   const windowLimits = (recoveryWindow?.limits ?? []).map((limit) => `; but ${limit.replaceAll('`', '')}`).join('');
   return html`<section>
     <h4>Backups</h4>
     <dl class="facts">
-      ${fact('Newest', at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
+      ${fact(newestLabelOf([cluster]), at(newestMs, nowMs) ?? 'none', newestMs === undefined ? undefined : exactly(newestMs), exposed ? 'bad' : undefined)}
       ${oldestMs !== undefined && fact('Backup history', formatSpan(nowMs - oldestMs), exactly(oldestMs))}
       ${recoveryWindow !== undefined && fact('Point-in-time recovery', html`from ${exactly(recoveryWindow.sinceMs)}`, html`until ${ago(recoveryWindow.untilMs, nowMs)}${windowLimits}`)}
       ${nextMs !== undefined && fact('Next', at(nextMs, nowMs), maxAgeMs === undefined ? undefined : `too old after ${formatSpan(maxAgeMs)}`)}
       ${cluster.watched && maxAgeMs !== undefined && fact('Too old after', formatSpan(maxAgeMs))}
       ${fact('Confirmed by a member', at(provedMs, nowMs) ?? never, provedMs === undefined ? undefined : exactly(provedMs))}
       ${cluster.watched && fact('Verified', at(verifiedMs, nowMs) ?? never, verifiedMs === undefined ? undefined : exactly(verifiedMs))}
-      ${fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
-      ${fact('Kept', count(complete, 'backup'), faulty.length === 0 ? 'all complete' : `and ${faulty.join(', ')}`, damaged > 0 ? 'warn' : undefined)}
+      ${fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))} ${keptFact(cluster)}
     </dl>
     ${needs.length > 0 && html`<p class="note">API server encryption keys: ${needs.join('; ')}.</p>`} ${timeline(days, `${id}.days`)}
   </section>`;
+}
+
+/** A partial backup can be restored, so it counts. While a store cannot be listed, nobody knows whether it has its copies. */
+function keptFact({ backups: { complete, partial, damaged }, stores }: PageCluster): Html {
+  const unlisted = stores.filter(({ error }) => error !== undefined).map((store) => store.name);
+  if (unlisted.length > 0 && unlisted.length === stores.length) return fact('Kept', 'unknown', 'no store can be listed', 'warn');
+  const kept = complete + partial;
+  const notes = [
+    unlisted.length > 0 && `unknown on ${listText(unlisted)}`,
+    unlisted.length === 0 && partial > 0 && `${partial} of them partial`,
+    damaged > 0 && `${damaged} more damaged`,
+  ].filter((note) => note !== false);
+  const allWell = kept === 0 ? undefined : 'all complete';
+  return fact('Kept', count(kept, 'backup'), notes.length === 0 ? allWell : notes.join(', '), damaged > 0 ? 'warn' : undefined);
 }
 
 export function fact(label: string, value: Content, detail?: Content, verdict?: Verdict): Html {
@@ -130,7 +129,7 @@ function storeTable(stores: readonly PageStore[], nowMs: number): Html {
     const retention =
       rules !== undefined && html`<small>${rules}${history}${waiting > 0 && `; ${waiting} waiting for another store`}</small>`;
     const isListed = error === undefined;
-    const none = isListed ? 'none' : 'unknown';
+    const none = isListed ? 'none' : '–';
     return html`<tr>
       <th scope="row">${name(store)}${retention}${problem && html`<small class="problem">${problem}</small>`}</th>
       <td>${isListed ? backups : '–'}</td>

@@ -42,6 +42,39 @@ describe('the headline', () => {
   });
 });
 
+describe('the summary agrees with the details', () => {
+  const textOf = (...clusters: PageModel['clusters']): string =>
+    renderPage(modelOf(clusters))
+      .replaceAll(/<[^>]*>/g, ' ')
+      .replaceAll(/\s+/g, ' ');
+  const healthy = clusterOf('prod');
+  const failed = { code: 'backup-failed', measured: 'the last 9 backup attempts failed' } as const;
+  const noQuorum = { code: 'no-quorum', measured: '1 of 3 members responds' } as const;
+
+  test('backups are healthy only if no cluster shows a problem with them', () => {
+    const down = clusterOf('edge', { verdict: 'bad', findings: [noQuorum] });
+    expect(textOf(healthy, down)).toContain('All backups are healthy.');
+    expect(textOf(healthy, { ...down, findings: [noQuorum, failed] })).toContain('has no quorum edge: the last backup failed.');
+    expect(textOf({ ...healthy, verdict: 'warn', findings: [failed] }, down)).toContain('has no quorum prod: the last backup failed.');
+  });
+
+  test('a failed backup or a shortfall is the headline, also without details', () => {
+    const failing = clusterOf('prod', { verdict: 'warn', findings: [failed] });
+    const short = { ...failing, findings: [{ ...failed, isShortfall: true as const }] };
+    expect(headlineOf(modelOf([failing]))).toBe('The last backup of prod failed');
+    expect(headlineOf(withoutDetails(modelOf([short])))).toBe('The newest backup of prod falls short of its configuration');
+    expect(textOf(short)).not.toContain('Protected for');
+  });
+
+  test('the backups on the disk count while the bucket is down', () => {
+    const disk = { name: 'disk', backups: 7, bytes: 1, newestMs: NOW, missing: 0, error: undefined };
+    const stores = [disk, { ...disk, name: 'bucket', backups: 0, newestMs: undefined, error: 'connection refused' }];
+    const text = textOf({ ...healthy, stores, backups: { ...healthy.backups, complete: 0, partial: 7, damaged: 0 } });
+    expect(text).toContain('Kept 7 backups unknown on bucket');
+    expect(text).toContain('Newest complete backup');
+  });
+});
+
 test('critical clusters come first and are expanded, and healthy clusters are collapsed', () => {
   const opened = [...renderPage(troubled()).matchAll(/<details[^>]* id="cluster-([^"]*)"[^>]*?( open)?>/g)].map(([, id, open]) => [
     id,

@@ -3,7 +3,7 @@ import type { Verdict } from '../../doctor/types.ts';
 import { count, plural } from '../../util/plural.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
-import { summarize, protectionOf } from './summary.ts';
+import { newestLabelOf, protectionOf, summarize } from './summary.ts';
 import { constant, html, name, type Html } from './html.ts';
 import { favicon, icon, SYMBOLS, VERDICT_LABELS } from './icons.ts';
 import type { PageCluster, PageModel } from './model.ts';
@@ -121,9 +121,11 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
   const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined)
     ? worstOf(evaluated, ({ backups }) => backups.drilledMs, Math.min)
     : undefined;
+  const newest = newestLabelOf(known);
+  const isDoubtful = broken.length === 0 && evaluated.some(({ findings }) => findings.some(({ isShortfall }) => isShortfall));
   return html`<dl>
-    ${several ? fact('Newest backups', html`up to ${formatSpan(nowMs - oldest)} old`, exactly(oldest)) : fact('Newest backup', ago(oldest, nowMs), exactly(oldest))}
-    ${since !== undefined && fact(broken.length > 0 ? 'Unprotected for' : 'Protected for', formatSpan(nowMs - since), html`since ${exactly(since)}`)}
+    ${several ? fact(`${newest} backups`, html`up to ${formatSpan(nowMs - oldest)} old`, exactly(oldest)) : fact(`${newest} backup`, ago(oldest, nowMs), exactly(oldest))}
+    ${since !== undefined && !isDoubtful && fact(broken.length > 0 ? 'Unprotected for' : 'Protected for', formatSpan(nowMs - since), html`since ${exactly(since)}`)}
     ${reach !== undefined && fact('Backup history', html`${several && 'at least '}${formatSpan(nowMs - reach)}`, exactly(reach))}
     ${drilled !== undefined && fact(several ? 'Restore drills' : 'Last restore drill', several ? html`up to ${formatSpan(nowMs - drilled)} old` : ago(drilled, nowMs), exactly(drilled))}
   </dl>`;

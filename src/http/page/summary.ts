@@ -1,11 +1,11 @@
 /** The summary at the top of the page: is everything protected? */
 import { endsProtection } from '../../doctor/assessment/assess.ts';
 import { isOutage } from '../../doctor/assessment/outage.ts';
-import type { Verdict } from '../../doctor/types.ts';
-import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
+import type { Finding, Verdict } from '../../doctor/types.ts';
+import { BACKUP_FINDINGS, SHORTFALL_TEXT } from '../../telemetry/findings/backups.ts';
 import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
 import { listText, plural } from '../../util/plural.ts';
-import type { PageCluster, PageModel } from './model.ts';
+import type { PageCluster, PageModel, PageStore } from './model.ts';
 import { capitalize } from '../../util/capitalize.ts';
 
 export interface PageSummary {
@@ -52,7 +52,12 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
 
   const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
   const offText = off.length === 0 ? undefined : `Backups are off for ${namesOf(off)}.`;
-  if (unhealthy.length > 0) return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail: offText ?? backupsDetail(unhealthy) };
+  if (unhealthy.length > 0) {
+    const detail = backupProblemsText(clusters) ?? offText ?? backupsDetail(unhealthy);
+    return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail };
+  }
+  const failing = clusters.filter(({ findings: own }) => own.some(({ code }) => code === 'backup-failed'));
+  if (failing.length > 0) return summarizeFailures(failing);
   const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
   if (unprobed.length > 0) return { verdict: 'unknown', headline: `The state of ${namesOf(unprobed)} is not known yet`, detail: offText };
   const headline = safe.length > 0 ? `${subject(safe, clusters)} protected` : `${subject(off, clusters)} available`;
@@ -61,14 +66,56 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
   return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
 }
 
+/** The stored backups are recent enough, but the last attempt was no success. */
+function summarizeFailures(failing: readonly PageCluster[]): PageSummary {
+  const short = failing.filter(({ findings }) => findings.some(({ isShortfall }) => isShortfall));
+  if (short.length > 0)
+    return {
+      verdict: 'warn',
+      headline: `The newest backup of ${namesOf(short)} falls short of its configuration`,
+      detail: SHORTFALL_TEXT.why,
+    };
+  return {
+    verdict: 'warn',
+    headline: `The last backup of ${namesOf(failing)} failed`,
+    detail: 'An earlier backup is still recent enough.',
+  };
+}
+
+/** Returns undefined if the details show no problem with any backup or store. */
+function backupProblemsText(clusters: readonly PageCluster[]): string | undefined {
+  const affected = clusters.filter(hasBackupProblem);
+  const [first] = affected;
+  if (first === undefined) return undefined;
+  const ofBackups = first.findings.filter(({ code }) => code in BACKUP_FINDINGS);
+  const finding = ofBackups.find(({ code }) => code === 'backup-failed') ?? ofBackups[0];
+  if (affected.length > 1 || finding === undefined) return `Check the backups of ${namesOf(affected)} too.`;
+  const { title, why } = findingTextOf(finding);
+  const isInHeadline =
+    first.verdict === 'bad' && finding === worstFindingOf(first) && clusters.filter(({ verdict }) => verdict === 'bad').length === 1;
+  if (isInHeadline) return why;
+  return clusters.length === 1 ? `${capitalize(title)}.` : `${first.name}: ${title}.`;
+}
+
+function hasBackupProblem({ findings, backups, stores }: PageCluster): boolean {
+  const hasFaultyCopies = backups.partial + backups.damaged > 0 || stores.some(({ error, missing }) => error !== undefined || missing > 0);
+  return hasFaultyCopies || findings.some(({ code }) => code in BACKUP_FINDINGS);
+}
+
+function worstFindingOf({ findings }: PageCluster): Finding | undefined {
+  return findings.find((finding) => findingTextOf(finding).verdict === 'bad');
+}
+
 function backupsDetail(unhealthy: readonly PageCluster[]): string {
-  const isUnreachable = unhealthy.some(({ findings }) => findings.some(({ code }) => code === 'cluster-unreachable'));
+  const isUnreachable = unhealthy.some(({ findings }) =>
+    findings.some(({ code, isUnreached }) => code === 'cluster-unreachable' || isUnreached === true),
+  );
   return isUnreachable ? 'The stored backups are healthy, but no new backup can be taken.' : 'All backups are healthy.';
 }
 
 function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
   const [first] = unhealthy;
-  const worst = first?.findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
+  const worst = first && worstFindingOf(first);
   if (unhealthy.length > 1 || first === undefined || worst === undefined)
     return `${namesOf(unhealthy)} ${plural(unhealthy.length, 'needs', 'need')} immediate attention`;
   return `${first.name}: ${findingTextOf(worst).title}`;
@@ -95,4 +142,13 @@ function namesOf(clusters: readonly PageCluster[]): string {
   const names = clusters.map(({ name }) => name);
   if (names.length > 3) return `${names.length} clusters`;
   return listText(names);
+}
+
+/** The page gives the age of the newest complete backup. It says so if the table of stores shows a newer one. */
+export function newestLabelOf(clusters: readonly PageCluster[]): string {
+  const hasNewerPartial = clusters.some(({ backups, stores }) => {
+    const isNewer = ({ newestMs }: PageStore): boolean => newestMs !== undefined && newestMs > (backups.newestMs ?? -Infinity);
+    return backups.partial > 0 && stores.some(isNewer);
+  });
+  return hasNewerPartial ? 'Newest complete' : 'Newest';
 }

@@ -114,5 +114,10 @@ function publicCluster({
 /** Without their subjects, several findings can be identical. */
 function publicFindings(findings: readonly Finding[]): Finding[] {
   const byCode = new Map(findings.filter(({ code }) => code in FINDINGS).map((finding) => [finding.code, finding]));
-  return [...byCode.values()].map(({ code, isUnreached }) => ({ code, measured: '', ...(isUnreached && { isUnreached }) }));
+  return [...byCode.values()].map(({ code, isUnreached, isShortfall }) => ({
+    code,
+    measured: '',
+    ...(isUnreached && { isUnreached }),
+    ...(isShortfall && { isShortfall }),
+  }));
 }
