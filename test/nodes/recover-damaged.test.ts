@@ -38,7 +38,8 @@ test('the complete raft log brings back every write', async () => {
 
 test('without the start of the log, only --salvage goes on, and it says what is lost', async () => {
   for (let number = 30; number < 42; number += 1) await victim.etcd.etcdctl(host, 'put', `key-${number}`, valueOf(number));
-  await victim.etcd.etcdctl(host, 'compact', '20', '--physical');
+  const { header } = JSON.parse(await victim.etcd.etcdctl(host, 'get', 'key-41', '-w', 'json'));
+  await victim.etcd.etcdctl(host, 'compact', String(header.revision - 5), '--physical');
   await host.sh(`systemctl stop etcd; cp ${DATABASE} ${INTACT_COPY}`);
   for (const bytes of [100, 8_192]) {
     await host.sh(`head -c ${bytes} ${INTACT_COPY} >${DATABASE}`);

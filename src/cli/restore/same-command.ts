@@ -16,7 +16,7 @@ export function lossPolicyOf(name: string, flags: Flags, given: Given): LossPoli
     const isNegation = flag.startsWith('--no-');
     const value = options.get(camelCase(flag.replace(/^--(no-)?/, '')));
     if (typeof value === 'boolean') return value === isNegation ? [] : [flag];
-    return [value ?? []].flat().flatMap((each) => [flag, String(each)]);
+    return [value].flat().flatMap((each) => (typeof each === 'string' ? [flag, each] : []));
   });
   return {
     acceptsMissingWrites: given.options.acceptMissingWrites === true,

@@ -14,16 +14,7 @@ import { compareRecords, type LogCoverage, NO_RECORDS, type RecordComparison, wi
 import { readFile, writeBase } from './read-database.ts';
 import { withDatabase, writeDatabase } from './replay.ts';
 import { newestOfCluster, type StoredBase, type WithBases } from './stored-bases.ts';
-import type { ValueCheck } from './value-check.ts';
-
-export interface ValueCheckOptions {
-  /** The name of the data in messages. */
-  readonly path: string;
-  /** Receives the copies. */
-  readonly directory: string;
-  /** The ID of the backup that has corrected values of this database before. The data must not be used without it. */
-  readonly correctedBy?: string | undefined;
-}
+import type { ValueCheck, ValueCheckOptions } from './value-check.ts';
 
 interface DoubtfulDatabase<Source> {
   readonly source: Source;
@@ -109,8 +100,12 @@ async function download(base: StoredBase, { options, context }: Subject): Promis
   const scratch = await makeDrillDirectory(options.directory, base.databaseBytes, { what: 'the copy of the backup' });
   try {
     const { source } = await base.open();
-    const path = await writeBase(source, join(scratch.path, 'backup.db'), context.signal).finally(() => source.close());
-    return { path, remove: () => scratch.remove() };
+    try {
+      const path = await writeBase(source, join(scratch.path, 'backup.db'), context.signal);
+      return { path, remove: () => scratch.remove() };
+    } finally {
+      await source.close();
+    }
   } catch (error) {
     await scratch.remove();
     throw scratch.explain(error);

@@ -19,7 +19,6 @@ import type { SourceContext } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
 import { auditDatabase, type ShortLog } from './audit.ts';
 import { type EtcdSearch, findBinarySupply, findLogEtcd, type SuppliedEtcd } from './binary-supply.ts';
-import type { ValueCheckOptions } from './check-values.ts';
 import { checkContinuity, type NewestWrites, readNewestWrites } from './continuity.ts';
 import {
   type DataDirectory,
@@ -35,6 +34,7 @@ import { type Survivor } from './survivor.ts';
 import { type LogPoint, type RaftLog, readEntries, readRaftLog } from './raft-log.ts';
 import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
 import type { Loss, Reconstruction } from './reconstruction.ts';
+import type { ValueCheckOptions } from './value-check.ts';
 import { ACCEPT_MISSING_WRITES, type LossPolicy, sameCommandWith } from './way-on.ts';
 
 export interface DataDirOptions extends DataDirReadOptions, LossPolicy, ValueCheckOptions {

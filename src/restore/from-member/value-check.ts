@@ -1,5 +1,14 @@
-/** Describes the check of a database whose raft log is lost, or has lost its end. All fields are JSON-serializable. This module is pure. */
+/** Describes the check of a database whose raft log is lost, or has lost its end. This module is pure. */
 import { count, shortList } from '../../util/plural.ts';
+
+export interface ValueCheckOptions {
+  /** The name of the data in messages. */
+  readonly path: string;
+  /** Receives the copies. */
+  readonly directory: string;
+  /** The ID of the backup that has corrected values of this database before. The data must not be used without it. */
+  readonly correctedBy?: string | undefined;
+}
 
 export interface ValueCheck {
   /** The ID of the backup that the records were compared with. */

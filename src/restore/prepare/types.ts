@@ -2,7 +2,7 @@
 import type { Catalog } from '../../catalog/types.ts';
 import type { WardenError } from '../../errors.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import type { ValueCheckOptions } from '../from-member/check-values.ts';
+import type { ValueCheckOptions } from '../from-member/value-check.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';

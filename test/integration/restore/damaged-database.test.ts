@@ -9,6 +9,7 @@ import { readMetas } from '../../../src/boltdb/meta.ts';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { readHead } from '../../../src/mvcc/head.ts';
 import { openRecords } from '../../../src/mvcc/records.ts';
+import { inspectMemberData } from '../../../src/restore/from-member/inspect.ts';
 import { openMemberData } from '../../../src/restore/from-member/member-data.ts';
 import { writeDatabase } from '../../../src/restore/from-member/replay.ts';
 import { minorsUnderTest, program, variants } from '../../../tools/programs.ts';
@@ -185,6 +186,20 @@ describe('without an etcd binary', () => {
       expect(hint).toMatch(new RegExp(`--etcd.*\`etcd-warden ${args[0]} .*${output}.* --accept-missing-writes`));
       expect([(await withoutEtcd(...args, '--accept-missing-writes')).code, existsSync(output)]).toEqual([0, true]);
     }
+  });
+
+  test('entries without a write, such as those of an election, need no flag', async () => {
+    await using cluster = await startCluster({ minor: '3.6', flags: ['--backend-batch-interval=1h'] });
+    const member = cluster.members[0]!;
+    await cluster.etcdctl(['put', 'key', 'value']);
+    await member.stop();
+    const database = readFileSync(join(member.dataDir, 'member/snap/db'));
+    await member.restart();
+    await member.stop();
+    writeFileSync(join(member.dataDir, 'member/snap/db'), database);
+    const { log } = await inspectMemberData(member.dataDir, undefined, new AbortController().signal);
+    expect(log?.entries.length).toBeGreaterThan(0);
+    expect(await withoutEtcd('export', member.dataDir, join(directory, 'idle.db'))).toMatchObject({ code: 0 });
   });
 });
 
