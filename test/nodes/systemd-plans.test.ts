@@ -2,7 +2,7 @@
 /** Types restore plans on three hosts, of which only the first has a configuration. Each test continues the one before. */
 import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { program } from '../../tools/programs.ts';
 import { SHARED } from '../support/nodes/network.ts';
 import { recover, untilWaiting } from '../support/nodes/recovery.ts';
@@ -127,6 +127,17 @@ test('with etcd stopped, the plan of the latest backup names the disk that it gi
   await expectOneCluster('saved');
 });
 
+test('a refusal of `recover` says to add --plan, which keeps the time that the operator has named', async () => {
+  const { time } = (await planOf(ofOneMember)).source;
+  await a.sh('systemctl mask etcd');
+  onTestFinished(async () => void (await a.sh('systemctl unmask etcd')));
+  const line = `etcd-warden recover --at ${time} --yes`;
+  const refusal = await a.attempt(line);
+  expect(refusal.code).toBe(14);
+  expect(refusal.stderr.replaceAll(/\s+/g, ' ')).toMatch(/is masked.*systemctl unmask.*add --plan to the same command/);
+  expect(JSON.parse(await a.sh(`${line} --plan --json`))).toMatchObject({ source: { name: ofOneMember, askedTime: time } });
+});
+
 test('the check fails beside omitted members that were not stopped, and the next plan reunites the cluster', async () => {
   const { steps } = await planOf(`${ofOneMember} --initial-cluster m1=${victim.etcd.peerUrl(a)}`);
   const checkAt = steps.findIndex(({ name }) => name === 'check');
@@ -173,14 +184,4 @@ test('the recipe without etcd-warden works with each block typed twice, and leav
   await expectOneCluster('local');
   expect(await b.sh(`ls -A ${DATA_DIR}`)).toMatch(/^member\nmember\.before-restore-\w+\n$/);
   expect(await b.sh(`find ${DATA_DIR}/member -maxdepth 0 -perm /go=rx; find . /tmp -maxdepth 1 -name snapshot.db`)).toBe('');
-});
-
-test('a refusal of `recover` says to add --plan, which keeps the time that the operator has named', async () => {
-  const { time } = (await planOf(ofOneMember)).source;
-  await a.sh('etcd-warden backup; systemctl mask etcd');
-  const line = `etcd-warden recover --at ${time} --yes`;
-  const refusal = await a.attempt(line);
-  expect(refusal.code).toBe(14);
-  expect(refusal.stderr.replaceAll(/\s+/g, ' ')).toMatch(/is masked.*systemctl unmask.*add --plan to the same command/);
-  expect((JSON.parse(await a.sh(`${line} --plan --json`)) as PlanJson).source.name).toBe(ofOneMember);
 });
