@@ -142,7 +142,7 @@ test('the check fails beside omitted members that were not stopped, and the next
   const { steps } = await planOf(`${ofOneMember} --initial-cluster m1=${victim.etcd.peerUrl(a)}`);
   const checkAt = steps.findIndex(({ name }) => name === 'check');
   await follow({ steps: steps.slice(0, checkAt).filter(({ name }) => name !== 'stop-others') });
-  const output = await a.sh(`${steps[checkAt]!.commands[0]} 2>&1; echo "exit code $?"`);
+  const output = await a.sh(`${steps[checkAt]!.commands[0]} 2>&1 || echo "exit code $?"`);
   expect(output).toContain('exit code 14');
   for (const name of ['m2', 'm3']) expect(output).toContain(`warning: ${name} STILL SERVES`);
   await follow(await planOf(ofOneMember));

@@ -18,7 +18,7 @@ import { hasStores } from '../selection.ts';
 import { RECOVER_FLAGS, type RecoverInvocation } from './flags.ts';
 import { stepsResult } from './manual-steps.ts';
 
-/** @param invocation has the flags for any disk that the search chooses: `--etcd` and `--salvage` */
+/** @param invocation has the flags for any disk that the search chooses, such as `--etcd` and `--salvage` */
 export async function planNewestData(invocation: RecoverInvocation, call: RestoreCall, given: RestoreOptions): Promise<CommandResult> {
   const { settings, inputs, pods, listingError } = call;
   const { context } = invocation;

@@ -60,7 +60,7 @@ export function newestDataFlags({ member = [], name = [], ...options }: RestoreI
 
 /** Returns the flags for the plan of a disk on another host. */
 export function otherHostFlags(options: Options): string[] {
-  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', 'salvage', 'accept-suspect']);
+  return repeated(options, [...CLUSTER_FLAGS, 'platform', 'owner', 'salvage', 'accept-missing-writes', 'accept-suspect']);
 }
 
 function repeated(options: Options, names: readonly string[]): string[] {

@@ -4,6 +4,7 @@ import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
+import { ACCEPT_MISSING_WRITES } from '../from-member/way-on.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
@@ -121,6 +122,7 @@ function plannedSurvivorOf(
   const flags: string[] = [];
   if (base !== undefined) flags.push('--onto', base);
   else if (maySalvage) flags.push('--salvage');
+  if (member.acceptsMissingWrites === true) flags.push(ACCEPT_MISSING_WRITES);
   if (mayNeedStores) flags.push(...storeFlags);
   return { ...survivor, ...commands, stagingDir, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
 }

@@ -19,7 +19,7 @@ export interface PlannedSurvivor extends Survivor {
   readonly stagingDir: string;
   /** The etcd binary that applies the log, if the user specified one. */
   readonly etcd: string | undefined;
-  /** `--onto` or `--salvage`, and the flags that they need. Empty unless the database is damaged. */
+  /** How to read damaged data: `--onto`, `--salvage` or `--accept-missing-writes`, and the flags that they need. */
   readonly onto: readonly string[];
   /** The `etcd-warden backup` command with all the flags that it needs. Without a store, it writes to the staging directory. */
   readonly backup: string;

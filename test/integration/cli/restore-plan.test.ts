@@ -301,7 +301,8 @@ describe('recover --plan', () => {
     const { clusterId } = (await runInProcess(['show', 'latest', '--from', store, '--json'])).json<{ clusterId: string }>();
     const survivor = ['--survivor', `name=m2,host=b,place=/data,clusterId=${clusterId},term=9,index=900,revision=800`];
     const flags = ['--plan', '--data-dir', join(directory, 'none'), '--no-bump', ...survivor];
-    expect((await recover(...flags)).stdout).toContain('    etcd-warden restore --from-data-dir /data --plan --no-bump\n');
+    const { stdout } = await recover(...flags, '--accept-missing-writes');
+    expect(stdout).toContain('    etcd-warden restore --from-data-dir /data --plan --no-bump --accept-missing-writes\n');
     const named = (await recover('--latest', ...flags)).stdout.replaceAll(/\s+/g, ' ');
     expect(named).toMatch(/^lost at least the writes after revision \d+ in the disk of m2 \(b: \/data\), up to revision 800/);
     expect(named).toContain(survivor.join(' '));

@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Cluster, STABLE_LEADER, startCluster } from '../../support/etcd/cluster.ts';
 import type { LossAccount } from '../../../src/restore/loss/account/types.ts';
 import { splitCommand } from '../../../src/suggest/words.ts';
+import { program } from '../../../tools/programs.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import type { PrintedPlan } from '../../support/restore/follow-plan.ts';
 import { run } from '../../support/processes.ts';
@@ -131,7 +132,11 @@ test('with etcd stopped, a plan of the latest backup starts with the writes that
   // Only a plan without a source may do without the stores.
   rmSync(join(directory, 'store'), { recursive: true });
   expect((await runInProcess(['restore', '--latest', '--plan', ...flags])).code).toBe(1);
-  expect((await planOf('recover', '--plan', ...flags)).warnings[0]).toContain('made without the stores');
+  const alone = await planOf('recover', '--plan', '--accept-missing-writes', '--etcd', program('etcd', '3.6'), ...flags);
+  expect(alone.warnings[0]).toContain('made without the stores');
+  expect(alone.steps.find(({ name }) => name === 'save')!.commands[0]).toContain(
+    `--accept-missing-writes --etcd ${program('etcd', '3.6')}`,
+  );
 });
 
 test('a refused --join says to add --plan, whose steps add this host to the recovered cluster', async () => {
