@@ -1,13 +1,12 @@
 /** Compares the key of this host with the encrypted backups that the stores already have. */
 import { parseIdentities } from '../archive/age/age.ts';
-import { openObject } from '../archive/open.ts';
+import { probeReadability } from '../backup/identity-check.ts';
 import { loadCatalog } from '../catalog/load.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 import type { Backup } from '../catalog/types.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { JobContext } from '../context.ts';
-import { refused, WardenError } from '../errors.ts';
-import { dataKey } from '../format/object-keys.ts';
+import { refused } from '../errors.ts';
 import type { Store } from '../store/types.ts';
 import { clusterText } from '../util/names.ts';
 import type { Draft } from './draft.ts';
@@ -42,15 +41,5 @@ export async function checkExistingKey(draft: Draft, source: IdentitySource | un
 /** A copy that cannot be read, such as an archived or damaged one, says nothing about its key. */
 async function needsOtherKey(backup: Backup, stores: readonly Store[], identity: string, signal: AbortSignal): Promise<boolean> {
   const identities = await parseIdentities(identity, credentialStorePath(IDENTITY));
-  for (const store of stores) {
-    try {
-      const archive = await openObject(store, dataKey(backup.cluster, backup.id, 'age'), { signal, identities });
-      await archive.close();
-      return false;
-    } catch (error) {
-      signal.throwIfAborted();
-      if (error instanceof WardenError && error.code === 'key-missing') return true;
-    }
-  }
-  return false;
+  return (await probeReadability(backup, stores, identities, signal)) === 'other-key';
 }

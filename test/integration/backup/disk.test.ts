@@ -136,24 +136,29 @@ describe.runIf(canMount)('a dedicated disk', () => {
     const stores = { disk: { type: 'local', path, retention: { keepLast: 1 } }, other: { type: 'local', path: other } };
     const instance = product({
       directory,
-      cluster: small,
+      cluster: large,
       clusterOptions: { coordinate: false, retention: { keepLast: 9 } },
       options: { stores },
     });
-    const { executable, view, fill } = await mountPrivateDisk(path, 'size=64m');
+    const { executable, view, fill } = await mountPrivateDisk(path, 'size=256m');
     const run = (...args: readonly string[]): Promise<WardenResult> =>
       runWarden([...args, '--config', instance.configPath, '--json'], { executable });
     const stored = (): string[] => filesIn(view).filter((name) => name.endsWith('.db.zst'));
     writeFileSync(other, 'a file where a directory is needed');
     for (let taken = 0; taken < 2; taken += 1) expect((await run('backup', '--prune')).code).toBe(3);
     const [oldest] = stored().toSorted();
-    // The next backup fits, but 20 % of the disk are not free.
-    fill(8 * 2 ** 20);
+    // The next backup fits, but leaves 20 % of the disk free only if one backup goes.
+    fill(66 * 2 ** 20);
     const { warnings } = (await run('backup', '--prune')).json<{ warnings: unknown[] }>();
     expect(warnings).toContainEqual({ code: 'backups-dropped', message: expect.stringContaining('while waiting for other') });
     expect(stored()).toHaveLength(2);
     expect(stored()).not.toContain(oldest);
     expect((await run('status')).stdout).toContain('"backups-dropped"');
+
+    // Now other files have taken so much that no removal restores the reserve.
+    fill(36 * 2 ** 20);
+    expect((await run('backup', '--prune')).code).toBe(3);
+    expect(stored()).toHaveLength(3);
   });
 
   test('without enough space: the backup is refused before the stream, with the path and the free and needed bytes; with space, the next run succeeds', async () => {
