@@ -153,6 +153,7 @@ test('after half a key rotation, backups go on and fail, and the last one that t
   const { warden, findings, listed } = configure('rotation', { encryption: { recipients, identityFile } });
   expect(await warden('config', 'check')).toMatchObject({ code: 2, stderr: expect.stringContaining('recipients') });
   const backup = await warden('backup', '--prune', '--json');
+  expect(backup.code).toBe(3);
   expect(backup.json<BackupResult>().warnings).toContainEqual(expect.objectContaining({ code: 'identity-mismatch' }));
   expect(await runWarden(['run', '--once', '--config', join(directory, 'rotation/config.yaml')])).toMatchObject({ code: 17 });
   expect(await listed()).toEqual([readable.id, expect.any(String)]);
