@@ -24,7 +24,7 @@ export const BACKUP_WARNINGS = {
   'file-not-stored': { isShortfall: true },
   'files-missing': { isShortfall: true },
   'files-incomplete': { isShortfall: true },
-  'files-of-other-cluster': { isShortfall: true },
+  'files-of-other-cluster': { isShortfall: false },
   'file-unread': { isShortfall: false },
   'file-skipped': { isShortfall: false },
   'files-stale': { isShortfall: false },

@@ -132,7 +132,7 @@ test('a backup of a different cluster with an edited manifest is reported, and i
 });
 
 test('older backups count after `sign`, and keys are rotated without a gap', async () => {
-  const old = await backup(undefined);
+  const old = await backup(undefined, cluster, '--accept-less-protection');
   expect((await runRestore(old, ...trustOurs)).code).toBe(14);
   expect((await warden('sign', '--dry-run', ...trustOurs, '--signing-key-file', oldKey)).text).toContain(old);
   expect((await warden('sign', ...trustOurs)).code).toBe(2);

@@ -118,7 +118,7 @@ describe('what --json prints', () => {
     const recipient = /age1\w+/.exec(readFileSync(identity, 'utf8'))![0];
     const stored = ['--to', join(directory, 'with-files'), '--state-dir', join(directory, 'state')];
     const files = ['--backup-files', `${identity},/nowhere/at/all`, '--recipients', recipient];
-    await call('backup', ['backup', '--endpoints', cluster.endpoints.join(','), ...stored, ...files], 0);
+    await call('backup', ['backup', '--endpoints', cluster.endpoints.join(','), ...stored, ...files], 3);
     await call('list', ['list', ...stored], 0);
     await call('show', ['show', 'latest', ...stored], 0);
     await call('verify', ['verify', '--level', 'stored', ...stored], 0);
@@ -192,6 +192,8 @@ describe('what --json prints', () => {
     const direct = ['--signing-key-file', key, '--from', disk, '--cluster', 'main'];
     await call('sign', ['sign', '--dry-run', ...direct], 0);
     await call('sign', ['sign', '--yes', ...direct], 0);
+    // The later backups have no signing key.
+    await call('backup', ['backup', ...from(), '--accept-less-protection'], 0);
     await call('delete', ['delete', first, ...from()], 0);
   });
 
