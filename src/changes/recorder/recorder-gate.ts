@@ -13,6 +13,7 @@ export class RecorderGate {
   readonly #cluster: ClusterConfig;
   readonly #context: Context;
   #gate: Gate | undefined;
+  #hasRefused = false;
 
   constructor(cluster: ClusterConfig, context: Context) {
     this.#cluster = cluster;
@@ -27,24 +28,26 @@ export class RecorderGate {
   }
 
   async readRecipients(): Promise<readonly string[]> {
-    return (await this.#open()).recipients;
+    const { recipients } = this.#gate ?? (await this.#read());
+    return recipients;
   }
 
   /** After a refusal, the next call decides anew, because an operator may have ended it. */
   async admitPlainData(store: Store): Promise<void> {
-    const gate = await this.#open();
+    const gate = this.#gate === undefined || this.#hasRefused ? await this.#read() : this.#gate;
     try {
       await gate.admitPlainData(store, this.#context.signal);
     } catch (error) {
-      if (error instanceof WardenError && error.code === 'refused') this.#gate = undefined;
+      if (error instanceof WardenError && error.code === 'refused') this.#hasRefused = true;
       throw error;
     }
   }
 
-  async #open(): Promise<Gate> {
+  async #read(): Promise<Gate> {
     const { config, logger } = this.#context;
     const { name, backup } = this.#cluster;
-    this.#gate ??= await withStores(config, backup.stores, logger, (stores) => readGate(name, this.#cluster, stores, this.#context));
+    this.#hasRefused = false;
+    this.#gate = await withStores(config, backup.stores, logger, (stores) => readGate(name, this.#cluster, stores, this.#context));
     return this.#gate;
   }
 }

@@ -231,6 +231,13 @@ test.each<[string, Way]>([
   expect(await runWriters(name, way)).toEqual({ plain: Object.keys(WRITERS), encrypted: [] });
 });
 
+test('a refused backup does not stop a recovery, which names the way on', async () => {
+  const home = join(directory, 'recovery');
+  await backUp(await openHost(home, ['disk'], { file: ENCRYPTING }));
+  const notes = await WRITERS['recover']!(await openHost(home, ['disk'], {}));
+  expect(notes).toEqual([{ warning: expect.stringMatching(/no backup yet: there is no key.*--accept-less-protection/) }]);
+});
+
 test('a daemon that gets a bucket and a key takes a new base backup, and has no finding about the plain one', async () => {
   const home = join(directory, 'daemon');
   await backUp(await openHost(home, ['disk'], { file: {} }));

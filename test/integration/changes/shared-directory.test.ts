@@ -93,8 +93,11 @@ test('each store gets the changes of its own cluster, with its own encryption', 
   await stopSecond();
   await stopFirst();
 
-  expect(await first.segments()).toMatchObject([{ generationId: firstBase.lineage, encrypted: true }]);
-  expect(await second.segments()).toMatchObject([{ generationId: secondBase.lineage, encrypted: false }]);
+  // A change that arrives during the stop gets a segment of its own.
+  const kindsIn = async (daemon: typeof first) =>
+    new Set((await daemon.segments()).map((each) => `${each.generationId} ${each.encrypted}`));
+  expect(await kindsIn(first)).toEqual(new Set([`${firstBase.lineage} true`]));
+  expect(await kindsIn(second)).toEqual(new Set([`${secondBase.lineage} false`]));
   expect(coverage(await first.segments())).toMatchObject([{ first: BigInt(firstBase.revision) + 1n }]);
   expect([...first.warnings, ...second.warnings]).toEqual([]);
 });
