@@ -18,6 +18,7 @@ import { sandboxOf } from '../platform/sandbox.ts';
 import type { Finding } from '../doctor/types.ts';
 import { detectSidecarPod, type SidecarPod } from '../platform/sidecar/pod.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
+import { refuseUntrustedLinks } from '../util/links.ts';
 import { withDiskTimeout, registerDisk } from '../store/local/disk-timeout.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
@@ -347,7 +348,8 @@ class Daemon {
     const { stateDir, daemon } = config;
     this.#config = config;
     try {
-      await withDiskTimeout(stateDir, () => mkdir(stateDir, { recursive: true, mode: 0o700 }), { timeoutMs: STATE_DIRECTORY_TIMEOUT_MS });
+      const create = (): Promise<unknown> => refuseUntrustedLinks(stateDir).then(() => mkdir(stateDir, { recursive: true, mode: 0o700 }));
+      await withDiskTimeout(stateDir, create, { timeoutMs: STATE_DIRECTORY_TIMEOUT_MS });
     } catch (error) {
       this.#logger.warn(
         { error: asError(error) },

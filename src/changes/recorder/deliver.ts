@@ -8,6 +8,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
+import { refuseUntrustedLinks } from '../../util/links.ts';
 import { changesDirectory } from '../local-directory.ts';
 import { abandonedAfterMs, Leftovers } from './leftovers.ts';
 import { RecorderGate } from './recorder-gate.ts';
@@ -20,6 +21,7 @@ export interface DeliveryResult {
 
 export async function deliverChanges({ cluster: name }: { readonly cluster: string }, context: JobContext): Promise<DeliveryResult> {
   const cluster = clusterOf(context.config, name);
+  await refuseUntrustedLinks(changesDirectory(context.config, cluster));
   return withStores(context.config, cluster.changes.stores, context.logger, async (stores) => {
     const uploads = openUploads(cluster, stores, new RecorderGate(cluster, context), context);
     await uploads.recover(abandonedAfterMs(cluster));

@@ -8,8 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { loadIdentities } from '../../archive/age/identity.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { asError, withRetryNote } from '../../errors.ts';
+import { asError, messageWithHint, withRetryNote } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
+import { refuseUntrustedLinks, UntrustedLinkError } from '../../util/links.ts';
 import { mountOf, readMounts } from '../../util/mounts.ts';
 import { serializeDiskCalls } from '../../store/local/disk-timeout.ts';
 import { Semaphore, semaphoresByName } from '../../store/semaphore.ts';
@@ -176,6 +177,7 @@ class RecordJob {
   async #record(): Promise<Break | undefined> {
     const { logger, now } = this.#context;
     const { changes } = this.#cluster;
+    await refuseUntrustedLinks(this.#directory);
     this.#state ??= await readRecordingState(this.#directory);
     await this.#uploads.recover();
     await this.#leftovers.collectIfDue();
@@ -407,6 +409,7 @@ class RecordJob {
       need: need && { reason: need.reason, sinceMs: need.sinceMs },
       broken: this.#breaks,
       problem: (this.#problem ?? failure ?? this.#uploads.failure)?.message,
+      refusal: this.#problem instanceof UntrustedLinkError ? messageWithHint(this.#problem) : undefined,
     };
     const text = JSON.stringify(changes);
     const nowMs = performance.now();

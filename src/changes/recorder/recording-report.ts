@@ -40,4 +40,6 @@ export interface RecordingReport {
   readonly broken: { readonly reason: BreakReason; readonly count: number } | undefined;
   /** Why recording or uploading is delayed. */
   readonly problem: string | undefined;
+  /** Why nothing is recorded until an operator acts, and what to do. */
+  readonly refusal?: string | undefined;
 }

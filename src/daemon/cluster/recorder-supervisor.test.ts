@@ -127,6 +127,9 @@ describe('change log recording', () => {
     expect(evaluateLag({ ...status, report: { ...report, problem: 'no route' } }, START_MS + 10 * MINUTE_MS)).toEqual([
       { code: 'changes-behind', measured: 'changes of the last 10m have not reached any store: no route' },
     ]);
+    expect(evaluateLag({ ...status, report: { ...report, refusal: 'a refused link' } }, START_MS)).toEqual([
+      { code: 'changes-behind', measured: 'recording has failed: a refused link' },
+    ]);
     const at = (timeMs: number) => ({ time: new Date(timeMs).toISOString(), revision: '1', lineage: 'L' });
     const gap = { after: at(START_MS - MINUTE_MS), before: at(START_MS), reason: 'compacted' } as const;
     const window = { first: at(0), last: at(START_MS), gaps: [gap] };

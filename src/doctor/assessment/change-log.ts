@@ -11,6 +11,7 @@ const LAG_TOLERANCE_MS = 5 * 60_000;
 export function evaluateLag(recording: RecordingFacts | undefined, nowMs: number): Finding[] {
   if (recording === undefined) return [];
   const { everyMs, sinceMs, report } = recording;
+  if (report?.refusal !== undefined) return [{ code: 'changes-behind', measured: `recording has failed: ${report.refusal}` }];
   const storedMs = report?.storedMs ?? sinceMs;
   // After a start, the recorder gets the same amount of time to catch up.
   if (nowMs - Math.max(storedMs, sinceMs) <= 2 * everyMs + LAG_TOLERANCE_MS) return [];

@@ -5,10 +5,12 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { parseKey } from '../../format/object-keys.ts';
+import { WardenError } from '../../errors.ts';
+import { refuseUntrustedLinks, UntrustedLinkError } from '../../util/links.ts';
 import { isRecord } from '../../util/values.ts';
 import { compareKeys } from '../keys.ts';
 import type { DiskIdentity } from './identity.ts';
-import { readSmallFile, replaceSmallFile } from './small-file.ts';
+import { readSmallFile, replaceSmallFile, withIoSlot } from './small-file.ts';
 import { stateFile } from './state-file.ts';
 
 const SCHEMA = 1;
@@ -42,6 +44,8 @@ export interface StoreStateFile {
   /** Never rejects. */
   write(state: StoreState): Promise<void>;
   forget(): Promise<void>;
+  /** @throws WardenError `refused` if root does not follow a link to the record, and so cannot recognize an unmounted disk */
+  requireReachable(): Promise<void>;
   /** Whether this message differs from the last one that was reported for the store. Never rejects. */
   isNew(message: string): Promise<boolean>;
 }
@@ -62,6 +66,12 @@ export function openStoreState(stateDir: string, path: string): StoreStateFile {
     // A full or read-only disk must not stop backups.
     write: (state) => file.write(state).catch(() => undefined),
     forget: () => file.remove(),
+    async requireReachable() {
+      const error = await withIoSlot(name, () => refuseUntrustedLinks(`${name}.json`)).catch((thrown: unknown) => thrown);
+      if (!(error instanceof UntrustedLinkError)) return;
+      const message = `cannot check that the disk of ${path} is mounted, because that needs the state directory: ${error.message}`;
+      throw new WardenError('refused', message, { hint: error.hint, cause: error });
+    },
     async isNew(message) {
       const lastMessageFile = `${name}.said`;
       if ((await readSmallFile(lastMessageFile).catch(() => undefined)) === message) return false;

@@ -2,7 +2,7 @@
  * A store in a directory. An object gets its name once its bytes are synced, and the call returns once the directory
  * entry is synced too.
  */
-import { constants, unlink } from 'node:fs/promises';
+import { constants, lstat, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { LocalStoreConfig } from '../../config/types.ts';
 import { parseKey } from '../../format/object-keys.ts';
@@ -23,7 +23,7 @@ import { statObject, walkInBatches } from './list.ts';
 import { openStoreState } from './store-state.ts';
 import { type DiskReaders, startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
-import { startRoot } from './root.ts';
+import { type Root, startRoot } from './root.ts';
 import { probeIsExposed, probeLimitations } from './network-share.ts';
 import { withTemporaryDirectory, listTemporaryDirectories } from './temporary-directory.ts';
 import { withDiskTimeout, registerDisk } from './disk-timeout.ts';
@@ -82,9 +82,16 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
     if (tools !== undefined) await requireNoStuckProcess(tools.stateDir, path, signal);
   }
 
+  /** Without the record of the store, this could write below the mount point of an unmounted disk. */
+  async function prepareRoot(): Promise<string> {
+    await stateFile?.requireReachable();
+    return root.forWriting();
+  }
+
   /** @returns the root directory */
   async function prepareToWrite(key: string): Promise<string> {
-    const at = await root.forWriting();
+    // A restore must be able to record its new cluster in the store that it has read.
+    const at = (await isRecordBesideBackups(root, key)) ? await root.forWriting() : await prepareRoot();
     await presence?.confirmDisk(at, key);
     return at;
   }
@@ -109,14 +116,14 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       return notes;
     },
 
-    prepareSpoolDirectory: ({ signal }) => guarded(async () => void (await root.forWriting()), signal),
+    prepareSpoolDirectory: ({ signal }) => guarded(async () => void (await prepareRoot()), signal),
 
     requireModifiable,
 
     check: (neededBytes, { signal }) =>
       guarded(
         async () => {
-          const at = await root.forWriting();
+          const at = await prepareRoot();
           const directory = join(at, TEMPORARY_DIRECTORY);
           // Only the kernel knows about read-only mounts, ACLs and security modules.
           await requireAccess(directory, constants.W_OK | constants.X_OK);
@@ -134,7 +141,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
       ),
 
     probeIsExposed: async ({ signal }) =>
-      config.readable !== true && guarded(async () => probeIsExposed(join(await root.forWriting(), TEMPORARY_DIRECTORY)), signal),
+      config.readable !== true && guarded(async () => probeIsExposed(join(await prepareRoot(), TEMPORARY_DIRECTORY)), signal),
 
     readSpace: ({ signal }) =>
       guarded(async () => {
@@ -249,6 +256,14 @@ export async function deleteObject(root: string, key: string): Promise<DeleteRes
   await syncDirectory(dirname(path));
   await removeEmptyDirectories(root, dirname(path));
   return { outcome: 'deleted' };
+}
+
+/** Whether the key is that of a check, a claim or an acceptance, and the store already has the directory of its cluster. */
+async function isRecordBesideBackups(root: Root, key: string): Promise<boolean> {
+  const parsed = parseKey(key);
+  if (parsed === undefined || !['check', 'claim', 'acceptance'].includes(parsed.type)) return false;
+  const at = await root.forReading();
+  return at !== undefined && succeeds(lstat(join(at, parsed.cluster)));
 }
 
 function isInChangeLog(key: string): boolean {

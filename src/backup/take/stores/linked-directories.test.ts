@@ -1,11 +1,12 @@
-/** Root takes a backup although another user's link leads to a directory of root. */
+/** Root takes a backup while another user's link leads to a directory of root. */
 import { lchownSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { createScratch } from '../../../archive/scratch.ts';
-import type { Config } from '../../../config/types.ts';
+import type { Config, LocalStoreConfig } from '../../../config/types.ts';
 import { TEMPORARY_DIRECTORY } from '../../../store/keys.ts';
+import { openLocalStore } from '../../../store/local/store.ts';
 import { withLinkWarnings } from '../../../util/link-warnings.ts';
 import { isRoot } from '../../../util/links.ts';
 import { prepareSpoolDirectory } from './spool-directory.ts';
@@ -36,6 +37,26 @@ describe.runIf(isRoot())('behind a refused link', () => {
     expect(await withLinkWarnings(warn, () => prepareSpoolDirectory([], context))).toBe(tmpdir());
     expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining(`chown -h root ${at('link')}`));
     expect(readdirSync(at('disk'))).toEqual([]);
+  });
+
+  test('a directory store, whose disk may be unmounted, is refused until root owns the link', async () => {
+    const store = openLocalStore({ name: 'nas', type: 'local', path: at('nas') } as LocalStoreConfig, { stateDir: at('link/state') });
+    const options = { signal: new AbortController().signal };
+    const refusal = { code: 'refused', hint: expect.stringContaining(`chown -h root ${at('link')}`) };
+    const claim = 'main/checks/claims/1f-1.json';
+    await expect(store.check(0, options)).rejects.toMatchObject(refusal);
+    await expect(store.prepareSpoolDirectory?.(options)).rejects.toMatchObject(refusal);
+    await expect(store.put(claim, Buffer.from('{}'), options)).rejects.toMatchObject(refusal);
+    expect(readdirSync(base).toSorted()).toEqual(['disk', 'link']);
+
+    // A recovery still reads the store, and announces itself there.
+    mkdirSync(at('nas/main'), { recursive: true });
+    await store.put(claim, Buffer.from('{}'), options);
+    expect(String(await store.get(claim, options))).toBe('{}');
+    await expect(store.put('main/changes/a', Buffer.from('{}'), options)).rejects.toMatchObject(refusal);
+
+    lchownSync(at('link'), 0, 0);
+    await store.check(0, options);
   });
 
   test('a scratch file is created elsewhere, with a warning', async () => {
