@@ -3,7 +3,7 @@
  * were passed to the kernel, so they are correct even if the disk corrupts data.
  */
 import { constants } from 'node:fs';
-import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crashPoint } from '../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -11,6 +11,7 @@ import { copyOwner } from '../util/owner.ts';
 import { makePrivate } from '../store/local/network-share.ts';
 import { closeFile, closeOnDisk, syncTimeoutOf, withDiskTimeout } from '../store/local/disk-timeout.ts';
 import { type GrowthGuard, guardGrowth } from '../store/local/headroom.ts';
+import { removeTemporaryFile, trackTemporaryFile } from '../store/local/own-files.ts';
 import type { GrowingFile } from '../store/types.ts';
 import { Checksums, type ChecksumResult } from './checksums.ts';
 import { diskError } from './disk-errors.ts';
@@ -32,6 +33,7 @@ export async function createSpool(path: string, maxLength: number): Promise<Spoo
     const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
     const create = async (): Promise<FileHandle> => {
       handle = await open(path, flags, 0o600);
+      trackTemporaryFile(path, handle);
       crashPoint('open-tmp');
       await makePrivate(handle);
       await copyOwner(dirname(path), path);
@@ -41,7 +43,7 @@ export async function createSpool(path: string, maxLength: number): Promise<Spoo
   } catch (error) {
     if (handle !== undefined) {
       await closeOnDisk(path, handle);
-      await withDiskTimeout(path, () => unlink(path)).catch(() => undefined);
+      await removeTemporaryFile(path);
     }
     throw await diskError(error, 'create', path, maxLength);
   }
@@ -146,7 +148,7 @@ export class Spool implements GrowingFile {
   async remove(): Promise<void> {
     this.fail(new WardenError('interrupted', `the spool ${this.path} was removed`));
     await this.close().catch(() => undefined); // the file is removed anyway
-    await withDiskTimeout(this.path, () => unlink(this.path)).catch(() => undefined);
+    await removeTemporaryFile(this.path);
   }
 
   async #writeAll(buffers: readonly Buffer[]): Promise<void> {
@@ -168,7 +170,7 @@ export class Spool implements GrowingFile {
   async #datasync(): Promise<void> {
     if (this.failure !== undefined) return;
     try {
-      await withDiskTimeout(this.path, () => this.#handle.datasync(), { timeoutMs: syncTimeoutOf(this.available) });
+      await withDiskTimeout(this.path, () => this.#handle.datasync(), { timeoutMs: syncTimeoutOf(this.path, this.available) });
     } catch (error) {
       this.fail(await diskError(error, 'sync', this.path, 0));
     }

@@ -1,4 +1,5 @@
 import { execFile, type ExecFileException, type ExecFileOptions } from 'node:child_process';
+import { isWritingToShare } from './runtime/share-files.ts';
 
 interface RunOptions extends Pick<ExecFileOptions, 'signal' | 'env' | 'cwd' | 'killSignal' | 'maxBuffer'> {
   readonly timeoutMs: number;
@@ -14,7 +15,7 @@ export interface RunResult {
 }
 
 /**
- * Runs a binary without a shell, and collects its output.
+ * Runs a binary without a shell, and collects its output. While a file on a share is open for writing, the code is `EBUSY`.
  * @throws only the signal's reason
  */
 export async function runBinary(binary: string, args: readonly string[], { timeoutMs, ...options }: RunOptions): Promise<RunResult> {
@@ -24,7 +25,8 @@ export async function runBinary(binary: string, args: readonly string[], { timeo
     else resolve({ code: error.code ?? null, stdout, stderr, error });
   };
   try {
-    execFile(binary, args, { ...options, timeout: timeoutMs }, onEnd);
+    if (isWritingToShare()) onEnd(busyError(binary), '', '');
+    else execFile(binary, args, { ...options, timeout: timeoutMs }, onEnd);
   } catch (error) {
     // Some failures to execute a file are thrown at once.
     onEnd(error as ExecFileException, '', '');
@@ -32,4 +34,9 @@ export async function runBinary(binary: string, args: readonly string[], { timeo
   const result = await promise;
   options.signal?.throwIfAborted();
   return result;
+}
+
+function busyError(binary: string): ExecFileException {
+  const message = `cannot start ${binary} while a file on a network share is open for writing; if the share hangs, run this command again`;
+  return Object.assign(new Error(message), { code: 'EBUSY' });
 }

@@ -206,3 +206,27 @@ test('a backup whose NFS server goes away while the spool is open there still ex
     expect(code.trim()).toBe('130');
   });
 });
+
+test('after an NFS server has gone away with unsent data of the spool, the other store gets the backup, and ps works', async () => {
+  const share = await server.mount('NFS', 'hard');
+  const { home, commandOf, backUp, listIds } = await wardenOn(share, { stores: ['nas', 'disk'], maxRate: '300kB/s' });
+  await backUp();
+  await guest.sh('for key in 1 2 3 4; do head -c 700000 /dev/urandom | base64 -w0 | etcdctl put /large/$key; done');
+  // A stat on the share would flush the spool, so its size comes from /proc.
+  await guest.sh(`{ set +e; ${commandOf('backup --json')} >${home}/out & echo $! >${home}/pid; wait $!; echo $? >${home}/code; } &>${home}/log &
+    has_written() {
+      for fd in $(find /proc/$(cat ${home}/pid)/fd -lname '${share.path}/*' -printf '%f\\n'); do
+        grep -qE '^pos:\\s+[0-9]{6}' /proc/$(cat ${home}/pid)/fdinfo/$fd && grep -qE '^flags:.*1$' /proc/$(cat ${home}/pid)/fdinfo/$fd && return
+      done
+      return 1
+    }
+    until has_written 2>/dev/null; do sleep 0.2; done`);
+  await server.withoutNfs(async () => {
+    for (let waits = 0; waits < 10; waits += 1) await guest.sh(`for _ in {1..30}; do [ -s ${home}/out ] && break; sleep 1; done`);
+    expect(JSON.parse(await guest.sh(`cat ${home}/out`))).toMatchObject({ outcome: 'partial' });
+    expect(await listIds(`${home}/disk`)).toHaveLength(2);
+    // ps reads this file, which blocks while its process is inside execve.
+    await guest.sh('sleep 8; timeout -s KILL 20 cat /proc/[0-9]*/stat >/dev/null || [ $? = 1 ]');
+  });
+  expect((await guest.sh(`until [ -s ${home}/code ]; do sleep 1; done; cat ${home}/code`)).trim()).toBe('3');
+}, 600_000);

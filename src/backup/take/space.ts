@@ -34,7 +34,7 @@ export class StoreSpace {
   }
 
   /** Runs the backup so that it leaves the headroom of every disk. */
-  guard<T>(attempt: () => Promise<T>): Promise<T> {
+  guard<T>(backUp: () => Promise<T>): Promise<T> {
     const { view, assignment, cluster, request, context } = this.#run;
     const statuses = view.members.flatMap(({ status }) => status ?? []);
     const fileBytes = Math.max(0, ...statuses.map(({ dbSize }) => dbSize));
@@ -46,7 +46,7 @@ export class StoreSpace {
       expectedBytes: assignment.parent === undefined ? 0 : spoolBytes,
       endsRecovery: request.endsRecovery,
     };
-    return withBackupHeadroom(context.config, cluster.name, planned, () => this.#retryIfSpoolIsFull(attempt));
+    return withBackupHeadroom(context.config, cluster.name, planned, backUp);
   }
 
   /**
@@ -108,18 +108,9 @@ export class StoreSpace {
     if (!hasFreed) await this.#freeUp(store, new StoreFull(message, undefined), undefined, signal);
   }
 
-  /** Retries once after freeing up space. A quota in the store that holds the spool fails the stream itself. */
-  async #retryIfSpoolIsFull<T>(attempt: () => Promise<T>): Promise<T> {
-    const { destinations, context } = this.#run;
-    try {
-      return await attempt();
-    } catch (error) {
-      const store = destinations.spoolStore;
-      if (!isDiskFull(error) || store === undefined || !this.canFreeUp) throw error;
-      const hasFreed = await succeeds(this.freeUpAfterFailedWrite(store, error.message, context.signal));
-      if (!hasFreed) throw error;
-      return attempt();
-    }
+  /** A quota in the store that holds the spool fails the stream itself. @returns whether space was freed up */
+  async freeUpForSpool(store: Store, message: string): Promise<boolean> {
+    return this.canFreeUp && succeeds(this.freeUpAfterFailedWrite(store, message, this.#run.context.signal));
   }
 
   /** @throws WardenError if the store still lacks space */

@@ -11,6 +11,7 @@ import { WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { newId } from '../../format/ids.ts';
+import { withInstancesObserved } from '../../platform/record/observe.ts';
 import type { Store } from '../../store/types.ts';
 import { clearRefusals, saveRefusal } from '../cleanup/refusals.ts';
 import { recordFailedCopies } from '../failed-copies.ts';
@@ -34,7 +35,7 @@ import { prepareTarget } from './target.ts';
 import { clusterText } from '../../util/names.ts';
 import { advise } from './advise.ts';
 import { discardUploads } from './stores/discard.ts';
-import { retryWithoutSpoolStore } from './stores/spool-retry.ts';
+import { retryAfterSpoolFailure } from './stores/spool-retry.ts';
 
 /** @throws WardenError when no store has the backup */
 export async function takeBackup(
@@ -93,8 +94,9 @@ async function backUpIfNeeded(
   const signal = AbortSignal.any([context.signal, lock.signal]);
   const snapshotRun = { ...gated, request, view, catalog, assignment, context: { ...context, signal } };
   const space = new StoreSpace(snapshotRun);
-  const attempt = (): Promise<TakenBackup> => space.guard(() => snapshotAndPublish(snapshotRun, space));
-  return retryWithoutSpoolStore(run.destinations, signal, attempt);
+  const retry = { destinations: run.destinations, signal, freeUpSpace: space.freeUpForSpool.bind(space) };
+  const backUp = (): Promise<TakenBackup> => retryAfterSpoolFailure(retry, () => snapshotAndPublish(snapshotRun, space));
+  return withInstancesObserved(signal, () => space.guard(backUp));
 }
 
 async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<TakenBackup> {

@@ -46,7 +46,7 @@ import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
 import { publishEach } from '../take/stores/publish.ts';
 import { checkSpool, neededBytes } from '../take/stores/spool-directory.ts';
-import { retryWithoutSpoolStore } from '../take/stores/spool-retry.ts';
+import { retryAfterSpoolFailure } from '../take/stores/spool-retry.ts';
 import { upload, type StoreResult } from '../take/stores/uploads.ts';
 
 export interface ImportRequest {
@@ -132,7 +132,7 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
     requireKnownSchema(await readHead(await openBolt(file, signal), signal), `importing ${path}`);
     const opened = { path, file, size, mtime, dated, hasGivenTime: given !== undefined };
     const job = { request, stores, destinations, catalog, signer, recipients, inherited, scratch, started };
-    return await retryWithoutSpoolStore(destinations, signal, () => spoolAndPublish(opened, job, context));
+    return await retryAfterSpoolFailure({ destinations, signal }, () => spoolAndPublish(opened, job, context));
   } finally {
     await file.close();
   }

@@ -2,11 +2,13 @@
  * Lists the running etcd instances for the everyday job: what this user can read, completed from the record. Commands
  * that change a member's data never use the record.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { join } from 'node:path';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { findDiskPath, findDiskPathIn, isHiddenBySandbox } from '../../data-dir/disk-path.ts';
-import { type Mount, readMounts } from '../../util/mounts.ts';
-import { orAbort } from '../../util/waiting.ts';
+import { isShare, type Mount, readMounts } from '../../util/mounts.ts';
+import { abortAfter } from '../../util/timeouts.ts';
+import { orAbort, succeeds } from '../../util/waiting.ts';
 import { exists, readText } from '../instances/files.ts';
 import { listInstances, listRunningInstances } from '../instances/list.ts';
 import type { EtcdInstance, Launch } from '../instances/types.ts';
@@ -20,11 +22,27 @@ export interface DiskPaths {
   readonly wal: string | undefined;
 }
 
+const EARLY_DETECTION_TIMEOUT_MS = 10_000;
+
+const observedEarlier = new AsyncLocalStorage<readonly EtcdInstance[]>();
+
+/**
+ * Lists the instances once, before work that may write to a share. The detection runs `systemctl`, which cannot start
+ * during such a write.
+ */
+export async function withInstancesObserved<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  if (!(await readMounts()).some(isShare)) return work();
+  const instances = observeInstances(abortAfter(EARLY_DETECTION_TIMEOUT_MS, signal));
+  return (await succeeds(instances)) ? observedEarlier.run(await instances, work) : work();
+}
+
 /**
  * @param root replaces `/` in tests
  * @throws only when the signal aborts
  */
 export async function observeInstances(signal: AbortSignal, root = '/'): Promise<EtcdInstance[]> {
+  const earlier = observedEarlier.getStore();
+  if (earlier !== undefined) return [...earlier];
   const running = await listRunningInstances(signal, root);
   const instances = running.length > 0 ? running : await listPossiblyRunning(signal, root);
   const linked = linkRecords(instances, await orAbort(readRecord(root), signal));

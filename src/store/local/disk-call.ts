@@ -35,9 +35,16 @@ export function isHung({ hanging, notBeforeMs }: Disk): boolean {
   return hanging > 0 || performance.now() < notBeforeMs;
 }
 
+export interface CallLimit {
+  readonly timeoutMs: number;
+  /** Is called at the timeout. It may return a longer one, which counts from the start of the call. */
+  readonly extend?: (() => number | undefined) | undefined;
+}
+
 export class DiskCall {
   readonly #disk: Disk;
-  readonly #timeoutMs: number;
+  readonly #extend: CallLimit['extend'];
+  #timeoutMs: number;
   readonly #signal: AbortSignal | undefined;
   readonly #end = Promise.withResolvers<void>();
   readonly #rejectCaller: (error: Error) => void;
@@ -48,9 +55,10 @@ export class DiskCall {
   #timeoutTimer: NodeJS.Timeout | undefined;
 
   /** @param rejectCaller is called if the caller must not wait any longer */
-  constructor(disk: Disk, timeoutMs: number, signal: AbortSignal | undefined, rejectCaller: (error: Error) => void) {
+  constructor(disk: Disk, { timeoutMs, extend }: CallLimit, signal: AbortSignal | undefined, rejectCaller: (error: Error) => void) {
     this.#disk = disk;
     this.#timeoutMs = timeoutMs;
+    this.#extend = extend;
     this.#signal = signal;
     this.#rejectCaller = rejectCaller;
     disk.awaited.add(this);
@@ -76,7 +84,7 @@ export class DiskCall {
     const disk = this.#disk;
     if (this.#isAbandoned || isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
     if (this.hasTimeout) {
-      this.#timeoutTimer = setTimeout(() => this.markHung(), this.#timeoutMs);
+      this.#timeoutTimer = setTimeout(this.#onTimeout, this.#timeoutMs);
       disk.running.set(this, performance.now());
     }
     return work();
@@ -104,6 +112,16 @@ export class DiskCall {
     this.#stopTimeout();
     if (this.#isAbandoned) closeLate(result);
   }
+
+  readonly #onTimeout = (): void => {
+    const longerMs = this.#isAbandoned ? undefined : this.#extend?.();
+    if (longerMs === undefined || longerMs <= this.#timeoutMs) {
+      this.markHung();
+      return;
+    }
+    this.#timeoutTimer = setTimeout(() => this.markHung(), longerMs - this.#timeoutMs);
+    this.#timeoutMs = longerMs;
+  };
 
   readonly #startGracePeriod = (): void => {
     this.#graceTimer = setTimeout(() => this.#abandon(this.#signal?.reason as Error), ABORT_GRACE_MS);

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { listAwaitedStores } from '../awaited-stores.ts';
+import { withWorkingStores } from '../working-stores.ts';
 import {
   closeOnDisk,
   markDisksHung,
@@ -118,8 +119,36 @@ describe('a call to a disk', () => {
     expect(file.close).toHaveBeenCalledOnce();
   });
 
-  test('that syncs gets more time for more bytes, up to ten minutes', () => {
-    expect([0, 6_000_000, 2 ** 30].map(syncTimeoutOf)).toEqual([120_000, 180_000, 600_000]);
+  test('that syncs a backup in a store gets more time for more bytes, and any other sync gets ten minutes', () => {
+    registerDisk('/syncing', 'nas');
+    const timeoutsIn = (path: string): number[] => [0, 6_000_000, 2 ** 30].map((bytes) => syncTimeoutOf(path, bytes));
+    const inBackup = (path: string): number[] =>
+      withWorkingStores(
+        () => ['nas', 'bucket'],
+        () => timeoutsIn(path),
+      );
+    expect(inBackup('/syncing/spool')).toEqual([120_000, 180_000, 600_000]);
+    registerDisk('/no-store');
+    expect(inBackup('/no-store/spool')).toEqual([600_000, 600_000, 600_000]);
+    expect(timeoutsIn('/syncing/copy')).toEqual([600_000, 600_000, 600_000]);
+  });
+
+  test.each([
+    [['sole'], ['10m']],
+    [
+      ['first', 'last'],
+      ['2m', '10m'],
+    ],
+  ])('to each of the stores %j of a backup times out after %j', async (stores, limits) => {
+    for (const store of stores) registerDisk(`/${store}`, store);
+    const calls = withWorkingStores(
+      () => stores,
+      () => Promise.allSettled(stores.map((store) => withDiskTimeout(`/${store}`, NEVER))),
+    );
+    await vi.advanceTimersByTimeAsync(599_000);
+    expect(listAwaitedStores(0)).toContain(stores.at(-1));
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(await calls).toMatchObject(limits.map((limit) => ({ reason: { message: expect.stringContaining(`responded for ${limit}`) } })));
   });
 
   test('fails when the daemon has detected that the disk hangs, and the disk is retried a minute later', async () => {

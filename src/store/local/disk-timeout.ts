@@ -6,14 +6,15 @@
 import { dirname } from 'node:path';
 import { awaitStore } from '../awaited-stores.ts';
 import { Semaphore } from '../semaphore.ts';
-import { type Closable, type Disk, DiskCall, hungDiskError, isHung } from './disk-call.ts';
+import { currentWorkingStores } from '../working-stores.ts';
+import { type CallLimit, type Closable, type Disk, DiskCall, hungDiskError, isHung } from './disk-call.ts';
 import { ThreadLimit } from './thread-limit.ts';
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
 const DISK_TIMEOUT_MS = 2 * 60_000;
 /** In bytes per second. A network share that is slower counts as hung. */
 const MIN_SYNC_RATE = 100_000;
-/** Allows for a sync of many megabytes at that rate. */
+/** Allows for a sync of many megabytes at that rate. The last working store of a backup gets it for every call. */
 export const SYNC_TIMEOUT_MS = 10 * 60_000;
 /** Replaces the timeouts of a store after a signal. A slow disk still gets to remove its temporary files. */
 const SIGNAL_TIMEOUT_MS = 10_000;
@@ -45,7 +46,7 @@ export function withDiskTimeout<T>(
   const disk = diskOf(path);
   if (isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const diskCall = new DiskCall(disk, timeoutMs, signal, reject);
+  const diskCall = new DiskCall(disk, limitOf(disk, timeoutMs), signal, reject);
   const { hasTimeout } = diskCall;
   const begin = (): Promise<T> => diskCall.begin(call);
   const beginWithThread = (): Promise<T> => (hasTimeout && disk.threads !== undefined ? disk.threads.run(begin) : begin());
@@ -65,6 +66,19 @@ export function withDiskTimeout<T>(
   return awaitStore(hasTimeout ? disk.store : undefined, promise);
 }
 
+/** The other stores may fail while the call runs, so the decision waits for its timeout. */
+function limitOf({ store }: Disk, timeoutMs: number): CallLimit {
+  const working = currentWorkingStores();
+  if (store === undefined || working === undefined || timeoutMs < DISK_TIMEOUT_MS) return { timeoutMs };
+  const extend = (): number | undefined => {
+    if (working.isLast(store)) return SYNC_TIMEOUT_MS;
+    // Of two stores that time out together, the second one goes on.
+    working.recordFailure(store);
+    return undefined;
+  };
+  return { timeoutMs, extend };
+}
+
 /**
  * An aborted call that has not returned may be blocked. Waiting for it takes no further thread, and ends at its timeout.
  * A command thus waits for a hung disk once, however many of its steps give up earlier.
@@ -74,8 +88,10 @@ function afterAbortedCalls<T>(disk: Disk, begin: () => Promise<T>): Promise<T> {
   return aborted.length === 0 ? begin() : Promise.all(aborted.map(({ ended }) => ended)).then(begin);
 }
 
-/** Returns the timeout for a sync of this many bytes. */
-export function syncTimeoutOf(bytes: number): number {
+/** Returns the timeout for a sync of this many bytes. It is shorter only where another store may take over the backup. */
+export function syncTimeoutOf(path: string, bytes: number): number {
+  const isStoreOfBackup = currentWorkingStores() !== undefined && diskOf(path).store !== undefined;
+  if (!isStoreOfBackup) return SYNC_TIMEOUT_MS;
   return Math.min(SYNC_TIMEOUT_MS, DISK_TIMEOUT_MS + Math.floor(bytes / MIN_SYNC_RATE) * 1000);
 }
 

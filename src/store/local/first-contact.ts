@@ -6,6 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { isShare, mountOf, readMounts } from '../../util/mounts.ts';
 import { tracePath } from '../../util/path-trace.ts';
+import { isWritingToShare } from '../../util/runtime/share-files.ts';
 import { succeeds } from '../../util/waiting.ts';
 
 const children = new Set<ChildProcess>();
@@ -15,13 +16,13 @@ function killChildren(): void {
 }
 
 /**
- * Returns at once for a local disk, or without a shell. An error counts as a response. Never rejects, but waits for as
- * long as the share hangs, so call it with a disk timeout.
+ * Returns at once for a local disk, or if no shell can start. An error counts as a response. Never rejects, but waits
+ * for as long as the share hangs, so call it with a disk timeout.
  */
 export async function waitForShare(path: string): Promise<void> {
   const mounts = await readMounts();
   const { resolved } = await tracePath(path, mounts);
-  if (isShare(mountOf(resolved, mounts))) await succeeds(statInChild(path));
+  if (isShare(mountOf(resolved, mounts)) && !isWritingToShare()) await succeeds(statInChild(path));
 }
 
 async function statInChild(path: string): Promise<void> {

@@ -27,6 +27,7 @@ export const LOCAL_TYPES: ReadonlySet<string> = new Set(['ext2', 'ext3', 'ext4',
 const UUID_TYPES: ReadonlySet<string> = new Set(['ext2', 'ext3', 'ext4', 'btrfs']);
 /** Node's statfs lacks `f_fsid`. The container image has only busybox. */
 const STAT_COMMANDS = [['stat'], ['/bin/busybox', 'stat']] as const;
+const ID_MARK = 'fsid ';
 const STAT_TIMEOUT_MS = 5_000;
 const NANOSECONDS_PER_SECOND = 1_000_000_000n;
 
@@ -54,9 +55,12 @@ export function createIdentityReader(stateDir: string): IdentityReader {
     const births = witnesses.flatMap((witness) => (witness?.dev === own.dev ? (birthMarkOf(witness) ?? []) : []));
 
     const isUnchanged = known?.location === location && births.length > 0 && births.every((mark) => known.marks.includes(mark));
-    if (isUnchanged) return known;
-    const id = UUID_TYPES.has(mount.type) ? await readFileSystemId(directory) : undefined;
-    return { location, marks: id === undefined ? births : [...births, `fsid ${id}`] };
+    const hasId = UUID_TYPES.has(mount.type);
+    // The ID is missing if no child process could start, as during a write to a share.
+    const lacksId = hasId && known?.marks.some((mark) => mark.startsWith(ID_MARK)) !== true;
+    if (isUnchanged && !lacksId) return known;
+    const id = hasId ? await readFileSystemId(directory) : undefined;
+    return { location, marks: id === undefined ? births : [...births, `${ID_MARK}${id}`] };
   };
 }
 

@@ -661,7 +661,7 @@ describe('writing to a broken disk', () => {
     onTestFinished(() => void vi.useRealTimers());
     const outcome = Promise.allSettled([store.upload('data', spool, { signal })]);
     while (spy.mock.calls.length === 0) await setImmediate();
-    await vi.advanceTimersByTimeAsync(120_000);
+    await vi.advanceTimersByTimeAsync(method === 'sync' ? 600_000 : 120_000);
     expect(await outcome).toMatchObject([{ reason: { code: 'disk-failed', message: expect.stringContaining('has not responded') } }]);
   });
 

@@ -1,6 +1,6 @@
 /** Writes objects under a temporary name, and publishes them when all bytes are on the disk. */
 import { constants } from 'node:fs';
-import { lstat, open, realpath, unlink, type FileHandle } from 'node:fs/promises';
+import { lstat, open, realpath, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
@@ -13,6 +13,7 @@ import type { StoredObject, UploadOptions } from '../types.ts';
 import { orAbort, createRateLimiter } from '../../util/waiting.ts';
 import { resolveObjectPath } from './directories.ts';
 import { guardGrowth, requireHeadroom } from './headroom.ts';
+import { forgetTemporaryFile, removeTemporaryFile, trackTemporaryFile } from './own-files.ts';
 import { publish } from './publish.ts';
 import { makePrivate } from './network-share.ts';
 import { closeFile, syncTimeoutOf, withDiskTimeout } from './disk-timeout.ts';
@@ -99,7 +100,7 @@ async function followSpool(
     crashPoint(isFirst ? 'first-byte' : 'mid');
     options.onProgress?.(spool.length);
     if (spool.length - synced >= SYNC_STEP) {
-      await withDiskTimeout(directory, () => target.datasync(), { timeoutMs: syncTimeoutOf(SYNC_STEP) });
+      await withDiskTimeout(directory, () => target.datasync(), { timeoutMs: syncTimeoutOf(directory, SYNC_STEP) });
       synced = spool.length;
     }
     await throttle(bytes, signal);
@@ -118,7 +119,7 @@ async function writeAll(handle: FileHandle, directory: string, bytes: Buffer): P
 /** Never retry a failed sync: the kernel discards the pages that it could not write, so the second sync succeeds (fsyncgate). */
 async function sync(handle: FileHandle, directory: string, unsyncedBytes: number): Promise<void> {
   crashPoint('before-fsync');
-  await withDiskTimeout(directory, () => handle.sync(), { timeoutMs: syncTimeoutOf(unsyncedBytes) });
+  await withDiskTimeout(directory, () => handle.sync(), { timeoutMs: syncTimeoutOf(directory, unsyncedBytes) });
   crashPoint('after-fsync');
 }
 
@@ -136,15 +137,18 @@ async function refuseExisting(root: string, key: string): Promise<void> {
 async function withTemporary<T>(path: string, write: (handle: FileHandle) => Promise<T>): Promise<T> {
   const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
   const handle = await withDiskTimeout(path, () => open(path, flags, 0o600));
+  trackTemporaryFile(path, handle);
   try {
     crashPoint('open-tmp');
     await withDiskTimeout(path, async () => {
       await makePrivate(handle);
       await copyOwner(dirname(path), path);
     });
-    return await write(handle);
+    const written = await write(handle);
+    forgetTemporaryFile(path);
+    return written;
   } catch (error) {
-    await withDiskTimeout(path, () => unlink(path)).catch(() => {}); // the sweep removes the file later
+    await removeTemporaryFile(path);
     throw error;
   } finally {
     await closeFile(path, handle);

@@ -38,7 +38,7 @@ function mayHaveBlockedThread(): boolean {
   return workerCalls > 0 || process.getActiveResourcesInfo().some((resource) => POOL_REQUESTS.has(resource));
 }
 
-/** Returns only if no binary can be executed. Node aborts if execve fails, so that is checked first. */
+/** Returns only if that cannot help. Node aborts if execve fails, so that is checked first. */
 function replaceProcess(code: number): void {
   const ownArgs = isSea() ? [EXIT_ARGV0, String(code)] : ['node', '-e', `process.exit(${code})`];
   const candidates = [
@@ -47,7 +47,9 @@ function replaceProcess(code: number): void {
   ];
   const chosen = candidates.find(({ binary }) => isExecutable(binary));
   if (chosen === undefined) return;
-  if (chosen.binary === SHELL) handOverShareFiles(SHELL);
+  const canCloseFiles = handOverShareFiles(chosen.binary === SHELL ? SHELL : undefined);
+  // Any exit then waits for the share. Inside execve, that would also block `ps` on this host.
+  if (!canCloseFiles) return;
   restoreBlockingOutput();
   // A shell examines its working directory, which may be on the hung mount.
   process.chdir('/');

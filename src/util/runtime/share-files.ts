@@ -1,32 +1,88 @@
 /**
- * The last close of a file on NFS 4 or SMB waits for the server, also during an exit. If another process holds the file
- * too, only that process waits.
+ * Keeps open files on a hung share from blocking this process. On NFS and SMB, every close of a written file waits until
+ * the server has its data, also when execve(2) closes the copy that a child has inherited. Node's main thread waits for
+ * that execve, and so does `ps`. The last close of any file waits for the server too.
  */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import type { ChildProcess, IOType } from 'node:child_process';
+import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { orUndefined } from '../fallback.ts';
 import { isShare, mountOf, parseMounts } from '../mounts.ts';
 
 const FIRST_FILE_DESCRIPTOR = 3;
+/** A close without unsent data needs no server. */
+const CLOSE_TIMEOUT_MS = 2_000;
+const CLOSE_POLL_MS = 10;
 
-/** Starts a shell that holds our open files on shares until this process has closed them. It is for an `exit` listener. */
-export function handOverShareFiles(shell: string): void {
-  const descriptors = orUndefined(listShareDescriptors) ?? [];
-  if (descriptors.length === 0) return;
+interface OpenFile {
+  /** It is -1 after the close. */
+  readonly fd: number;
+}
+
+const writtenFiles = new Set<OpenFile>();
+
+/** Registers a file that is open for writing. Inherited files, such as the lock of a cron job, never count. */
+export function trackWrittenFile(file: OpenFile): void {
+  for (const known of writtenFiles) if (known.fd === -1) writtenFiles.delete(known);
+  writtenFiles.add(file);
+}
+
+/** If so, no child process may start. Start it in the same tick as this check. */
+export function isWritingToShare(): boolean {
+  const descriptors = Array.from(writtenFiles, ({ fd }) => fd).filter((fd) => fd !== -1);
+  return descriptors.length > 0 && filterOnShare(descriptors).length > 0;
+}
+
+/**
+ * Starts a shell that holds our open files on shares, so that its close is the last one. It is for an `exit` listener.
+ * @param shell undefined if this host has none
+ * @returns false if closing the files may still block
+ */
+export function handOverShareFiles(shell: string | undefined): boolean {
+  const open = orUndefined(() => readdirSync('/proc/self/fd').map(Number)) ?? [];
+  const descriptors = filterOnShare(open.filter((descriptor) => descriptor >= FIRST_FILE_DESCRIPTOR));
+  if (descriptors.length === 0) return true;
+  const mayHaveUnsentData = descriptors.some(isWritable);
+  if (shell === undefined) return !mayHaveUnsentData;
+  if (mayHaveUnsentData && !canClose(shell, descriptors)) return false;
+  // `read` returns once our end of the pipe is closed.
+  startWith(descriptors, shell, 'read _');
+  return true;
+}
+
+/** Lets a shell exit with copies of the files. It becomes a zombie only after it has closed them. */
+function canClose(shell: string, descriptors: readonly number[]): boolean {
+  const pid = startWith(descriptors, shell, 'exit')?.pid;
+  if (pid === undefined) return false;
+  const sleeper = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  for (let waitedMs = 0; waitedMs < CLOSE_TIMEOUT_MS; waitedMs += CLOSE_POLL_MS) {
+    const status = orUndefined(() => readFileSync(`/proc/${pid}/status`, 'utf8')) ?? '';
+    if (/^State:\s+Z/m.test(status)) return true;
+    Atomics.wait(sleeper, 0, 0, CLOSE_POLL_MS);
+  }
+  return false;
+}
+
+/** Each file keeps its descriptor number in the child, so the execve closes none of them, and cannot block. */
+function startWith(descriptors: readonly number[], shell: string, script: string): ChildProcess | undefined {
   // Loading this module would slow down the start of every command.
   const { spawn } = process.getBuiltinModule('node:child_process');
-  // `read` returns once our end of the pipe is closed.
-  orUndefined(() =>
-    spawn(shell, ['-c', 'read _'], { cwd: '/', env: {}, detached: true, stdio: ['pipe', 'ignore', 'ignore', ...descriptors] }),
-  );
+  const stdio = Array.from({ length: Math.max(...descriptors) + 1 }, (): IOType | number => 'ignore');
+  stdio[0] = 'pipe';
+  for (const descriptor of descriptors) stdio[descriptor] = descriptor;
+  return orUndefined(() => spawn(shell, ['-c', script], { cwd: '/', env: {}, detached: true, stdio }));
+}
+
+function isWritable(descriptor: number): boolean {
+  const info = orUndefined(() => readFileSync(`/proc/self/fdinfo/${descriptor}`, 'utf8')) ?? '';
+  const flags = Number.parseInt(/^flags:\s+(\d+)/m.exec(info)?.[1] ?? '0', 8);
+  return (flags & (constants.O_WRONLY | constants.O_RDWR)) !== 0;
 }
 
 /** Reads only /proc, and so touches no share. */
-function listShareDescriptors(): number[] {
-  const mounts = parseMounts(readFileSync('/proc/self/mountinfo', 'utf8'));
-  const isOnShare = (descriptor: number): boolean => {
+function filterOnShare(descriptors: readonly number[]): number[] {
+  const mounts = parseMounts(orUndefined(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '');
+  return descriptors.filter((descriptor) => {
     const path = orUndefined(() => readlinkSync(`/proc/self/fd/${descriptor}`));
     return path?.startsWith('/') === true && isShare(mountOf(path, mounts));
-  };
-  const descriptors = readdirSync('/proc/self/fd').map(Number);
-  return descriptors.filter((descriptor) => descriptor >= FIRST_FILE_DESCRIPTOR && isOnShare(descriptor));
+  });
 }

@@ -1,14 +1,21 @@
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { memoryStore } from '../../../../test/support/stores/memory-store.ts';
 import type { Config } from '../../../config/types.ts';
 import { type ErrorCode, errorDetails, WardenError } from '../../../errors.ts';
+import type { GrowingFile } from '../../../store/types.ts';
+import { currentWorkingStores } from '../../../store/working-stores.ts';
 import { silentLogger } from '../../../telemetry/logger.ts';
 import { AllStoresFailed, Destinations } from './destinations.ts';
-import { retryWithoutSpoolStore } from './spool-retry.ts';
+import { retryAfterSpoolFailure } from './spool-retry.ts';
+import { upload } from './uploads.ts';
 
 const { signal } = new AbortController();
 const context = { config: {} as Config, signal };
 const STALE = new WardenError('disk-failed', 'stale file handle');
+const FULL = new WardenError('disk-full', 'no headroom');
+const freeUpSpace = vi.fn<() => Promise<boolean>>();
+
+beforeEach(() => void freeUpSpace.mockReset().mockResolvedValue(true));
 
 function destinationsOf(...names: readonly string[]): Destinations {
   return new Destinations(
@@ -20,7 +27,7 @@ function destinationsOf(...names: readonly string[]): Destinations {
 /** Each attempt throws the next error. */
 async function backUp(destinations: Destinations, ...errors: Error[]): Promise<{ spools: string[]; error: unknown }> {
   const spools: string[] = [];
-  const error = await retryWithoutSpoolStore(destinations, signal, async () => {
+  const error = await retryAfterSpoolFailure({ destinations, signal, freeUpSpace }, async () => {
     spools.push(await destinations.prepareSpool(context));
     const next = errors.shift();
     if (next !== undefined) throw next;
@@ -59,8 +66,27 @@ test.each([
   expect(await backUp(destinationsOf(...names), error)).toEqual({ spools: ['/nas'], error });
 });
 
-test('there is no third attempt, and the error names both failures', async () => {
-  const { spools, error } = await backUp(destinationsOf('nas', 'disk', 'usb'), STALE, new WardenError('disk-full', 'no headroom'));
-  expect(spools).toEqual(['/nas', '/disk']);
+test('a full store is freed up once, and then dropped', async () => {
+  expect(await backUp(destinationsOf('nas', 'disk'), FULL, FULL)).toEqual({ spools: ['/nas', '/nas', '/disk'], error: undefined });
+  expect(freeUpSpace).toHaveBeenCalledOnce();
+});
+
+test('a full store that cannot be freed up costs no further snapshot', async () => {
+  freeUpSpace.mockResolvedValue(false);
+  expect((await backUp(destinationsOf('nas', 'disk'), FULL)).spools).toEqual(['/nas', '/disk']);
+});
+
+test('there is no fourth attempt, whatever the failures were, and the error names each failed store', async () => {
+  const { spools, error } = await backUp(destinationsOf('nas', 'disk', 'usb'), STALE, FULL, FULL);
+  expect(spools).toEqual(['/nas', '/disk', '/disk']);
   expect(error).toMatchObject({ code: 'disk-full', message: 'no headroom; before that, the store nas failed: stale file handle' });
+});
+
+test('a store is the last working one once the upload to the other has failed', async () => {
+  const bucket = { ...memoryStore('bucket'), upload: () => Promise.reject(new WardenError('store-denied', 'no key')) };
+  await retryAfterSpoolFailure({ destinations: destinationsOf('nas', 'bucket'), signal }, async () => {
+    expect(currentWorkingStores()?.isLast('nas')).toBe(false);
+    await upload(bucket, { key: 'main/a', logger: silentLogger }, {} as GrowingFile, { signal });
+    expect(currentWorkingStores()?.isLast('nas')).toBe(true);
+  });
 });

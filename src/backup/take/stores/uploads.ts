@@ -2,6 +2,7 @@
 import type { ProgressEvent } from '../../../context.ts';
 import { asError, errorDetails, type ErrorDetails } from '../../../errors.ts';
 import type { GrowingFile, Store, StoredObject, UploadOptions } from '../../../store/types.ts';
+import { currentWorkingStores } from '../../../store/working-stores.ts';
 import type { Logger } from '../../../telemetry/logger.ts';
 
 export const PROGRESS_INTERVAL_MS = 100;
@@ -98,8 +99,10 @@ export async function upload(
     return { store: store.name, outcome: 'stored', object: await store.upload(key, spool, options) };
   } catch (thrown) {
     const error = errorDetails(thrown);
-    if (!options.signal.aborted)
+    if (!options.signal.aborted) {
+      currentWorkingStores()?.recordFailure(store.name);
       logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to upload the backup to the store');
+    }
     return { store: store.name, outcome: 'failed', error };
   }
 }
