@@ -9,7 +9,7 @@ import type { KeepRules } from '../retention/types.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
 import type { Draft } from './draft.ts';
 import type { EarlierChoices } from './earlier-choices.ts';
-import { type RetentionChoice, retentionFor } from './retention.ts';
+import { CHOICES, type RetentionChoice, retentionFor } from './retention.ts';
 import { type RulesByStore, rulesThatKeepHistory } from './stored-history.ts';
 import { findInExistingStores } from './stores.ts';
 
@@ -33,7 +33,7 @@ export async function addRetention(
   const fitting = new Map<string, RetentionChoice>();
   for (const store of Object.values(config.stores)) fitting.set(store.name, retentionFor(databaseBytes, await readRoom(store), intervalMs));
 
-  const common = earlier?.retention ?? RECOMMENDED;
+  const common = commonRulesOf(earlier?.retention, [...fitting.values()]);
   let chosen: RulesByStore;
   if (earlier === undefined) {
     const wanted = new Map(Array.from(fitting, ([store, { rules }]) => [store, rules]));
@@ -47,6 +47,16 @@ export async function addRetention(
   for (const [store, rules] of chosen) if (rules !== common) setRules(draft, `stores.${store}.retention`, rules);
   const shortened = [...fitting].filter(([store, { rules }]) => rules === chosen.get(store));
   return shortened.flatMap(([store, { warning }]) => (warning === undefined ? [] : `store ${store}: ${warning}`));
+}
+
+/**
+ * Releases up to 1.10.0 shortened the rules of the whole cluster. Rules that are shorter than any disk requires came from
+ * flags or an edit instead, so this command does not repeat them.
+ */
+function commonRulesOf(earlier: KeepRules | undefined, fitting: readonly RetentionChoice[]): KeepRules {
+  if (earlier === undefined) return RECOMMENDED;
+  const isRequired = fitting.some(({ rules }) => CHOICES.indexOf(rules) >= CHOICES.indexOf(earlier));
+  return isRequired ? earlier : RECOMMENDED;
 }
 
 async function readRoom(store: StoreConfig): Promise<number> {

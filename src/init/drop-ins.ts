@@ -5,7 +5,7 @@ import { readUsedPath } from './directories.ts';
 import { moveAsideCommandOf, type NewFile, readState } from './files.ts';
 import { APPLY_DROP_INS, DAEMON_UNIT, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
 import { readServiceUser } from './service-user.ts';
-import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, type StoreOpening } from './store-mounts.ts';
+import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, readMountTimeout, type StoreOpening } from './store-mounts.ts';
 import { dropInOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
 export interface DropInRequest {
@@ -19,13 +19,13 @@ export interface DropInRequest {
   readonly stateDir: string;
 }
 
-export async function planDropIns(request: DropInRequest): Promise<{ files: NewFile[]; warnings: string[] }> {
+export async function planDropIns(request: DropInRequest, signal: AbortSignal): Promise<{ files: NewFile[]; warnings: string[] }> {
   const earlier = request.needs;
-  const openings = await chooseOpenings(request);
+  const { openings, paths } = await planSandbox(request);
   const mountPoints = [...new Set([...openings.values()].flatMap((opening) => opening.mountPoints))];
   const current: ServiceNeeds = {
     ...earlier,
-    paths: await Promise.all(earlier.paths.map((used) => withOpening(used, openings, earlier.readsAllFiles))),
+    paths,
     startsAfter: mountPoints.length === 0 ? undefined : MOUNTS_UNIT,
     opensRootHome: !earlier.readsAllFiles && earlier.paths.some(({ path }) => isWithin(path, '/root')),
   };
@@ -42,15 +42,44 @@ export async function planDropIns(request: DropInRequest): Promise<{ files: NewF
   }
 
   const usesMountsUnit = mountPoints.length > 0 && outdated.length < files.length;
-  if (usesMountsUnit) files.unshift({ path: join(UNIT_DIRECTORY, MOUNTS_UNIT), content: mountsUnitOf(mountPoints), replaces: true });
+  if (usesMountsUnit) files.unshift(await planMountsUnit([...openings.values()], signal));
   const limits = new Set([...openings.values()].flatMap(({ warning }) => warning ?? []));
   return { files, warnings: [...(outdated.length === 0 ? [] : [renewalWarningOf(outdated, current)]), ...limits] };
 }
 
-/** Returns the opening for each writable directory without which the services must start. */
-async function chooseOpenings({ needs, optionalStores, stateDir }: DropInRequest): Promise<Map<string, StoreOpening>> {
+async function planMountsUnit(openings: readonly StoreOpening[], signal: AbortSignal): Promise<NewFile> {
+  const bound = openings.filter(({ isBound }) => isBound).flatMap(({ mountPoints }) => mountPoints);
+  const content = mountsUnitOf(openings, await readMountTimeout(bound, signal));
+  return { path: join(UNIT_DIRECTORY, MOUNTS_UNIT), content, replaces: true };
+}
+
+/** A directory that the sandbox hides for one path hides every store below it, unless that store is bound too. */
+async function planSandbox(request: DropInRequest): Promise<{ openings: Map<string, StoreOpening>; paths: UsedPath[] }> {
+  const { paths: needed, readsAllFiles } = request.needs;
+  // The service owns the directories that it writes to. Hiding one for a path inside it would hide its own files.
+  const isOwn = (directory: string): boolean => needed.some(({ path, writable }) => writable && isWithin(directory, path));
+  const exposingOwn = (used: UsedPath): UsedPath =>
+    used.closedParent !== undefined && isOwn(used.closedParent) ? { ...used, closedParent: undefined } : used;
+  const planBeside = async (hidden: readonly string[]): ReturnType<typeof planSandbox> => {
+    const openings = await chooseOpenings(request, hidden);
+    const paths = await Promise.all(needed.map((used) => withOpening(used, openings, readsAllFiles)));
+    return { openings, paths: paths.map(exposingOwn) };
+  };
+  const alone = await planBeside([]);
+  return planBeside(alone.paths.flatMap(({ closedParent }) => closedParent ?? []));
+}
+
+/**
+ * Returns the opening for each writable directory without which the services must start.
+ * @param hidden the directories that the sandbox replaces with empty ones
+ */
+async function chooseOpenings(
+  { needs, optionalStores, stateDir }: DropInRequest,
+  hidden: readonly string[],
+): Promise<Map<string, StoreOpening>> {
   const [mounts, user] = await Promise.all([readMounts(), readServiceUser()]);
-  const canEnter = async (directory: string): Promise<boolean> => needs.readsAllFiles || canUserEnter(directory, user);
+  const canEnter = async (directory: string): Promise<boolean> =>
+    needs.readsAllFiles || (!hidden.includes(directory) && canUserEnter(directory, user));
   const openings = new Map<string, StoreOpening>();
   for (const { path, writable } of needs.paths) {
     if (writable && path !== stateDir) openings.set(path, await chooseOpening(path, mounts, canEnter));
@@ -73,6 +102,7 @@ function renewalWarningOf(outdated: readonly string[], { paths, opensRootHome }:
     ...(paths.some(({ isOptional }) => isOptional) ? ['do not start while the directory of one store is away'] : []),
     ...(opensRootHome === true ? ['cannot reach their files in /root on systemd 257 and newer'] : []),
   ];
+  if (faults.length === 0) faults.push('cannot see a directory that contains another of their paths');
   const steps = `run \`${moveAsideCommandOf(outdated)}\`, this init again, and \`${APPLY_DROP_INS}\``;
   return `init keeps the drop-ins of an earlier release, with which the services ${faults.join(', and ')}. To renew them, ${steps}`;
 }

@@ -78,7 +78,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   progress({ step: 'ask', message: 'querying the members and the stores' });
   const view = await probeCluster(accessOf(preliminary.clusters[draft.cluster]!), { signal, logger });
   const earlier = await readEarlierChoices(path);
-  const chosen = chooseEndpoints(preliminary.clusters[draft.cluster]!.endpoints, view.members, earlier?.endpoints);
+  const chosen = chooseEndpoints(preliminary.clusters[draft.cluster]!.endpoints, view, earlier?.endpoints);
   draft.set(draft.option('endpoints'), chosen.endpoints);
   draft.notes.push(...describeCompaction(preliminary.clusters[draft.cluster]!));
   const warnings = [...first.warnings, ...access.warnings];

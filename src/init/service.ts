@@ -94,12 +94,15 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const keysFile = systemd.supportsCredentials ? await addApiServerKeys(draft, cluster, readsAllFiles, signal) : undefined;
   const missingUnits = await readMissingUnits(UNITS);
   const hasSeveralStores = Object.keys(config.stores).length > 1;
-  const dropIns = await planDropIns({
-    needs,
-    daemonWants: watchesCertificates(draft, systemd) ? `${CERTIFICATES_UNIT}.path` : undefined,
-    optionalStores: hasSeveralStores ? await Promise.all(storeDirectoriesOf(config).map(resolveLinks)) : [],
-    stateDir: await resolveLinks(config.stateDir),
-  });
+  const dropIns = await planDropIns(
+    {
+      needs,
+      daemonWants: watchesCertificates(draft, systemd) ? `${CERTIFICATES_UNIT}.path` : undefined,
+      optionalStores: hasSeveralStores ? await Promise.all(storeDirectoriesOf(config).map(resolveLinks)) : [],
+      stateDir: await resolveLinks(config.stateDir),
+    },
+    signal,
+  );
   const watchUnits = watchUnitsOf(draft, systemd, needs, keysFile);
   const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...watchUnits, ...dropIns.files];
   const warnings = [

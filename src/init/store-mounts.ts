@@ -6,14 +6,18 @@
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Owner } from '../data-dir/owner.ts';
-import { isWholeTmp } from '../platform/sandbox.ts';
+import { isInHome, isWholeTmp } from '../platform/sandbox.ts';
+import { showUnits } from '../platform/start/tools.ts';
 import { LOCAL_TYPES } from '../store/local/identity.ts';
 import { isWithin, type Mount } from '../util/mounts.ts';
+import { parseDuration } from '../util/units.ts';
 import { isWholeHome } from './host-files.ts';
 import { fileOf, word } from './units.ts';
 
 export const MOUNTS_UNIT = 'etcd-warden-mounts.service';
 const MOUNT_WAIT_SECONDS = 30;
+/** The default of systemd. It also replaces a timeout of `infinity`, which would cost the other stores their backups. */
+const DEFAULT_MOUNT_TIMEOUT_SECONDS = 90;
 /** No service starts without the file systems of these directories, so they are never away. */
 const ESSENTIAL_DIRECTORIES = ['/usr', '/etc', '/run', '/dev/shm', '/tmp', '/var/tmp', '/var/lib/private'];
 const MANUAL = 'docs/systemd-reference.md#stores-on-a-mount';
@@ -23,6 +27,8 @@ export interface StoreOpening {
   readonly directory: string;
   /** The mount points above the store that can be away, outermost first. */
   readonly mountPoints: readonly string[];
+  /** The sandbox keeps what is mounted at the start of a service. It follows neither an unmount nor a new mount. */
+  readonly isBound: boolean;
   readonly warning: string | undefined;
 }
 
@@ -38,11 +44,25 @@ export async function chooseOpening(
   const detachable = mounts.filter((mount) => isWithin(path, mount.path) && !isEssential(mount));
   const mountPoints = [...new Set(detachable.map((mount) => mount.path))].toSorted();
   const openable = await listOpenableParents(path, canEnter);
-  const candidates = mountPoints.flatMap((mountPoint) => [dirname(mountPoint), mountPoint]);
+  // A bind mount would show all other files of the parent, which are closed to the service outside its sandbox.
+  const isPrivate = async (directory: string): Promise<boolean> =>
+    isInHome(directory) || (await Promise.all(parentsOf(directory).map(canEnter))).includes(false);
+  const candidates: string[] = [];
+  for (const candidate of mountPoints.flatMap((mountPoint) => [dirname(mountPoint), mountPoint])) {
+    if (candidate === mountPoints.at(-1) || !(await isPrivate(candidate))) candidates.push(candidate);
+  }
   const directory = candidates.find((candidate) => openable.includes(candidate)) ?? path;
-  // systemd touches a share whose mount point is the opened directory, or is above it.
-  const touched = detachable.find((mount) => isWithin(directory, mount.path) && isShare(mount));
-  return { directory, mountPoints, warning: touched && limitWarningOf(touched.path, directory) };
+
+  // systemd touches a mount whose mount point is the opened directory, or is above it.
+  const touched = detachable.filter((mount) => isWithin(directory, mount.path));
+  const bound = touched.find((mount) => mount.path !== directory || dirname(directory) !== '/');
+  return { directory, mountPoints, isBound: bound !== undefined, warning: limitWarningOf(touched.find(isShare), bound) };
+}
+
+/** Returns the parents below `/`, innermost first. */
+function parentsOf(path: string): string[] {
+  const parent = dirname(path);
+  return parent === '/' ? [] : [parent, ...parentsOf(parent)];
 }
 
 function isEssential({ path }: Mount): boolean {
@@ -57,18 +77,32 @@ function isShare({ type }: Mount): boolean {
 /** Returns the parents from which the service can reach the path, and which its sandbox need not hide. */
 async function listOpenableParents(path: string, canEnter: (directory: string) => Promise<boolean>): Promise<string[]> {
   const parents: string[] = [];
-  for (let parent = dirname(path); parent !== '/'; parent = dirname(parent)) {
+  for (const parent of parentsOf(path)) {
     if (isWholeTmp(parent) || (await isWholeHome(parent)) || !(await canEnter(parent))) break;
     parents.push(parent);
   }
   return parents;
 }
 
-function limitWarningOf(mountPoint: string, directory: string): string {
-  // Elsewhere, the sandbox has a bind mount, which follows neither an unmount nor a new mount.
-  const followsMounts = directory === mountPoint && dirname(mountPoint) === '/';
-  const restart = followsMounts ? '' : ', and the daemon needs a restart after each new mount';
-  return `the services cannot start while ${mountPoint} hangs${restart}: mount it at a path such as /mnt/nas, and let the user etcd-warden enter each parent of the store (${MANUAL})`;
+function limitWarningOf(share: Mount | undefined, bound: Mount | undefined): string | undefined {
+  const limits = [
+    ...(share === undefined ? [] : [`the services cannot start while ${share.path} hangs`]),
+    ...(bound === undefined ? [] : [`the daemon needs a restart after each new mount of ${bound.path}`]),
+  ];
+  if (limits.length === 0) return undefined;
+  return `${limits.join(', and ')}: mount it at a path such as /mnt/backup/disk, and let every user enter each parent of the store (${MANUAL})`;
+}
+
+/** Returns how long systemd waits for the slowest of these mounts, in seconds. */
+export async function readMountTimeout(mountPoints: readonly string[], signal: AbortSignal): Promise<number> {
+  const units = await showUnits(mountPoints, signal);
+  return mountTimeoutOf(units.flatMap((unit) => unit('TimeoutUSec')));
+}
+
+/** @param timeouts as systemd prints them, such as `1min 30s` */
+export function mountTimeoutOf(timeouts: readonly string[]): number {
+  const millis = timeouts.map((text) => parseDuration(text.replace('min', 'm').replaceAll(' ', '')) ?? 0);
+  return Math.max(DEFAULT_MOUNT_TIMEOUT_SECONDS, ...millis.map((ms) => Math.ceil(ms / 1000)));
 }
 
 /**
@@ -86,11 +120,11 @@ export async function canUserEnter(directory: string, user: Owner | undefined): 
 /**
  * The services cannot be ordered after the mount units themselves: with the NFS option `bg`, such a unit waits for its
  * server without a limit. The mount continues after the timeout here.
+ * @param boundSeconds the wait for the mounts of bound stores, which the daemon cannot use if they come later
  */
-export function mountsUnitOf(mountPoints: readonly string[]): string {
-  const paths = mountPoints.map((path) => word(path).replaceAll('$', () => '$$'));
-  // A unit has its own syntax for quoting, which differs from that of a shell.
-  const start = ['timeout', MOUNT_WAIT_SECONDS, 'systemctl', 'start', ...paths];
+export function mountsUnitOf(openings: readonly Pick<StoreOpening, 'mountPoints' | 'isBound'>[], boundSeconds: number): string {
+  const bound = new Set(openings.flatMap(({ mountPoints, isBound }) => (isBound ? mountPoints : [])));
+  const others = new Set(openings.flatMap(({ mountPoints }) => mountPoints).filter((path) => !bound.has(path)));
   return fileOf([
     '[Unit]',
     'Description=etcd-warden, waits for the mounts of its stores',
@@ -101,6 +135,14 @@ export function mountsUnitOf(mountPoints: readonly string[]): string {
     '[Service]',
     'Type=oneshot',
     '# The services also start if a mount fails or takes longer.',
-    `ExecStart=-${start.join(' ')}`,
+    ...startLineOf(others, MOUNT_WAIT_SECONDS),
+    ...startLineOf(bound, boundSeconds),
   ]);
+}
+
+function startLineOf(mountPoints: ReadonlySet<string>, seconds: number): string[] {
+  const paths = Array.from(mountPoints, (path) => word(path).replaceAll('$', () => '$$'));
+  // A unit has its own syntax for quoting, which differs from that of a shell.
+  const start = ['timeout', seconds, 'systemctl', 'start', ...paths];
+  return paths.length === 0 ? [] : [`ExecStart=-${start.join(' ')}`];
 }

@@ -59,7 +59,6 @@ async function listStoresServed(host: SystemdHost, unit = 'etcd-warden-backup'):
 test.each([
   ['deep', '/srv/my nas'],
   ['top', '/nas'],
-  ['home', '/home/ops/mounts/nas'],
 ])('the daemon outlasts a failed mount at boot and an unmount, and uses each new mount (%s: %s)', async (name, mountPoint) => {
   const host = await addHost(name, mountPoint);
   const flags = ['--to', DISK, '--to', `${mountPoint}/etcd`, '--schedule=*/10 * * * * *'];
@@ -102,6 +101,29 @@ test("a timer's service mounts the share, and starts without a mount that fails,
   // To systemd, a loop of links is like a stale share: an error other than ENOENT.
   await host.sh(`mv ${EXPORT}/etcd ${EXPORT}/kept; ln -s etcd ${EXPORT}/etcd; echo up >/var/server; systemctl start /srv/nas`);
   expect(await listStoresServed(host)).toEqual([DISK]);
+});
+
+test('a store in a home directory is bound without the files beside its mount, and gets the timeout of that mount', async () => {
+  const host = await addHost('home', '/root/backup/nas');
+  await host.sh('echo secret >/root/backup/admin.conf; sed -i s/infinity/200/ /etc/fstab; systemctl daemon-reload');
+  await host.sh('systemctl stop /root/backup/nas; systemctl daemon-reload; systemctl start /root/backup/nas');
+  const { warnings } = await init(host, ['--to', DISK, '--to', '/root/backup/nas/etcd']);
+  expect(warnings.join()).toContain('needs a restart after each new mount of /root/backup/nas');
+  expect(await host.sh('systemctl cat etcd-warden-mounts')).toContain('timeout 200 systemctl start /root/backup/nas');
+  await host.sh('systemctl stop /root/backup/nas');
+  expect(await listStoresServed(host)).toEqual([DISK, EXPORT]);
+  await host.sh('systemctl start etcd-warden');
+  expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/root/backup`)).toBe('nas\n');
+});
+
+test.each([
+  ['beside', ['--state-dir', '/srv/nas/state', '--to', '/srv/nas/etcd']],
+  ['inside', ['--state-dir', '/srv/nas/state', '--to', '/srv/nas']],
+])('a store stays visible on a closed disk that has the state directory %s it', async (name, flags) => {
+  const host = await addHost(name, '/srv/nas');
+  await host.sh('id etcd-warden || useradd --system etcd-warden; chown etcd-warden: /srv/nas; chmod 750 /srv/nas');
+  await init(host, ['--to', DISK, ...flags]);
+  expect(await listStoresServed(host)).toEqual([DISK, EXPORT]);
 });
 
 test('a sole store keeps its dependency on the mount', async () => {

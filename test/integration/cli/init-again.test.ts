@@ -73,11 +73,27 @@ test('a member that is down stays in the configuration', async () => {
   expect(await expectKept()).toEqual([]);
 });
 
-test('the retention and the drills that init chose for a smaller disk are kept, but rules from other flags are refused', async () => {
+test('the address of a removed member is refused, with a line that the next run accepts', async () => {
+  const gone = 'http://127.0.0.1:1';
+  const [, ...others] = (await init()).json<Plan>().endpoints;
+  edit(/endpoints: .*/, `endpoints: [${[first, gone, ...others].join(', ')}]`);
+  const refused = await init();
+  expect(refused.code).toBe(14);
+  const { message, hint } = refused.json<{ error: { message: string; hint: string } }>().error;
+  expect(message).toMatch(/no member uses: http:\/\/127\.0\.0\.1:1$/);
+
+  edit(/endpoints: .*/, /`(.*)`/.exec(hint)![1]!);
+  expect(await expectKept()).toEqual([]);
+  expect((await init()).json<Plan>().endpoints).toEqual([first, ...others]);
+});
+
+test('the drills that init turned off for a smaller disk stay off, but rules from other flags are refused', async () => {
   const { stateDir } = loadConfig({ flags: { config: file }, env: {} }).config;
-  edit(/(^ +keep.*\n)+/m, '      keepLast: 3\n      keepDaily: 7\n');
   edit(/( +drill:\n.*\n)?(?=stores:)/, `    drill:\n      schedule: off # ${stateDir} has too little free space\n`);
   await expectKept();
+  // For a small disk, init chooses these rules too.
+  edit(/(^ +keep.*\n)+/m, '      keepLast: 3\n      keepDaily: 7\n');
+  expect((await init()).code).toBe(14);
   edit(/keepLast: 3/, 'keepLast: 4');
   expect((await init()).code).toBe(14);
 });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { createScratch } from '../../../archive/scratch.ts';
-import type { Config, LocalStoreConfig } from '../../../config/types.ts';
+import type { Config } from '../../../config/types.ts';
 import { TEMPORARY_DIRECTORY } from '../../../store/keys.ts';
 import { openLocalStore } from '../../../store/local/store.ts';
 import { withLinkWarnings } from '../../../util/link-warnings.ts';
@@ -40,7 +40,7 @@ describe.runIf(isRoot())('behind a refused link', () => {
   });
 
   test('a directory store, whose disk may be unmounted, is refused until root owns the link', async () => {
-    const store = openLocalStore({ name: 'nas', type: 'local', path: at('nas') } as LocalStoreConfig, { stateDir: at('link/state') });
+    const store = openLocalStore({ name: 'nas', type: 'local', path: at('nas') }, { stateDir: at('link/state') });
     const options = { signal: new AbortController().signal };
     const refusal = { code: 'refused', hint: expect.stringContaining(`chown -h root ${at('link')}`) };
     const claim = 'main/checks/claims/1f-1.json';
