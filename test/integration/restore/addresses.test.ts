@@ -14,7 +14,7 @@ import { planRestore } from '../../../src/restore/plan/plan.ts';
 import { program, variants, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts, run, startProcess, type Running } from '../../support/processes.ts';
-import { plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
+import { FULL_CONTENT, plannedInput, plannedSource } from '../../support/restore/restore-plans.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { type PlanJson, withBlocks } from '../../support/command-forms.ts';
@@ -142,6 +142,7 @@ describe.each(MINORS)('on etcd %s, three independent invocations form one cluste
             platform: 'plain',
             minor,
             source,
+            content: { ...FULL_CONTENT, bump: 'none' },
             sourceFlags: ['--from', store],
             targets: clients.map((client, index) => ({
               member: `m${index + 1}`,

@@ -64,7 +64,7 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
 
   test.each(['native', 'etcdutl'])("restores with the builder %s into a directory of etcd's user", async (builder) => {
     const parent = directoryOf(ETCD, builder);
-    const flags = ['--builder', builder, ...(builder === 'etcdutl' ? ['--etcdutl', program('etcdutl', '3.6')] : [])];
+    const flags = ['--builder', builder, ...(builder === 'etcdutl' ? ['--no-bump', '--etcdutl', program('etcdutl', '3.6')] : [])];
     const result = await warden(
       'restore',
       'latest',
