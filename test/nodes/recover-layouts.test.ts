@@ -138,7 +138,7 @@ describe('a single member behind a symlink, with a small quota', () => {
       for (;;) await victim.etcd.etcdctl(host, 'put', 'large', value);
     }).rejects.toThrow('database space exceeded');
     await host.sh(`systemctl stop etcd; rm -r ${DATA}/member/wal`);
-    expect(await recover(host, [], { code: 3 })).toMatch(/unreadable raft log.*CANNOT BE CHECKED.*defragmented it from/);
+    expect(await recover(host, ['--no-bump'], { code: 3 })).toMatch(/unreadable raft log.*CANNOT BE CHECKED.*defragmented it from/);
     await victim.etcd.etcdctl(host, 'put', 'key', 'writable');
     expect(await victim.read(host, 'large')).toBe(value);
   });

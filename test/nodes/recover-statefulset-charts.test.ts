@@ -46,7 +46,8 @@ test("without an image of ours, two crashing pods are stopped under OrderedReady
   await cluster.paste(`while ${PUT}; do :; done`);
   expect(await pods.etcdctl('alarm list')).toContain('NOSPACE');
   await pods.damage('etcd-1', 'etcd-2');
-  const output = await pods.recover([], { crashAt: 'recover-copy', ...SAVED });
+  // With a bump, the build would omit the history, and leave the members nothing to compact.
+  const output = await pods.recover(['--no-bump'], { crashAt: 'recover-copy', ...SAVED });
   expect(output).toContain('stopped all etcd pods');
   expect(output).not.toMatch(/--manifest|--etcd /);
   expect(await pods.inVolume('etcd-2', 'stat -c %u data/member/snap/db')).toBe('1001\n');

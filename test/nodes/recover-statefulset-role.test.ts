@@ -34,7 +34,8 @@ beforeAll(async () => {
 }, 1_200_000);
 
 test("the Role is enough for a rebuild in the base image, whose screen warns of Argo CD 2's label", async () => {
-  const output = await pods.recover(FROM_FIRST, SAVED);
+  // The next test compacts the history, which a bump would end.
+  const output = await pods.recover([...FROM_FIRST, '--no-bump'], SAVED);
   expect(output).toMatch(/shows no Application shop: if there is one, pause it first.*RECOVERED/);
   expect(await pods.keys('last')).toEqual(['last']);
 });
