@@ -83,9 +83,11 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
   expect([...histories.values()].map((own) => coverage(own).map(({ last }) => last))).toEqual(expect.arrayContaining([[50n], [85n]]));
 
   const from = ['--from', join(directory, 'store'), '--cluster', 'main'];
+  // Nobody has accepted the rollback yet, so its backup must be named.
+  const { id } = JSON.parse((await warden('show', 'latest', '--json', ...from)).stdout) as { id: string };
   for (const revision of ['77', '83']) {
     const path = join(directory, `${revision}.db`);
-    expect(await warden('export', 'latest', path, '--revision', revision, ...from)).toMatchObject({ code: 0 });
+    expect(await warden('export', id, path, '--revision', revision, ...from)).toMatchObject({ code: 0 });
     const exported = (await warden('keys', path, '--revision', revision)).stdout;
     const live = await cluster.etcdctl(['get', '', '--prefix', '--keys-only', `--rev=${revision}`]);
     expect(exported.match(/(first|second|lost)\/\d+/g)?.toSorted()).toEqual(live.match(/(first|second|lost)\/\d+/g)?.toSorted());

@@ -362,7 +362,7 @@ describe('the source of a restore', () => {
     }
     for (const each of made)
       expect(each).toMatchObject({ token: made[0]!.token, clusterId: made[0]!.clusterId, hash: made[0]!.hash, announced: [] });
-    expect(made[1]!.notes).toEqual([expect.stringContaining('has no SHA-256 trailer')]);
+    expect(made[1]!.notes).toEqual([expect.stringContaining('has no SHA-256 trailer'), expect.stringContaining('accept-cluster')]);
     const torn = join(testDirectory, 'torn.db');
     const bytes = readFileSync(plain);
     bytes[bytes.length - 1]! ^= 1;

@@ -144,6 +144,11 @@ describe('an exact base is chosen automatically', () => {
     expect([verdict, result.stdout]).toEqual(['exact', expect.stringMatching(/has a write after revision \d+ that it lacks/)]);
   });
 
+  test('a database that is cut off after its meta pages gives way to a backup', async () => {
+    const crash = { ...intact, database: intact.database.subarray(0, 2 * PAGE) };
+    expect(await save(crash, '--from', store)).toMatchObject({ verdict: 'exact', base: 'backup' });
+  });
+
   test('a log that ends before the last known commit is not enough', async () => {
     const crash = { ...zeroPages(intact, leaves.at(-1)!), wal: recording.moments.at(-25)!.wal, loggedRevision: 0 };
     const { verdict, result } = await save(crash);

@@ -153,6 +153,7 @@ export function readAhead(inner: RandomAccess): RandomAccess {
       const sequential = at >= 0 && at <= held.length + SEEK_BYTES;
       const wanted = Math.max(length, sequential ? SEQUENTIAL_BYTES : SEEK_BYTES);
       release(held); // a buffer is valid only until the next read
+      held = Buffer.alloc(0); // the read may fail, and a buffer cannot be released twice
       held = await inner.read(offset, Math.max(length, Math.min(wanted, inner.size - offset)));
       from = offset;
       return held.subarray(0, length);
