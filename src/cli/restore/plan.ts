@@ -107,11 +107,19 @@ function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, { acc
 function backupCommandOf(call: RestoreCall, host: DetectedPlatform): string {
   const { invocation, pods } = call;
   if (pods !== undefined) return viaKubectlExec(pods.unit, commandBuilderFor(invocation)('backup'));
-  return survivorCommandsOf(call, host, 'DIRECTORY').backup;
+  return survivorCommandsOf(call, host, 'DIRECTORY', []).backup;
 }
 
-/** @param directory receives the backup if there is no store */
-function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform, directory: string): SurvivorCommands {
+/**
+ * @param directory receives the backup if there is no store
+ * @param backupFlags by default those of a survivor, which has no quorum
+ */
+function survivorCommandsOf(
+  { invocation }: RestoreCall,
+  host: DetectedPlatform,
+  directory: string,
+  backupFlags: readonly string[] = ['--accept-no-quorum'],
+): SurvivorCommands {
   const { config, selected } = invocation.loaded;
   const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
   const build = commandBuilderFor(invocation, host.platform);
@@ -119,7 +127,7 @@ function survivorCommandsOf({ invocation }: RestoreCall, host: DetectedPlatform,
   const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
   return {
     storeFlags: storeFlags(invocation),
-    backup: warden('backup', '--accept-no-quorum', ...(hasStore ? [] : ['--to', directory])),
+    backup: warden('backup', ...backupFlags, ...(hasStore ? [] : ['--to', directory])),
     accept: hasStore ? warden('accept-cluster') : undefined,
   };
 }

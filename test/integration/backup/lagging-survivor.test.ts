@@ -31,7 +31,7 @@ describe('a survivor that is behind the newest backup', () => {
   });
 
   test('is backed up, and not refused as a restored cluster', async () => {
-    const backup = await runInProcess(['backup', '--to', store, '--no-coordinate', ...atSurvivor]);
+    const backup = await runInProcess(['backup', '--to', store, '--no-coordinate', '--accept-no-quorum', ...atSurvivor]);
     expect(backup.stdout).toContain('the member may just be lagging');
     expect(backup.code).toBe(0);
   });

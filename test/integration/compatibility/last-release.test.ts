@@ -531,7 +531,8 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const [unused] = await freePorts(1);
     host.use(`http://127.0.0.1:${unused}`);
     const printed = await runWarden(['config', 'print', '--config', host.config], { executable: executables[before] });
-    writeFileSync(host.config, printed.stdout);
+    // A release refuses options that are newer than it, so a downgrade removes them.
+    writeFileSync(host.config, printed.stdout.replaceAll(/^ +(?:ephemeral|readable): false\b.*\n/gm, ''));
     const [last, today] = await Promise.all([host.run('last', 'config', 'print'), host.run('today', 'config', 'print')]);
     expect(today['values']).toMatchObject(last['values'] as Settings);
     const [lastCheck, todayCheck] = await Promise.all([host.run('last', 'config', 'check'), host.run('today', 'config', 'check')]);
