@@ -51,7 +51,7 @@ test.each([
 ])(
   'for the private store %s below %o, the sandbox binds at most the mount point, and init names the limit',
   async (store, mounted, closed, directory) => {
-    const warning = expect.stringMatching(/^the daemon needs a restart after each new mount of /);
+    const warning = expect.stringMatching(/^the daemon needs a restart whenever /);
     expect(await openingFor(store, mounted, closed)).toMatchObject({ directory, isBound: true, warning });
   },
 );

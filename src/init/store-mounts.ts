@@ -87,7 +87,7 @@ async function listOpenableParents(path: string, canEnter: (directory: string) =
 function limitWarningOf(share: Mount | undefined, bound: Mount | undefined): string | undefined {
   const limits = [
     ...(share === undefined ? [] : [`the services cannot start while ${share.path} hangs`]),
-    ...(bound === undefined ? [] : [`the daemon needs a restart after each new mount of ${bound.path}`]),
+    ...(bound === undefined ? [] : [`the daemon needs a restart whenever ${bound.path} is mounted after its start`]),
   ];
   if (limits.length === 0) return undefined;
   return `${limits.join(', and ')}: mount it at a path such as /mnt/backup/disk, and let every user enter each parent of the store (${MANUAL})`;

@@ -108,7 +108,7 @@ test('a store in a home directory is bound without the files beside its mount, a
   await host.sh('echo secret >/root/backup/admin.conf; sed -i s/infinity/200/ /etc/fstab; systemctl daemon-reload');
   await host.sh('systemctl stop /root/backup/nas; systemctl daemon-reload; systemctl start /root/backup/nas');
   const { warnings } = await init(host, ['--to', DISK, '--to', '/root/backup/nas/etcd']);
-  expect(warnings.join()).toContain('needs a restart after each new mount of /root/backup/nas');
+  expect(warnings.join()).toContain('needs a restart whenever /root/backup/nas is mounted');
   expect(await host.sh('systemctl cat etcd-warden-mounts')).toContain('timeout 200 systemctl start /root/backup/nas');
   await host.sh('systemctl stop /root/backup/nas');
   expect(await listStoresServed(host)).toEqual([DISK, EXPORT]);

@@ -212,15 +212,20 @@ test('after an NFS server has gone away with unsent data of the spool, the other
   const { home, commandOf, backUp, listIds } = await wardenOn(share, { stores: ['nas', 'disk'], maxRate: '300kB/s' });
   await backUp();
   await guest.sh('for key in 1 2 3 4; do head -c 700000 /dev/urandom | base64 -w0 | etcdctl put /large/$key; done');
+  // A user who cannot read the process of etcd runs systemctl for its unit.
+  const uid = (await guest.sh(`stat -c %u ${share.exported}`)).trim();
+  await guest.sh(`chown -R ${uid}:${uid} ${home}; mkdir -p /run/systemd/system
+    printf '[Service]\\nExecStart=/usr/local/bin/etcd --data-dir /var/lib/etcd\\n' >/run/systemd/system/etcd.service`);
+  const backup = `setpriv --reuid ${uid} --regid ${uid} --clear-groups env HOME=${home} ${commandOf('backup --json')}`;
   // A stat on the share would flush the spool, so its size comes from /proc.
-  await guest.sh(`{ set +e; ${commandOf('backup --json')} >${home}/out & echo $! >${home}/pid; wait $!; echo $? >${home}/code; } &>${home}/log &
+  await guest.sh(`{ set +e; ${backup} >${home}/out & echo $! >${home}/pid; wait $!; echo $? >${home}/code; } &>${home}/log &
     has_written() {
       for fd in $(find /proc/$(cat ${home}/pid)/fd -lname '${share.path}/*' -printf '%f\\n'); do
         grep -qE '^pos:\\s+[0-9]{6}' /proc/$(cat ${home}/pid)/fdinfo/$fd && grep -qE '^flags:.*1$' /proc/$(cat ${home}/pid)/fdinfo/$fd && return
       done
       return 1
     }
-    until has_written 2>/dev/null; do sleep 0.2; done`);
+    until has_written 2>/dev/null; do [ ! -s ${home}/code ] || { cat ${home}/log ${home}/out; exit 1; }; sleep 0.2; done`);
   await server.withoutNfs(async () => {
     for (let waits = 0; waits < 10; waits += 1) await guest.sh(`for _ in {1..30}; do [ -s ${home}/out ] && break; sleep 1; done`);
     expect(JSON.parse(await guest.sh(`cat ${home}/out`))).toMatchObject({ outcome: 'partial' });
