@@ -129,16 +129,22 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
     expect(readdirSync(target)).toEqual([]);
   });
 
-  test('backs up although the service has linked each directory of the state to one of root', async () => {
+  test('if the service has linked each directory of the state to one of root, needs only the record of its store to back up', async () => {
     const target = directoryOf(0, 'closed');
     for (const name of new Set([...readdirSync(at('state')), 'cache', 'scratch', 'spool', 'results', 'failures', 'given-up'])) {
       rmSync(at(`state/${name}`), { recursive: true, force: true });
       linkOf(SERVICE, `state/${name}`, target);
     }
+    expect(await backup()).toMatchObject({
+      code: 14,
+      text: expect.stringContaining(`hint: if the link is intended, run \`chown -h root ${at('state/stores')}`),
+    });
+    expect(await warden('restore', 'latest', ...from, '--data-dir', at('etcd/last'))).toMatchObject({ code: 0 });
+
+    rmSync(at('state/stores'));
     const result = await backup();
     expect(result.code, result.text).toBe(0);
-    expect(result.text.split(`chown -h root ${at('state/stores')}`)).toHaveLength(2);
-    expect(await warden('restore', 'latest', ...from, '--data-dir', at('etcd/last'))).toMatchObject({ code: 0 });
+    expect(result.text.split(`chown -h root ${at('state/cache')}`)).toHaveLength(2);
     expect(readdirSync(target)).toEqual([]);
   });
 });
