@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
-import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { inItsDirectory } from '../store/local/small-file.ts';
@@ -21,6 +21,7 @@ import { outOfFile, readFully } from './file-access.ts';
 const CIPHER = 'aes-256-ctr';
 const KEY_LENGTH = 32;
 const BLOCK_LENGTH = 16;
+const TMPFS_MAGIC = 0x01021994;
 
 /** Bytes encrypted in one call. Its output stays in memory until it is written. */
 const ENCRYPT_CHUNK_LENGTH = 2 ** 18;
@@ -84,6 +85,12 @@ export class OpenScratch implements ScratchFile {
     const plain = decipher.update(bytes);
     release(bytes);
     return plain;
+  }
+
+  async readFreeBytes(): Promise<number> {
+    const disk = await withDiskTimeout(this.#path, () => statfs(dirname(this.#path))).catch(() => undefined);
+    if (disk === undefined) return 0;
+    return Math.min(disk.bavail * disk.bsize, disk.type === TMPFS_MAGIC ? process.availableMemory() : Infinity);
   }
 
   async close(): Promise<void> {

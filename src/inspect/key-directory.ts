@@ -1,4 +1,5 @@
 /** Opens the keys of a snapshot through its key index, or by reading the whole file. */
+import { ScratchCache } from '../archive/scratch-cache.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { WardenError } from '../errors.ts';
 import { readHead } from '../mvcc/head.ts';
@@ -18,15 +19,17 @@ export async function openKeyDirectory(
   options: Omit<OpenSnapshotOptions, 'catalog' | 'stores' | 'store'>,
 ): Promise<{ readonly directory: KeyDirectory; readonly indexed: boolean }> {
   const { identities, signal, note } = options;
+  const scratch = inspectScratch(options.scratchDirectory, { encrypted: snapshot.file.encrypted });
+  const cache = snapshot.file.compressed ? new ScratchCache(snapshot.file, scratch) : undefined;
   try {
-    const directory = await openKeyIndex(snapshot, { identities, signal });
+    const directory = await openKeyIndex(snapshot, { identities, signal }, cache);
     if (directory !== undefined) {
       const isIndexUnsigned = options.signedObjects !== undefined && !(await isIndexSigned(snapshot, options.signedObjects, signal));
       if (isIndexUnsigned)
         note?.(
           `the key index of ${snapshot.name} has no trusted signature, so keys may be missing from this result; \`${command('etcd-warden', 'verify', snapshot.name, '--repair-index')}\` rebuilds the index`,
         );
-      return { directory, indexed: true };
+      return { directory: closingToo(directory, cache), indexed: true };
     }
   } catch (error) {
     // Without the private key, the snapshot itself is unreadable too.
@@ -36,10 +39,18 @@ export async function openKeyDirectory(
     note?.(`${error.message}; reading the whole file instead${hint}`);
   }
   await checkRevision(snapshot, signal);
-  const scratch = inspectScratch(options.scratchDirectory, { encrypted: snapshot.file.encrypted });
+  const directory = scanDirectory(snapshot, { scratch, identities, progress: options.progress, values: cache });
+  return { directory: closingToo(directory, cache), indexed: false };
+}
+
+function closingToo(directory: KeyDirectory, cache: ScratchCache | undefined): KeyDirectory {
   return {
-    directory: scanDirectory(snapshot, { scratch, identities, progress: options.progress }),
-    indexed: false,
+    isRemote: directory.isRemote,
+    expect: (range) => directory.expect?.(range),
+    entries: (range, signal) => directory.entries(range, signal),
+    find: (key, signal) => directory.find(key, signal),
+    value: (entry, revision, signal) => directory.value(entry, revision, signal),
+    close: () => directory.close().finally(() => cache?.close()),
   };
 }
 

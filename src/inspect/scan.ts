@@ -2,6 +2,7 @@
  * Finds keys in a snapshot that has no key index. Each query builds a temporary index of the requested keys in one
  * sequential pass over the file, so that memory stays bounded and a compressed file is decoded only once.
  */
+import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { buildKeyIndex } from './index/build.ts';
@@ -15,6 +16,8 @@ export interface ScanOptions {
   readonly scratch: Scratch;
   readonly identities?: readonly string[] | undefined;
   readonly progress?: InspectProgress | undefined;
+  /** Reads the values. Default: the snapshot's file. */
+  readonly values?: RandomAccess | undefined;
   /** Set by tests. */
   readonly runLength?: number | undefined;
 }
@@ -22,7 +25,7 @@ export interface ScanOptions {
 /** Reads nothing until the first query. */
 export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): KeyDirectory {
   const { file, name } = snapshot;
-  const { scratch, identities, runLength, progress } = options;
+  const { scratch, identities, runLength, progress, values = file } = options;
   // The index is never stored, so its subject need not be real.
   const subject: IndexSubject = { id: 'scan', sha256: '0'.repeat(64), plainBytes: file.size };
   const indexes: { readonly directory: KeyDirectory; readonly sink: ScratchFile; readonly range: KeyRange }[] = [];
@@ -46,7 +49,7 @@ export function scanDirectory(snapshot: OpenedSnapshot, options: ScanOptions): K
         onProgress: (bytes) => progress?.({ step: 'scan', message: `no key index: reading all of ${name}`, bytes, totalBytes: file.size }),
       });
       const index = { size: sink.size, read: (offset: number, length: number) => sink.read(offset, length), close: () => sink.close() };
-      const directory = await readKeyIndex({ index, snapshot: file, subject, signal });
+      const directory = await readKeyIndex({ index, snapshot: values, subject, signal });
       indexes.push({ directory, sink, range });
       return directory;
     } catch (error) {

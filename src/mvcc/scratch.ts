@@ -13,5 +13,7 @@ export interface ScratchFile {
   append(bytes: Buffer): Promise<void>;
   /** Reads exactly `length` bytes into a new buffer. */
   read(offset: number, length: number): Promise<Buffer>;
+  /** The bytes by which the file can still grow. */
+  readFreeBytes?(): Promise<number>;
   close(): Promise<void>;
 }

@@ -10,7 +10,7 @@ import { decodeFrame, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTableLength } from './seek-table.ts';
 
 /** The size of the cache of decoded frames. Tree lookups return to the upper pages repeatedly. */
-const CACHE_BYTES = 8 * 2 ** 20;
+export const CACHE_BYTES = 8 * 2 ** 20;
 
 /** This is large enough to fetch the seek table of an 8 GiB database in one request. */
 export const TAIL_READ_LENGTH = 2 ** 16 + 2 ** 10;

@@ -1,6 +1,7 @@
 /** Opens the key index of a backup. */
 import { hashStored } from '../../archive/decode.ts';
 import { openObject, type OpenOptions } from '../../archive/open.ts';
+import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { WardenError } from '../../errors.ts';
 import { indexKey } from '../../format/object-keys.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -9,10 +10,15 @@ import { indexInvalid, type IndexSubject } from './format.ts';
 import { readKeyIndex } from './reader.ts';
 
 /**
+ * @param values reads the values of the keys
  * @returns undefined for a snapshot file, or a backup without an index
  * @throws WardenError `index-invalid`, `key-missing`, and errors of the store
  */
-export async function openKeyIndex(snapshot: OpenedSnapshot, { identities, signal }: OpenOptions): Promise<KeyDirectory | undefined> {
+export async function openKeyIndex(
+  snapshot: OpenedSnapshot,
+  { identities, signal }: OpenOptions,
+  values: RandomAccess = snapshot.file,
+): Promise<KeyDirectory | undefined> {
   const { backup, store } = snapshot;
   if (backup === undefined || store === undefined) return undefined;
   const { manifest } = backup;
@@ -25,7 +31,7 @@ export async function openKeyIndex(snapshot: OpenedSnapshot, { identities, signa
         asIndex(manifest.id, () => object.read(offset, length, readSignal)),
       close: () => object.close(),
     };
-    return await readKeyIndex({ index, snapshot: snapshot.file, subject: subjectOf(manifest), signal });
+    return await readKeyIndex({ index, snapshot: values, subject: subjectOf(manifest), signal });
   } catch (error) {
     if (error instanceof WardenError && error.code === 'object-missing') return undefined;
     throw error;
