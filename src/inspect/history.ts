@@ -1,7 +1,7 @@
 /** Merges the changes to one key from one or more backups with the same history. */
 import type { TimeMark } from '../changes/point-in-time.ts';
 import type { RevisionMark } from '../format/types.ts';
-import { compareBigints } from '../util/values.ts';
+import { compareBigints, partitionPoint } from '../util/values.ts';
 import type { KeyEntry, KeyRevision } from './types.ts';
 
 /** The interval in which a revision was written: later than `after`, and no later than `before`. Times are RFC 3339. */
@@ -46,18 +46,27 @@ export function mergeHistory(known: readonly KnownChanges[], marks: readonly Rev
 /** Revisions above a mark's revision were written after its time, and all others before it. */
 export function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBracket {
   const known = marks.map(({ time, revision }) => ({ time, revision: BigInt(revision) }));
+  known.sort((a, b) => compareBigints(a.revision, b.revision));
+  // Gap `i` holds the revisions between the marks `i - 1` and `i`. UTC times with milliseconds can be compared as strings.
+  const befores = known.map(({ time }) => time);
+  for (let gap = known.length - 2; gap >= 0; gap -= 1) if (befores[gap + 1]! < befores[gap]!) befores[gap] = befores[gap + 1]!;
+  const afters = Array.from<string | undefined>({ length: known.length + 1 });
+  for (const [index, { time }] of known.entries()) {
+    // A recorder can lag behind the cluster, so a later mark may still name an earlier revision. It counts only for
+    // the gaps that do not end before its time.
+    const gapsThatEndEarlier = partitionPoint(befores.length, (gap) => befores[gap]! < time);
+    const gap = Math.max(index + 1, gapsThatEndEarlier);
+    afters[gap] = laterOf(afters[gap], time);
+  }
+  for (let gap = 1; gap < afters.length; gap += 1) afters[gap] = laterOf(afters[gap], afters[gap - 1]);
   return (main) => {
-    // UTC times with milliseconds can be compared as strings.
-    let before: string | undefined;
-    for (const { time, revision } of known) if (revision >= main && (before === undefined || time < before)) before = time;
-    let after: string | undefined;
-    for (const { time, revision } of known) {
-      // A recorder can lag behind the cluster, so a later mark may still name an earlier revision.
-      const isEarlier = revision < main && (before === undefined || time <= before);
-      if (isEarlier && (after === undefined || time > after)) after = time;
-    }
-    return { after, before };
+    const gap = partitionPoint(known.length, (index) => known[index]!.revision < main);
+    return { after: afters[gap], before: befores[gap] };
   };
+}
+
+function laterOf(a: string | undefined, b: string | undefined): string | undefined {
+  return a === undefined || (b !== undefined && b > a) ? b : a;
 }
 
 export function revisionMarkOf({ timeMs, revision }: TimeMark): RevisionMark {

@@ -5,7 +5,7 @@ import { memoryScratch, randomHistory, rawOf, stateAt, type ModelHistory } from 
 import { seeded } from '../../test/support/random.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { differences, noDifferences, snapshotSide, type DiffCounts } from './diff.ts';
-import { mergeHistory } from './history.ts';
+import { bracketsOf, mergeHistory } from './history.ts';
 import { afterPrefix, prefixRange } from './range.ts';
 import { scanDirectory } from './scan.ts';
 import { findSimilarKeys } from './similar-keys.ts';
@@ -360,4 +360,22 @@ describe('ranges and similar keys', () => {
     expect(await suggestions(`/${'x'.repeat(300)}`)).toEqual([]);
     await directory.close();
   });
+});
+
+test('a revision lies between the earliest mark that has it, and the latest mark until then that lacks it', () => {
+  const random = seeded(3);
+  for (let round = 0; round < 200; round += 1) {
+    const marks = Array.from({ length: round % 9 }, () => ({ time: `T${random.below(10)}`, revision: String(random.below(8)) }));
+    const bracketOf = bracketsOf(marks);
+    for (let main = 0; main <= 8; main += 1) {
+      const timesOf = (hasIt: boolean): string[] =>
+        marks
+          .filter(({ revision }) => Number(revision) >= main === hasIt)
+          .map(({ time }) => time)
+          .sort();
+      const [before] = timesOf(true);
+      const after = timesOf(false).findLast((time) => before === undefined || time <= before);
+      expect(bracketOf(BigInt(main))).toEqual({ after, before });
+    }
+  }
 });
