@@ -1,8 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { parseTimeOption, timeOfSnapshot } from './import-time.ts';
+import { createDater, type DatedFile, parseTimeOption, type SnapshotTime } from './import-time.ts';
 
 const NOW = new Date('2026-11-22T12:00:00.000Z');
 const modified = new Date('2026-11-22T10:00:00.000Z');
+
+function timeOfSnapshot(file: DatedFile, others: readonly DatedFile[], now: Date): SnapshotTime {
+  return createDater([file, ...others], [])(file, now);
+}
 
 describe('the time of a snapshot from another tool', () => {
   test.each([
@@ -43,6 +47,27 @@ describe('the time of a snapshot from another tool', () => {
       ),
     ).toEqual([true, true, false]);
     expect(timeOfSnapshot(at('a.db', 0), [at('b.db', 3600)], NOW).undated).toBe(false);
+  });
+
+  test('is undated if an earlier import of another name had the same modification time', () => {
+    const file = { path: '/b/a.db', modified };
+    const isUndatedAfter = (path: string): boolean => createDater([file, file], [{ path, modified }])(file, NOW).undated;
+    expect(['b.db', 'a.db', 'snapshot_2026-11-20_100000.db'].map(isUndatedAfter)).toEqual([true, false, false]);
+  });
+
+  test('is found for many dated directories without comparing each file with all others', () => {
+    let reads = 0;
+    const times = Array.from({ length: 400 }, (_, day) => new Date(Date.UTC(2025, 0, 1 + day)));
+    const files = times.map((time) => ({
+      modified,
+      get path() {
+        reads += 1;
+        return `/b/${time.toISOString().replace('.000', '')}/snapshot.db`;
+      },
+    }));
+    const dateOf = createDater(files, []);
+    expect(files.map((file) => dateOf(file, NOW).time)).toEqual(times);
+    expect(reads).toBeLessThan(5 * files.length);
   });
 
   test.each([

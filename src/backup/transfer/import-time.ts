@@ -1,6 +1,6 @@
 /** Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time. */
 import { basename, dirname, resolve } from 'node:path';
-import { isCopyTime } from '../../catalog/history/import-times.ts';
+import { isSameCopy } from '../../catalog/history/import-times.ts';
 import { SKEW_MS, parseTimeInName } from '../../catalog/history/snapshot-names.ts';
 import { usageError } from '../../errors.ts';
 
@@ -15,21 +15,43 @@ export interface SnapshotTime {
   readonly undated: boolean;
 }
 
+/** @throws WardenError `usage` for a time in the future, because the backup would count as the newest until then */
+export type Dater = (file: DatedFile, now: Date) => SnapshotTime;
+
 /**
- * @param others the other files in this import, and previously imported files without a time in their names
- * @throws WardenError `usage` for a time in the future, because the backup would count as the newest until then
+ * @param files all files in this import
+ * @param earlier previously imported files that were dated by their modification time. Their directories are unknown
  */
-export function timeOfSnapshot(file: DatedFile, others: readonly DatedFile[], now: Date): SnapshotTime {
-  const named = timeFromNames(file, others);
-  const time = notInFuture(named ?? file.modified, now);
-  const unnamed = others.filter((other) => timeFromNames(other, [...others, file]) === undefined).map(({ modified }) => modified.getTime());
-  return { time, undated: named === undefined && isCopyTime(time.getTime(), [time.getTime(), ...unnamed]) };
+export function createDater(files: readonly DatedFile[], earlier: readonly DatedFile[]): Dater {
+  const distinct = [...new Map(files.map(({ path, modified }) => [resolve(path), modified]))].map(([path, modified]) => ({
+    path,
+    modified,
+  }));
+  const byDirectory = Map.groupBy(distinct, ({ path }) => dirname(path));
+  function namedTimeOf({ path, modified }: DatedFile): Date | undefined {
+    const absolute = resolve(path);
+    // The date in the name of a directory with several snapshots is the date of a copy.
+    const isAlone = (byDirectory.get(dirname(absolute)) ?? []).every((other) => other.path === absolute);
+    return timeFromNames(absolute, modified, isAlone);
+  }
+  const unnamed = distinct.filter((file) => namedTimeOf(file) === undefined);
+  const unnamedEarlier = earlier.filter(({ path, modified }) => parseTimeInName(path, modified) === undefined);
+
+  return (file, now) => {
+    const named = namedTimeOf(file);
+    const time = notInFuture(named ?? file.modified, now);
+    if (named !== undefined) return { time, undated: false };
+    const [absolute, name] = [resolve(file.path), basename(file.path)];
+    const isCopiedWithFile = (other: DatedFile): boolean => isSameCopy(time.getTime(), other.modified.getTime());
+    const undated =
+      unnamed.some((other) => isCopiedWithFile(other) && other.path !== absolute) ||
+      unnamedEarlier.some((other) => isCopiedWithFile(other) && other.path !== name);
+    return { time, undated };
+  };
 }
 
-function timeFromNames({ path, modified }: DatedFile, others: readonly DatedFile[]): Date | undefined {
-  const directory = dirname(resolve(path));
-  // The date in the name of a directory with several snapshots is the date of a copy.
-  const isAlone = others.every((other) => dirname(resolve(other.path)) !== directory || resolve(other.path) === resolve(path));
+function timeFromNames(path: string, modified: Date, isAlone: boolean): Date | undefined {
+  const directory = dirname(path);
   // Scripts also sort snapshots into directories such as 2026/06/25, with the time of day in the file name.
   const nested = /\/(20\d\d)\/(\d\d)\/(\d\d)$/.exec(directory)?.slice(1).join('-');
   const clock = /(?<!\d)\d\d[-:_]?\d\d(?:[-:_]?\d\d)?(?!\d)/.exec(basename(path))?.[0] ?? '';

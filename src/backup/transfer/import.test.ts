@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
+import { ImportBatch } from './import-batch.ts';
 import { importSnapshot } from './import.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'import-'));
@@ -18,6 +19,6 @@ test.each([
   const path = join(directory, name);
   const { signal } = new AbortController();
   const context = { config: daemonConfig(directory), logger: silentLogger, signal, progress: () => undefined, now: () => new Date() };
-  const request = { cluster: 'prod', files: [path], recipients: [], identities: undefined };
+  const request = { cluster: 'prod', batch: new ImportBatch([path]), recipients: [], identities: undefined };
   await expect(importSnapshot(path, [], request, context)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
 });

@@ -4,15 +4,12 @@
  */
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
-import { basename, join, resolve } from 'node:path';
+import { basename, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { collectGarbage, createSweeper } from '../../archive/free-memory.ts';
 import { openFinishedSpool, type OpenArchive } from '../../archive/open.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { hasCompleteCopy } from '../../catalog/copies.ts';
-import { readTrustedCatalog } from '../../catalog/load.ts';
 import { settingsOf, loadSigner } from '../../catalog/signing/settings.ts';
 import { openGate } from '../../catalog/encryption/gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
@@ -41,8 +38,8 @@ import { toolName } from '../../version.ts';
 import type { EncodedSnapshot } from '../take/snapshot/attempt.ts';
 import { Destinations } from '../take/stores/destinations.ts';
 import { gatedStores } from '../take/stores/gated-stores.ts';
+import type { ImportBatch } from './import-batch.ts';
 import { findRecipientsOfFile } from './import-recipients.ts';
-import { type DatedFile, timeOfSnapshot } from './import-time.ts';
 import { contentFields } from '../take/manifest.ts';
 import { publishEach } from '../take/stores/publish.ts';
 import { checkSpool, neededBytes } from '../take/stores/spool-directory.ts';
@@ -53,8 +50,8 @@ export interface ImportRequest {
   readonly cluster: string;
   /** Defaults to the time in the file or directory name, or to the file's modification time. */
   readonly time?: Date | undefined;
-  /** All files passed to this command. If they have the same modification time, a copy operation has set it. */
-  readonly files: readonly string[];
+  /** The same for all files of a command. */
+  readonly batch: ImportBatch;
   readonly label?: string | undefined;
   readonly recipients: readonly string[];
   readonly identities: readonly string[] | undefined;
@@ -115,17 +112,18 @@ interface ImportJob {
 
 async function checkAndStore(path: string, stores: readonly Store[], request: ImportRequest, context: JobContext): Promise<ImportLine> {
   const { signal, logger, config, progress } = context;
-  const { identities } = request;
+  const { identities, batch } = request;
   const signer = loadSigner(settingsOf(config, request.cluster));
   const started = performance.now();
   const { mtime, size } = await requireFile(path);
   const given = request.time === undefined ? undefined : { time: request.time, undated: false };
   const destinations = new Destinations(stores, logger);
-  const catalog = await readTrustedCatalog(stores, request.cluster, context);
+  const inherited = request.recipients.length === 0 ? await findRecipientsOfFile(path, identities) : [];
+  const catalog = await batch.readCatalog(stores, request.cluster, inherited.length > 0, context);
   destinations.dropUnreachable(catalog);
-  const { recipients, inherited, admitted } = await passGate(path, { request, stores, catalog }, context);
+  const { recipients, admitted } = await passGate({ request, stores, catalog, inherited }, context);
   destinations.replaceStores(admitted);
-  const dated = given ?? timeOfSnapshot({ path, modified: mtime }, await readOtherFiles(path, request.files, catalog), context.now());
+  const dated = given ?? (await batch.readDater(catalog))({ path, modified: mtime }, context.now());
   const scratch = inspectScratch(scratchDirectory(config), { encrypted: recipients.length > 0 });
   const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config), scratch });
   try {
@@ -140,18 +138,16 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
 
 /** @throws WardenError `refused` if there is no key, and no store may get plain data */
 async function passGate(
-  path: string,
-  { request, stores, catalog }: Pick<ImportJob, 'request' | 'stores' | 'catalog'>,
+  { request, stores, catalog, inherited }: Pick<ImportJob, 'request' | 'stores' | 'catalog' | 'inherited'>,
   context: JobContext,
-): Promise<Pick<ImportJob, 'recipients' | 'inherited'> & { readonly admitted: readonly Store[] }> {
-  const inherited = request.recipients.length === 0 ? await findRecipientsOfFile(path, request.identities) : [];
+): Promise<Pick<ImportJob, 'recipients'> & { readonly admitted: readonly Store[] }> {
   const configured = settingsOf(context.config, request.cluster);
   const encryption = { identity: undefined, ...configured?.encryption, recipients: [...request.recipients, ...inherited] };
   const settings = { backup: configured?.backup ?? {}, encryption };
   const gate = await openGate({ settings, catalog, stores, acceptsPlainData: request.acceptLessProtection }, context);
   if (gate.recipients.length === 0 && gate.refusal !== undefined)
     throw refused(gate.refusal.message, 'give --recipients a key. To store the snapshot unencrypted, add --accept-less-protection');
-  return { recipients: gate.recipients, inherited, admitted: gatedStores(stores, gate) };
+  return { recipients: gate.recipients, admitted: gatedStores(stores, gate) };
 }
 
 async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context: JobContext): Promise<ImportLine> {
@@ -185,7 +181,7 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
     let scanResult: IntegrityScanResult | undefined = await scan.finish(opened, signal);
     const { keyCount } = scanResult;
     const databaseSha256 = plain.databaseSha256.toString('hex');
-    const earlier = importedBefore(catalog, databaseSha256, destinations.ready, hasGivenTime);
+    const earlier = request.batch.importedBefore(catalog, databaseSha256, destinations.ready, hasGivenTime);
     if (earlier !== undefined) {
       const isExposed = recipients.length > 0 && earlier.stored.encryption === 'none';
       return { ...lineOf(path, earlier), keyCount, outcome: 'present', stores: [], ...(isExposed && { warning: STORED_IN_PLAIN_TEXT }) };
@@ -207,13 +203,14 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
       },
     );
     const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
+    const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
+    request.batch.add(manifest, storesWithBackup);
     const records = await collector?.finish(scanResult);
     // Sorting the key index needs this memory.
     await scan.close();
     scan = scanResult = undefined;
     collectGarbage();
     if (collector !== undefined) {
-      const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
       const { indexPublished } = await import('../key-index.ts');
       await indexPublished(manifest, opened, storesWithBackup, recipients, context, records);
     }
@@ -280,35 +277,6 @@ function composeImportManifest(
     warnings: [],
     ...(imported === undefined ? {} : { imported }),
   };
-}
-
-/** Returns the other files of this command, and previously imported files whose time may also come from a copy. */
-async function readOtherFiles(path: string, files: readonly string[], { backups }: Catalog): Promise<DatedFile[]> {
-  const others = files.filter((file) => resolve(file) !== resolve(path));
-  const found = await Promise.all(others.map((file) => stat(file).catch(() => undefined)));
-  const stored = backups.flatMap(({ manifest: { imported, time } }) =>
-    imported !== undefined && imported.name !== basename(path) && (imported.undated === true || imported.modified === time)
-      ? // Use a separate directory, because the original directory is unknown.
-        [{ path: join('/', imported.sha256, imported.name), modified: new Date(imported.modified) }]
-      : [],
-  );
-  return [
-    ...others.flatMap((file, index) => (found[index] === undefined ? [] : [{ path: file, modified: found[index].mtime }])),
-    ...stored,
-  ];
-}
-
-/**
- * Users import the same directory again to pick up only the new files.
- * @param hasTime the user now specifies the time, so an undated import does not count
- */
-function importedBefore(catalog: Catalog, databaseSha256: string, stores: readonly Store[], hasTime: boolean): Manifest | undefined {
-  return catalog.backups.find(
-    (backup) =>
-      backup.manifest.plain.databaseSha256 === databaseSha256 &&
-      !(hasTime && backup.undated === true) &&
-      stores.every(({ name }) => hasCompleteCopy(backup, name)),
-  )?.manifest;
 }
 
 function lineOf(file: string, manifest: Manifest): Omit<ImportLine, 'outcome' | 'stores' | 'keyCount'> {

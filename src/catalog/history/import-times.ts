@@ -3,15 +3,23 @@
  * which shows as several files with the same time. Earlier releases recognized only two name patterns and otherwise
  * trusted the modification time, so their imports are re-evaluated.
  */
+import { partitionPoint } from '../../util/values.ts';
 import { parseTimeInName } from './snapshot-names.ts';
 import type { Backup } from '../types.ts';
 
 /** Copies of large files finish minutes apart. */
 const COPY_WINDOW_MS = 10 * 60_000;
 
-/** @param times the modification times of files that have no timestamp in their names */
-export function isCopyTime(timeMs: number, times: readonly number[]): boolean {
-  return times.filter((other) => Math.abs(other - timeMs) <= COPY_WINDOW_MS).length > 1;
+/** Whether one copy operation may have set both modification times. */
+export function isSameCopy(oneMs: number, otherMs: number): boolean {
+  return Math.abs(oneMs - otherMs) <= COPY_WINDOW_MS;
+}
+
+/** @param times in ascending order, including `timeMs` itself */
+function isCopyTime(timeMs: number, times: readonly number[]): boolean {
+  const first = partitionPoint(times.length, (index) => times[index]! < timeMs - COPY_WINDOW_MS);
+  const second = times[first + 1];
+  return second !== undefined && isSameCopy(timeMs, second);
 }
 
 /** Corrects `timeMs`, and marks backups whose time is unknown. */
@@ -29,6 +37,7 @@ export function withImportTimes<T extends Pick<Backup, 'manifest' | 'timeMs' | '
       if (name === undefined) fileTimes.push(Date.parse(time));
     }
   }
+  fileTimes.sort((a, b) => a - b);
   return backups.map((backup) => {
     if (backup.manifest.imported?.undated === true) return { ...backup, undated: true };
     if (!named.has(backup)) return backup;

@@ -9,6 +9,7 @@ import { decodeBytes } from '../../../src/archive/decode.ts';
 import { runBackup } from '../../../src/backup/backup.ts';
 import { indexNewest } from '../../../src/backup/key-index.ts';
 import { copyMissing } from '../../../src/backup/transfer/copy.ts';
+import { ImportBatch } from '../../../src/backup/transfer/import-batch.ts';
 import { importSnapshot } from '../../../src/backup/transfer/import.ts';
 import { copyAsRequested } from '../../../src/backup/transfer/requested-copy.ts';
 import { readTrustedCatalog } from '../../../src/catalog/load.ts';
@@ -127,7 +128,12 @@ const WRITERS: Readonly<Record<string, (host: Host) => Promise<unknown>>> = {
     );
   },
   async import({ stores, cluster, context }) {
-    const request = { cluster: 'main', files: [], recipients: cluster.encryption.recipients, identities: await loadIdentities(cluster) };
+    const request = {
+      cluster: 'main',
+      batch: new ImportBatch([]),
+      recipients: cluster.encryption.recipients,
+      identities: await loadIdentities(cluster),
+    };
     return importSnapshot(snapshotFile, stores, request, context);
   },
   'backup with its host files': backUp,

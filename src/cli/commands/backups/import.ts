@@ -34,8 +34,9 @@ export const definition = defineCommand({
   createsStores: () => true,
   async run(invocation) {
     const { arguments: files, loaded, context } = invocation;
-    const [{ parseTimeOption }, { importSnapshot }] = await Promise.all([
+    const [{ parseTimeOption }, { ImportBatch }, { importSnapshot }] = await Promise.all([
       import('../../../backup/transfer/import-time.ts'),
+      import('../../../backup/transfer/import-batch.ts'),
       import('../../../backup/transfer/import.ts'),
     ]);
     const text = invocation.options.time;
@@ -48,7 +49,7 @@ export const definition = defineCommand({
     const request = {
       cluster: name,
       time,
-      files,
+      batch: new ImportBatch(files),
       label,
       acceptLessProtection,
       recipients: encryption.recipients,
