@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { compareKeys, TEMPORARY_DIRECTORY } from '../keys.ts';
 import type { ObjectInfo } from '../types.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
+import type { NameReader } from './name-reader.ts';
 import type { FileStat } from './stat-thread.ts';
 import { CLUSTER_TEMPORARY_DIRECTORY } from './temporary-directory.ts';
 
@@ -11,6 +12,8 @@ export interface ListWindow {
   readonly prefix: string;
   /** Only keys after this key are listed. Empty means all keys. */
   readonly startAfter: string;
+  /** Default: reads each directory entirely. */
+  readonly readNames?: NameReader;
   readonly signal: AbortSignal;
 }
 
@@ -93,7 +96,7 @@ async function statEntry(path: string): Promise<Stats | undefined> {
 async function listNames(directory: string, below: string, window: ListWindow): Promise<string[]> {
   let all: string[];
   try {
-    all = await readdir(directory);
+    all = await (window.readNames?.(directory, window.prefix.slice(below.length)) ?? readdir(directory));
   } catch (error) {
     // Another process removed the directory, so it was empty.
     if (below !== '' && isErrno(error, 'ENOENT')) return [];

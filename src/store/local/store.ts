@@ -20,6 +20,7 @@ import { readDiskSpace } from './free-space.ts';
 import { requireHeadroom } from './headroom.ts';
 import { requireNoStuckProcess } from './stuck-processes.ts';
 import { statObject, walkInBatches } from './list.ts';
+import { createNameReader } from './name-reader.ts';
 import { openStoreState } from './store-state.ts';
 import { type DiskReaders, startPresence } from './presence.ts';
 import { readBlocks } from './read.ts';
@@ -44,6 +45,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
   const presence = stateFile === undefined ? undefined : startPresence(path, stateFile, tools);
   const logCreation = (): void => tools?.logger?.info({ createdStore: path }, 'created the directory of a new store');
   const root = startRoot(path, async (at) => presence?.confirm(at), logCreation);
+  const readNames = createNameReader();
   let notes: readonly BackupWarning[] = [];
   // The state directory may be inside the store, and must not wait for the store's calls.
   if (tools !== undefined) registerDisk(resolve(tools.stateDir));
@@ -208,7 +210,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         if (at === undefined) return;
         await presence?.confirmDisk(at, prefix);
         const keys: string[] = [];
-        for await (const batch of walkInBatches(at, { prefix: validPrefix(prefix), startAfter, signal })) {
+        for await (const batch of walkInBatches(at, { prefix: validPrefix(prefix), startAfter, readNames, signal })) {
           for (const { key } of batch) keys.push(key);
           yield batch;
         }
