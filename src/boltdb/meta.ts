@@ -24,6 +24,8 @@ const MASK_64 = 0xffffffffffffffffn;
 
 /** The page sizes that bbolt tries to find the second meta page when the first is damaged (db.go, getPageSizeFromSecondMeta). */
 const PAGE_SIZES = Array.from({ length: 15 }, (_, i) => 1024 << i);
+/** Both meta pages start within this many bytes, whatever the page size. */
+export const METAS_LENGTH = PAGE_SIZES.at(-1)! + PAGE_SIZES[0]!;
 
 export interface Meta {
   readonly order: ByteOrder;
@@ -57,7 +59,8 @@ export async function readMetas(file: RandomAccess, signal?: AbortSignal): Promi
     if (second !== undefined) break;
   }
   const current = first !== undefined && second !== undefined && second.txid > first.txid ? second : (first ?? second);
-  if (current === undefined) throw notBolt(`the file (${file.size} bytes) has no valid bbolt meta page`);
+  if (current === undefined)
+    throw notBolt(`the file${file.size < METAS_LENGTH ? ` (${file.size} bytes)` : ''} has no valid bbolt meta page`);
   return { current, pages: [first, second] };
 }
 

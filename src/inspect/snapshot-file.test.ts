@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
-import { afterAll, expect, test } from 'vitest';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
+import { afterAll, expect, test, vi } from 'vitest';
 import { boltFile } from '../../test/support/database/bolt-file.ts';
+import { OpenScratch } from '../archive/scratch.ts';
 import { openSnapshotFile } from './snapshot-file.ts';
 
 const { signal } = new AbortController();
@@ -37,4 +38,22 @@ test('an empty .part file is reported as an unfinished snapshot', async () => {
     code: 'not-bolt',
     message: `${join(directory, 'empty.db.part')} is empty, not an etcd 3 snapshot${UNFINISHED}`,
   });
+});
+
+test.each([
+  ['zeros.gz', gzipSync],
+  ['zeros.zst', zstdCompressSync],
+])('%s is refused before most of it is unpacked', async (name, pack) => {
+  const path = join(directory, name);
+  writeFileSync(path, Buffer.concat(Array<Buffer>(10).fill(pack(Buffer.alloc(10 * 2 ** 20)))));
+  const append = vi.spyOn(OpenScratch.prototype, 'append');
+  try {
+    await expect(openSnapshotFile(path, { identities: undefined, signal, scratchDirectory: directory })).rejects.toMatchObject({
+      code: 'not-bolt',
+      message: expect.stringMatching(/is not an etcd snapshot: .*the file has no valid bbolt meta page/) as string,
+    });
+    expect(append.mock.calls.reduce((bytes, [chunk]) => bytes + chunk.length, 0)).toBeLessThan(20 * 2 ** 20);
+  } finally {
+    append.mockRestore();
+  }
 });

@@ -10,6 +10,7 @@ import { openPath, type OpenArchive } from '../archive/open.ts';
 import { isZip, readZip, unzip } from '../archive/zip.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { unfinishedNote } from '../boltdb/errors.ts';
+import { METAS_LENGTH, readMetas } from '../boltdb/meta.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { usageError, WardenError } from '../errors.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
@@ -36,7 +37,8 @@ export async function openSnapshotFile(path: string, options: FileOptions): Prom
   await requireFile(path);
   const file = await withoutGzip(await openAnyFile(path, options), path, options);
   try {
-    await requireDatabase(file, path, options.signal);
+    await requireMetaPage(file, path, options.signal);
+    await openBolt(file, options.signal, path);
     return { name: path, file, backup: undefined, store: undefined, close: () => file.close() };
   } catch (error) {
     await file.close();
@@ -124,15 +126,15 @@ function readFileStart(path: string): Promise<Buffer> {
   return withFile(path, (file) => file.read(0, Math.min(START_LENGTH, file.size)));
 }
 
-/** Checks that the decoded content is a complete database. Errors name the compressed or encrypted file that contains it. */
-async function requireDatabase(file: OpenArchive, path: string, signal: AbortSignal): Promise<void> {
+/** Checks that the decoded content starts like a database. Errors name the compressed or encrypted file that contains it. */
+async function requireMetaPage(file: RandomAccess, path: string, signal: AbortSignal): Promise<void> {
   const kind = foreignKind('', await file.read(0, Math.min(START_LENGTH, file.size), signal));
   if (kind !== undefined) {
     const content = file.size === 0 ? 'an empty file' : kind.what;
     throw new WardenError('not-bolt', `${path} contains ${content}, not an etcd 3 snapshot`, { hint: kind.hint });
   }
   try {
-    await openBolt(file, signal, path);
+    await readMetas(file, signal);
   } catch (error) {
     if (!(error instanceof WardenError && error.code === 'not-bolt')) throw error;
     throw new WardenError('not-bolt', `${path} is not an etcd snapshot: ${error.message}${unfinishedNote(path)}`, {
@@ -151,7 +153,11 @@ async function unpack(
 ): Promise<RandomAccess & { close(): Promise<void> }> {
   const file = await scratch.create();
   try {
-    for await (const chunk of plain) await file.append(chunk);
+    for await (const chunk of plain) {
+      const completesStart = file.size < METAS_LENGTH && file.size + chunk.length >= METAS_LENGTH;
+      await file.append(chunk);
+      if (completesStart) await requireKnownStart(file, path, signal);
+    }
   } catch (error) {
     await file.close();
     throw error;
@@ -161,6 +167,11 @@ async function unpack(
     return file.read(offset, length);
   });
   return { ...access, close: () => file.close() };
+}
+
+/** A few kilobytes can unpack to gigabytes, so a file that is no snapshot is refused before the rest is unpacked. */
+async function requireKnownStart(start: RandomAccess, path: string, signal: AbortSignal): Promise<void> {
+  if (!isGzip(await start.read(0, START_LENGTH))) await requireMetaPage(start, path, signal);
 }
 
 async function* readAll(path: string, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {

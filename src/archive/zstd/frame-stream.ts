@@ -56,8 +56,9 @@ export async function* decodeFrames(queue: ByteQueue, { readRecord, mayBeForeign
         continue;
       }
       const label = `frame ${frames.length}`;
-      const header = mayBeForeign ? parseFrameHeader(queue.peek(MAX_FRAME_HEADER_LENGTH)) : undefined;
-      if (header !== undefined && (header.contentLength ?? Infinity) > FRAME_LENGTH) {
+      const header = parseFrameHeader(queue.peek(MAX_FRAME_HEADER_LENGTH));
+      const isLong = header !== undefined && (header.contentLength ?? Infinity) > FRAME_LENGTH;
+      if (isLong && mayBeForeign) {
         yield* drain(decoding, frames, 0);
         frames.push(yield* decodeLongFrame(queue, header, label));
         continue;
@@ -74,7 +75,7 @@ export async function* decodeFrames(queue: ByteQueue, { readRecord, mayBeForeign
       const plain = decoder.decode(readRecord === undefined ? stored : withoutChecksum(stored), label);
       plain.catch(() => undefined); // awaited by drain
       decoding.push(plain);
-      yield* drain(decoding, frames, stored.length > 2 * FRAME_LENGTH ? 0 : DECODE_AHEAD_FRAMES);
+      yield* drain(decoding, frames, isLong || stored.length > 2 * FRAME_LENGTH ? 0 : DECODE_AHEAD_FRAMES);
     }
     yield* drain(decoding, frames, 0);
   } finally {
