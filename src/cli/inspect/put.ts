@@ -5,6 +5,7 @@ import { refused, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient } from '../../etcd/kv/keys-client.ts';
+import { LiveRange } from '../../etcd/kv/live-range.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { ownKey, ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -12,6 +13,7 @@ import { unknownBecause } from '../../format/history-comparison.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
+import { comparedLiveSide } from '../../inspect/live.ts';
 import { executePut } from '../../inspect/put/execute.ts';
 import { clusterProblem, historyProblem, keysProblem, warningsOf } from '../../inspect/put/gate.ts';
 import type { ObjectReview } from '../../inspect/put/object-review.ts';
@@ -70,11 +72,13 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
   const view = await probeCluster(access, { signal, logger });
   check(clusterProblem(view, snapshot.backup, permissions));
   const client = new KeysClient(access);
+  const liveRange = new LiveRange(access);
   try {
     const same = await checkSameHistory(client, cluster, view, task, signal);
     check(historyProblem(same, snapshot, permissions));
     let review: ObjectReview | undefined;
     const plan = await buildPlan(client, invocation, task, {
+      liveSide: comparedLiveSide(liveRange, { keys: snapshotSide(task.directory, task.at), revision: task.at, sameHistory: false }),
       own: ownKeys(cluster.keyPrefix),
       async onObject(key, value) {
         review ??= await startReview(invocation, cluster, view, task.backups);
@@ -134,6 +138,7 @@ export async function putKeys(invocation: GetInvocation, task: PutTask): Promise
       text: [putText(result, puts, !confirmed), stopped && `stopped: ${stopped.message}`],
     };
   } finally {
+    liveRange.close();
     client.close();
   }
 }
@@ -169,7 +174,7 @@ async function buildPlan(
   live: KeysClient,
   invocation: GetInvocation,
   { key, prefix, at, directory, snapshot }: PutTask,
-  hooks: Pick<PlanRequest, 'own' | 'onObject'>,
+  hooks: Pick<PlanRequest, 'liveSide' | 'own' | 'onObject'>,
 ): Promise<PutPlan> {
   const { options, context } = invocation;
   const { signal, progress } = context;

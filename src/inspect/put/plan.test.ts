@@ -1,5 +1,7 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { memoryDirectory, memoryKeys, type MemoryKeys, type MemoryRecord } from '../../../test/support/etcd/memory-keys.ts';
+import { WardenError } from '../../errors.ts';
+import { type DiffSide, snapshotSide } from '../diff.ts';
 import { planPut, type PlanRequest } from './plan.ts';
 import type { PutPlan } from './types.ts';
 
@@ -127,5 +129,41 @@ describe('planning to put keys back', () => {
     const compared: number[] = [];
     await plan(memoryKeys(), { directory, onProgress: (done) => compared.push(done) });
     expect(compared).toEqual([16, 32, 48, 50]);
+  });
+});
+
+describe('planning a large range', () => {
+  const records = Array.from({ length: 1_200 }, (_, at) => ({ key: `/a/${1_000 + at}`, main: at + 2, value: 'v' }));
+  const large = { directory: memoryDirectory(records), at: 5_000n };
+
+  function clusterWith(held: readonly MemoryRecord[]) {
+    const live = memoryKeys();
+    for (const { key, value = '', lease } of held) live.set(key, value, lease);
+    return { live, read: vi.spyOn(live, 'read'), liveSide: snapshotSide(memoryDirectory(held), large.at) };
+  }
+
+  test.each([
+    ['deleted', []],
+    ['overwritten', records.map((record) => ({ ...record, value: 'w' }))],
+  ])('refuses too many %s keys without a request for each', async (_, held) => {
+    const { live, read, liveSide } = clusterWith(held);
+    await expect(plan(live, { ...large, liveSide, maxChanges: 1_199 })).rejects.toThrow('more than 1199 keys would change');
+    expect(read).not.toHaveBeenCalled();
+  });
+
+  test('requests only the keys that differ, and gives the same plan', async () => {
+    const { live, read, liveSide } = clusterWith([{ ...records[1]!, value: 'w' }, { ...records[2]!, lease: 5n }, ...records.slice(3)]);
+    const found = await plan(live, { ...large, liveSide, maxChanges: 2 });
+    expect(read.mock.calls.flatMap(([keys]) => keys.map(String))).toEqual(['/a/1000', '/a/1001', '/a/1002']);
+    expect(found).toEqual(await plan(live, large));
+  });
+
+  test('reads each key if the user may not read the whole range', async () => {
+    const liveSide: DiffSide = {
+      keys() {
+        throw new WardenError('permission-denied', 'no range');
+      },
+    };
+    expect(await plan(clusterWith(records).live, { ...large, liveSide })).toMatchObject({ same: 1_200, changes: [] });
   });
 });

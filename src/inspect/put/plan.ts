@@ -1,11 +1,13 @@
 /** Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing. */
-import { refused } from '../../errors.ts';
+import { refused, type WardenError } from '../../errors.ts';
 import { keyText, type KeysClient, type LiveKey } from '../../etcd/kv/keys-client.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
+import { type DiffSide, snapshotSide } from '../diff.ts';
 import { isKubernetesKey, mayBeObject } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
+import { findDifferingKeys } from './differing-keys.ts';
 import type { Change, PutPlan, Skipped } from './types.ts';
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
@@ -16,6 +18,8 @@ const COMPARE_BATCH_SIZE = 16;
 export interface PlanRequest {
   readonly directory: KeyDirectory;
   readonly live: Pick<KeysClient, 'read' | 'isLeaseAlive'>;
+  /** The same cluster, read in pages. It speeds up a large range. */
+  readonly liveSide?: DiffSide | undefined;
   readonly range: KeyRange;
   /** The revision whose state is put back. */
   readonly at: bigint;
@@ -45,6 +49,7 @@ interface BackupKey {
 /** @throws WardenError `refused` for more than `maxChanges` changes, and the errors of reading the backup or the cluster */
 export async function planPut(request: PlanRequest): Promise<PutPlan> {
   const { directory, live, range, at, withLease, maxChanges = MAX_CHANGES, signal } = request;
+  const differing = await narrowRange(request, maxChanges);
   const changes: Change[] = [];
   const skipped: Skipped[] = [];
   const plan = { changes, skipped, same: 0, kubernetes: { keys: 0, encrypted: 0 }, own: 0 };
@@ -69,12 +74,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
       plan.same += 1;
       return;
     }
-    if (changes.length + skipped.length >= maxChanges) {
-      throw refused(
-        `more than ${maxChanges} keys would change`,
-        'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
-      );
-    }
+    if (changes.length + skipped.length >= maxChanges) throw tooManyChanges(maxChanges);
     const reason = skipReasonOf(change, request);
     if (reason !== undefined) {
       skipped.push({ key: entry.key, reason });
@@ -104,6 +104,7 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
       const revision = liveAt(entry, at);
       if (revision === undefined) continue;
       if (request.own?.(entry.key) === true) plan.own += 1;
+      else if (differing?.has(keyText(entry.key)) === false) plan.same += 1;
       else yield { entry, revision, ...unreadValueOf(directory, entry, revision) };
     }
   }
@@ -114,6 +115,22 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
   }
   await compareBatch();
   return plan;
+}
+
+/** @returns the only keys that may change, or undefined if each key must be read */
+async function narrowRange(request: PlanRequest, maxChanges: number): Promise<ReadonlySet<string> | undefined> {
+  const { directory, liveSide: live, range, at, own, signal } = request;
+  if (live === undefined) return undefined;
+  const found = await findDifferingKeys({ backup: snapshotSide(directory, at), live, range, own, maxChanges, signal });
+  if (found.kind === 'too-many') throw tooManyChanges(maxChanges);
+  return found.kind === 'narrowed' ? found.keys : undefined;
+}
+
+function tooManyChanges(maxChanges: number): WardenError {
+  return refused(
+    `more than ${maxChanges} keys would change`,
+    'nothing was written; put back longer prefixes one at a time, or restore the entire backup',
+  );
 }
 
 function skipReasonOf(change: Omit<Change, 'preview'>, request: PlanRequest): Skipped['reason'] | undefined {

@@ -1,0 +1,61 @@
+/** Narrows a large range down to the keys that may change. It reads the cluster in pages, while a plan sends a request per key. */
+import { WardenError } from '../../errors.ts';
+import { keyText } from '../../etcd/kv/keys-client.ts';
+import { differences, type DiffSide, noDifferences } from '../diff.ts';
+import type { KeyRange } from '../types.ts';
+
+/** Fewer keys are read one by one in a fraction of a second. */
+const MIN_KEYS = 1_000;
+
+export interface NarrowingRequest {
+  readonly backup: DiffSide;
+  readonly live: DiffSide;
+  readonly range: KeyRange;
+  readonly own: ((key: Buffer) => boolean) | undefined;
+  readonly maxChanges: number;
+  readonly signal: AbortSignal;
+}
+
+export type Narrowing =
+  /** The keys are encoded by {@link keyText}. All others of the backup have the same value and lease in the cluster. */
+  | { readonly kind: 'narrowed'; readonly keys: ReadonlySet<string> }
+  | { readonly kind: 'too-many' }
+  /** The plan must read every key. */
+  | { readonly kind: 'unknown' };
+
+export async function findDifferingKeys(request: NarrowingRequest): Promise<Narrowing> {
+  if (!(await hasManyKeys(request))) return { kind: 'unknown' };
+  try {
+    return await compareRange(request);
+  } catch (error) {
+    // Reads of single keys need neither a permission for the whole range, nor a revision that stays.
+    const isOnlyForRanges = error instanceof WardenError && (error.code === 'permission-denied' || error.code === 'revision-compacted');
+    if (isOnlyForRanges) return { kind: 'unknown' };
+    throw error;
+  }
+}
+
+async function hasManyKeys({ backup, range, signal }: NarrowingRequest): Promise<boolean> {
+  let keys = 0;
+  for await (const _ of backup.keys(range, signal)) {
+    keys += 1;
+    if (keys >= MIN_KEYS) return true;
+  }
+  return false;
+}
+
+async function compareRange({ backup, live, range, own, maxChanges, signal }: NarrowingRequest): Promise<Narrowing> {
+  const keys = new Set<string>();
+  let changes = 0;
+  const options = { range, own, sameHistory: false, counts: noDifferences(), signal };
+  for await (const { key, before, after } of differences(backup, live, options)) {
+    if (before === undefined) continue;
+    keys.add(keyText(key));
+    // A key with another lease may still have the same value.
+    if (after === undefined || after.lease === before.lease) changes += 1;
+    if (changes > maxChanges) return { kind: 'too-many' };
+    const otherLeases = keys.size - changes;
+    if (otherLeases > maxChanges) return { kind: 'unknown' };
+  }
+  return { kind: 'narrowed', keys };
+}
