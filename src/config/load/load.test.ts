@@ -271,6 +271,13 @@ stores:
     ]);
   });
 
+  test('a duplicate key is found in a flow map and in quotes, and an alias takes the last anchor before it', () => {
+    const twice = problemsOf(withLines('tls: { serverName: a, "serverName": b }'));
+    expect(twice).toMatchObject([{ origin: { line: 5, column: 27 }, expected: 'each key only once' }]);
+    const aliased = problemsOf(withLines('one: &x {}', 'two: &x [a]', 'tls: *x', 'three: &x {}'));
+    expect(aliased.find(({ path }) => path === 'clusters.main.tls')).toMatchObject({ value: 'a list' });
+  });
+
   test('tabs are an error with their line', () => {
     expect(problemsOf('clusters:\n\tmain:\n')[0]).toMatchObject({
       origin: { line: 2 },

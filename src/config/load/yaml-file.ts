@@ -10,6 +10,7 @@ import type { GivenValue } from './schema.ts';
 import { expectedInYaml } from '../../util/yaml-errors.ts';
 import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
 import { foreignFileOf } from './foreign-file.ts';
+import { indexYaml, type YamlIndex } from './yaml-index.ts';
 
 const require = createRequire(import.meta.url);
 
@@ -36,7 +37,8 @@ export interface FileContent {
 export function readYaml(text: string, path: string, problems: ConfigProblem[]): FileContent {
   const { LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, uniqueKeys: true, strict: true, version: '1.2' });
+  // `indexYaml` finds duplicate keys.
+  const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, uniqueKeys: false, strict: true, version: '1.2' });
   const keys = yaml().isMap(document.contents) ? document.contents.items.map(({ key }) => keyText(key)) : [];
   const foreign = foreignFileOf(keys, text);
   if (foreign === undefined) return new FileReader(path, lines, document, problems).read(text);
@@ -53,28 +55,32 @@ class FileReader {
   readonly #path: string;
   readonly #lines: LineCounter;
   readonly #document: Document;
+  readonly #index: YamlIndex;
   readonly #problems: ConfigProblem[];
 
   constructor(path: string, lines: LineCounter, document: Document, problems: ConfigProblem[]) {
     this.#path = path;
     this.#lines = lines;
     this.#document = document;
+    this.#index = indexYaml(document, yaml());
     this.#problems = problems;
   }
 
   read(text: string): FileContent {
     const { errors, warnings, contents } = this.#document;
-    for (const { code, pos } of [...errors, ...warnings]) {
-      const key = code === 'DUPLICATE_KEY' ? /^[\w-]{1,40}/.exec(text.slice(pos[0]))?.[0] : undefined;
-      const expected = expectedInYaml(code);
-      this.#problems.push({ path: key ?? '', origin: this.#at(pos[0]), expected });
+    for (const { code, pos } of [...errors, ...warnings])
+      this.#problems.push({ path: '', origin: this.#at(pos[0]), expected: expectedInYaml(code) });
+    for (const key of this.#index.duplicateKeys) {
+      const at = startOf(key) ?? 0;
+      const path = /^[\w-]{1,40}/.exec(text.slice(at))?.[0] ?? '';
+      this.#problems.push({ path, origin: this.#at(at), expected: expectedInYaml('DUPLICATE_KEY') });
     }
     const given = new Map<string, GivenValue>();
     const clusters = new Map<string, FileSection>();
     const stores = new Map<string, FileSection>();
     const origin: Origin = { kind: 'file', path: this.#path, line: 0 };
-    // After any other error the rest of the file may be misread.
-    const readable = [...errors, ...warnings].every(({ code }) => code === 'DUPLICATE_KEY');
+    // After a syntax error the rest of the file may be misread.
+    const readable = errors.length + warnings.length === 0;
     const root = readable ? this.#asMap(contents, '', 'a map of options', origin) : undefined;
     if (root !== undefined)
       this.#readGroup(root, '', '', OPTIONS.daemon, given, {
@@ -195,7 +201,7 @@ class FileReader {
   }
 
   #resolveAlias(node: Node | null): Node | null {
-    return yaml().isAlias(node) ? ((node.resolve(this.#document) as Node | undefined) ?? null) : node;
+    return yaml().isAlias(node) ? (this.#index.aliasTargets.get(node) ?? null) : node;
   }
 
   #at(offset: number): Origin {
