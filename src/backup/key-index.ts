@@ -30,6 +30,7 @@ import { temporaryName } from '../store/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { verifyHint } from '../catalog/verify-hint.ts';
+import { pushAll } from '../util/arrays.ts';
 import { confirmStored } from './take/stores/confirm.ts';
 import { storedFields } from './take/manifest.ts';
 import { prepareSpoolDirectory } from './take/stores/spool-directory.ts';
@@ -125,7 +126,7 @@ export async function indexNewest(
       Store[],
     ];
     if (lacking.length > 0)
-      lines.push(...(await addMissing(backup, holding, lacking, { recipients: gate.recipients, identities }, context)));
+      pushAll(lines, await addMissing(backup, holding, lacking, { recipients: gate.recipients, identities }, context));
   }
   return lines;
 }

@@ -6,6 +6,7 @@ import { asError, errorDetails, explained } from '../errors.ts';
 import { type StoreTestResult, testStores } from '../store/connection-test.ts';
 import type { RemoteStore, RequestSizeOptions } from '../store/request-size.ts';
 import type { Store, StoreNote } from '../store/types.ts';
+import { maximum } from '../util/arrays.ts';
 import { formatBytes } from '../util/units.ts';
 
 /** Like {@link testStores}. A size limit is a warning, unless the newest backup of a cluster exceeds it. */
@@ -90,5 +91,5 @@ async function readBackupBytes(target: Store, stores: readonly Store[], context:
     const newest = backups.at(-1);
     if (newest !== undefined) sizes.push(newest.manifest.stored.bytes);
   }
-  return sizes.length === 0 ? undefined : Math.max(...sizes);
+  return sizes.length === 0 ? undefined : maximum(sizes);
 }

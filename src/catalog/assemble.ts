@@ -3,6 +3,7 @@ import { dataKey } from '../format/object-keys.ts';
 import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
+import { maximum, pushAll } from '../util/arrays.ts';
 import { decodeFact, type GenerationFact } from './generations/facts.ts';
 import { sortIntoGenerations } from './generations/generations.ts';
 import { ASSUMED_OWNER, withOwner } from './generations/owner.ts';
@@ -28,11 +29,11 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
   const discreditedIds = new Set<string>();
   const found = ids.flatMap((id) => {
     const manifests = scans.flatMap((scan) => scan.manifests.get(id)?.manifest ?? []);
-    const maxLaterFields = Math.max(...manifests.map(countLaterFields));
+    const maxLaterFields = maximum(manifests.map(countLaterFields));
     const manifest = manifests.find((each) => countLaterFields(each) === maxLaterFields);
     if (manifest === undefined) return [];
     const differing = scans.flatMap((scan) => differenceOf(scan, manifest));
-    anomalies.push(...differing);
+    pushAll(anomalies, differing);
     const backupFacts = { facts: facts.get(id) ?? [], filesHolders, members: named.get(manifest.lineage)?.size ?? 0 };
     const assemble = (counted: readonly LocatedCheck[]): Omit<Backup, 'asOfMs'> =>
       assembleBackup(manifest, scans, { ...backupFacts, facts: counted, differs: differing.length > 0 }, unreachable);

@@ -4,6 +4,7 @@
  */
 import { timeOfId } from '../format/ids.ts';
 import type { Manifest } from '../format/types.ts';
+import { maximum } from '../util/arrays.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 
 const WEEK_MS = 7 * DAY_MS;
@@ -61,7 +62,7 @@ export function maxAgeFor({ maxAgeMs, isAgeKnown }: AgeLimit, backups: readonly 
   const pauses = gaps.filter((gap) => lengthOf(gap) >= Math.max(HOUR_MS, 1.5 * gapMs));
   const recent = pauses.filter(({ toMs }) => newestMs - toMs <= VOTING_CYCLES * WEEK_MS);
   const daily = recent.filter((pause) => recurs(pause, DAY_MS, gaps, newestMs));
-  const regularMs = Math.max(gapMs, ...daily.map(lengthOf), longCycleMs(gaps, gapMs));
+  const regularMs = maximum([gapMs, ...daily.map(lengthOf), longCycleMs(gaps, gapMs)]);
   const limitMs = Math.max(MIN_AGE_LIMIT_MS, 2 * regularMs + BACKUP_DURATION_MARGIN_MS);
   // A weekend raises the limit only when it is next, so that a failure on Tuesday is noticed as early as ever.
   const weekly = recent.flatMap((pause) => {
@@ -69,7 +70,7 @@ export function maxAgeFor({ maxAgeMs, isAgeKnown }: AgeLimit, backups: readonly 
     const isNext = lengthOf(pause) > DAY_MS && next.fromMs - newestMs < 0.75 * limitMs && next.toMs > newestMs;
     return isNext && recurs(pause, WEEK_MS, gaps, newestMs) ? [next.toMs - newestMs + Math.max(MIN_AGE_LIMIT_MS, limitMs / 2)] : [];
   });
-  return Math.max(limitMs, ...weekly);
+  return maximum([limitMs, ...weekly]);
 }
 
 /** Few cycles count, so that a changed schedule soon takes effect. */
@@ -96,7 +97,7 @@ function recurs(pause: Gap, periodMs: number, gaps: readonly Gap[], newestMs: nu
 function longCycleMs(gaps: readonly Gap[], usualMs: number): number {
   const lengths = gaps.slice(-SAMPLED_GAPS).map(lengthOf);
   const long = lengths.filter((ms) => ms > DAY_MS && ms >= 8 * usualMs);
-  return Math.max(0, ...long.filter((ms) => long.filter((other) => Math.abs(other - ms) <= 0.15 * ms).length > 1));
+  return maximum([0, ...long.filter((ms) => long.filter((other) => Math.abs(other - ms) <= 0.15 * ms).length > 1)]);
 }
 
 /** Jobs start late, and clocks change for daylight saving time, so only the middle of a pause is compared. */

@@ -7,6 +7,7 @@ import type { RestoreRecord } from '../format/restore-record.ts';
 import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
+import { maximum } from '../util/arrays.ts';
 import { newestFor } from './choice/selectors.ts';
 import type { Store } from '../store/types.ts';
 import { type NewFact, storedFieldsOf } from './generations/facts.ts';
@@ -76,7 +77,7 @@ export async function dateAfterStoredChecks(
     (sinceMs) => sinceMs + timeoutMs,
   );
   const times = [...results.values()].filter((result) => typeof result === 'number');
-  return { ...context, now: new Date(Math.max(now.getTime(), ...times)) };
+  return { ...context, now: new Date(maximum([now.getTime(), ...times])) };
 }
 
 /**

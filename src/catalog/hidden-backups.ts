@@ -7,6 +7,7 @@ import { asError, WardenError } from '../errors.ts';
 import { allBackupsPrefix, parseKey } from '../format/object-keys.ts';
 import { readOriginals } from '../store/hidden-objects.ts';
 import type { ObjectVersion, Store, Versions } from '../store/types.ts';
+import { pushAll } from '../util/arrays.ts';
 import { clusterText } from '../util/names.ts';
 import { plural } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
@@ -110,7 +111,10 @@ async function findLocked(versions: Versions, newestFirst: readonly StoredBackup
     const batch = newestFirst.slice(at, at + LOCK_BATCH_SIZE);
     const results = await Promise.all(batch.map(({ hidden }) => versions.isLocked(hidden[0]!, { signal })));
     if (!results.includes(true)) break;
-    locked.push(...batch.filter((_, index) => results[index]));
+    pushAll(
+      locked,
+      batch.filter((_, index) => results[index]),
+    );
   }
   return locked;
 }

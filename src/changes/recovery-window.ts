@@ -4,6 +4,7 @@
  */
 import { backupsFor } from '../catalog/choice/selectors.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
+import { maximum } from '../util/arrays.ts';
 import { compareBigints, partitionPoint } from '../util/values.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 
@@ -161,11 +162,11 @@ export function revisionClock(
     earliest[index] = least = Math.min(least, known[index]!.timeMs);
   function reachedMs(revision: bigint): number {
     const index = firstAtLeast(known, revision);
-    return earliest[index] ?? Math.max(0, ...backups.map(({ timeMs }) => timeMs));
+    return earliest[index] ?? maximum([0, ...backups.map(({ timeMs }) => timeMs)]);
   }
   return {
     reachedMs,
-    lastMs: (revision) => Math.max(reachedMs(revision), ...seen.filter((mark) => mark.revision === revision).map(({ timeMs }) => timeMs)),
+    lastMs: (revision) => maximum([reachedMs(revision), ...seen.filter((mark) => mark.revision === revision).map(({ timeMs }) => timeMs)]),
     at: (timeMs) => known.findLast((mark) => mark.timeMs <= timeMs)?.revision,
   };
 }

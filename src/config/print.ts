@@ -1,4 +1,5 @@
 /** The output of `config print`. */
+import { maximum } from '../util/arrays.ts';
 import { FORMATS } from './formats/value-formats.ts';
 import type { LoadedConfig } from './load/load.ts';
 import { describeOrigin, maskText } from './load/problems.ts';
@@ -35,7 +36,7 @@ export function printConfig(loaded: LoadedConfig): string {
   const head = printed.file === null ? '# no configuration file' : `# ${printed.file}`;
   const lines: { text: string; origin?: string }[] = [];
   write(printed.values, '', 0);
-  const width = Math.min(60, Math.max(0, ...lines.filter((line) => line.origin !== undefined).map((line) => line.text.length)));
+  const width = Math.min(60, maximum([0, ...lines.filter((line) => line.origin !== undefined).map((line) => line.text.length)]));
   return `${[head, ...lines.map((line) => (line.origin === undefined ? line.text : `${line.text.padEnd(width)}  # ${line.origin}`))].join('\n')}\n`;
 
   function write(group: Readonly<Record<string, unknown>>, prefix: string, depth: number): void {

@@ -4,6 +4,7 @@ import { packConfig } from '../config/pack.ts';
 import { storeIdsOf, storeLocationsOf } from '../config/store-locations.ts';
 import type { Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
+import { minimum } from '../util/arrays.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
 import { type ClusterMetrics, createClusterMetrics } from './cluster/cluster-metrics.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
@@ -86,7 +87,7 @@ export class Scheduler {
       const nowMs = clock.now();
       metrics.set('etcd_warden_scheduler_last_tick_timestamp_seconds', {}, nowMs / 1000);
       const controllers = [...this.#controllers.values()];
-      const nextMs = Math.min(...controllers.map((controller) => controller.tick()));
+      const nextMs = minimum(controllers.map((controller) => controller.tick()));
       const isPageViewed = this.#tickedMs - this.#pageViewedMs < PAGE_VIEW_WINDOW_MS;
       const intervalMs = isPageViewed ? PAGE_VIEW_INTERVAL_MS : OBSERVE_INTERVAL_MS;
       if (this.#tickedMs - this.#observedMs >= intervalMs) {

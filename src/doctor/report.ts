@@ -1,11 +1,12 @@
 import { FINDINGS } from '../telemetry/findings/findings.ts';
+import { maximum } from '../util/arrays.ts';
 import type { CheckName, CheckReport, Finding, Verdict } from './types.ts';
 
 /** Verdicts in order of increasing severity. */
 const RANK: readonly Verdict[] = ['ok', 'unknown', 'warn', 'bad'];
 
 export function worst(verdicts: readonly Verdict[]): Verdict {
-  return RANK[Math.max(0, ...verdicts.map((verdict) => RANK.indexOf(verdict)))] ?? 'ok';
+  return RANK[maximum([0, ...verdicts.map((verdict) => RANK.indexOf(verdict))])] ?? 'ok';
 }
 
 export function verdictOf({ code }: Finding): Verdict {

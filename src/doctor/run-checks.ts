@@ -32,6 +32,7 @@ import type { SuccessionState } from '../backup/succession/types.ts';
 import { assessChecks } from './assessment/assess.ts';
 import { isOutage } from './assessment/outage.ts';
 import { uncheckedCodesOf } from './assessment/unchecked.ts';
+import { pushAll } from '../util/arrays.ts';
 import { clusterText } from '../util/names.ts';
 
 const ALL_CHECKS: readonly DoctorCheck[] = [leadership, members, quota, certificates, upgrade, backups];
@@ -105,7 +106,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     state.figures = Object.fromEntries([...samples].map(([id, [, last]]) => [id, last]));
     const checkContext = { ...checkContextOf(view, samples), succession };
     const reports = await Promise.all(checks.map((check) => check.run(checkContext)));
-    if (by === 'schedule') reports.push(...(await checkForRollback(checkContext)));
+    if (by === 'schedule') pushAll(reports, await checkForRollback(checkContext));
     const daemon = work && { elected: work.elected, hasAlarm: view.alarms.length > 0 };
     return { ...(await finish(reports, host, checkContext)), daemon };
   } finally {

@@ -6,6 +6,7 @@
  * only root may read and hash everything. Node cannot create certificates, so this module writes DER (X.680, RFC 5280).
  */
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
+import { pushAll } from '../util/arrays.ts';
 import { DAY_MS } from '../util/units.ts';
 
 export interface DrillCertificate {
@@ -77,7 +78,7 @@ function oid(dotted: string): Buffer {
   for (const part of rest) {
     const groups = [part & 0x7f];
     for (let left = part >>> 7; left > 0; left >>>= 7) groups.unshift((left & 0x7f) | 0x80);
-    bytes.push(...groups);
+    pushAll(bytes, groups);
   }
   return tlv(0x06, Buffer.from(bytes));
 }

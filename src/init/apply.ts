@@ -8,6 +8,7 @@ import { backUpTo } from '../backup/without-daemon.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
+import { pushAll } from '../util/arrays.ts';
 import { IDENTITY } from './encryption.ts';
 import { checkExistingKey } from './existing-key.ts';
 import { createFile } from './files.ts';
@@ -35,7 +36,7 @@ export async function applyInit(plan: InitPlan, acceptCluster: boolean, initCont
   const warnings: string[] = [];
   const needsUser = plan.createsUser || plan.directories.length > 0;
   const closedToRoot = needsUser ? await giveToService(plan.directories, draft.cluster, context.signal) : [];
-  if (plan.laysOutState) warnings.push(...(await layOutStateDirectories(await readServiceUser())));
+  if (plan.laysOutState) pushAll(warnings, await layOutStateDirectories(await readServiceUser()));
 
   // Another host may have stored a backup since the plan. No backup may exist before its key is on the disk.
   const settleKey = async (): Promise<void> => {
@@ -46,13 +47,13 @@ export async function applyInit(plan: InitPlan, acceptCluster: boolean, initCont
 
   let backup: BackupResult | undefined;
   if (closedToRoot.length > 0) {
-    warnings.push(...(await testWithoutBackup(plan, closedToRoot, context)));
+    pushAll(warnings, await testWithoutBackup(plan, closedToRoot, context));
     if (acceptCluster) warnings.push(`--accept-cluster needs a first backup: run \`sudo -u ${USER} etcd-warden accept-cluster\` instead`);
     await settleKey();
     if (plan.identity === 'generated') warnings.push(UNSHARED_KEY);
   } else {
     backup = await withStores(config, Object.keys(config.stores), context.logger, async (stores) => {
-      warnings.push(...(await requireWorkingStores(stores, context, STEPS)));
+      pushAll(warnings, await requireWorkingStores(stores, context, STEPS));
       const request = { cluster: draft.cluster, acceptCluster, onNewGeneration: 'refuse', manual: true, needsOwnSnapshot: true } as const;
       // After a recovery, each of several clusters gets a backup. The second must not find the first.
       let settling: Promise<void> | undefined;

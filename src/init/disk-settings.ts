@@ -6,6 +6,7 @@ import { refused } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
 import { readNearestFreeBytes } from '../store/local/errors.ts';
+import { maximum, pushAll } from '../util/arrays.ts';
 import { addRetention } from './add-retention.ts';
 import { resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
@@ -38,8 +39,8 @@ export async function addDiskSettings(draft: Draft, facts: HostFacts, context: J
     if (facts.view.members.length > 1)
       warnings.push('only one daemon of a cluster takes backups: to run it on several hosts, give them the same store');
   }
-  warnings.push(...(await addRetention(draft, databaseBytesOf(facts.view), facts.earlier, context)));
-  warnings.push(...(await addDrills(draft, config, facts)));
+  pushAll(warnings, await addRetention(draft, databaseBytesOf(facts.view), facts.earlier, context));
+  pushAll(warnings, await addDrills(draft, config, facts));
   return warnings;
 }
 
@@ -62,5 +63,5 @@ async function addDrills(draft: Draft, config: Config, { view, etcd, identity, e
 }
 
 function databaseBytesOf({ members }: ClusterView): number {
-  return Math.max(0, ...members.map(({ status }) => status?.dbSize ?? 0));
+  return maximum([0, ...members.map(({ status }) => status?.dbSize ?? 0)]);
 }

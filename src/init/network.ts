@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Environment } from '../config/load/given-values.ts';
 import { readText } from '../platform/instances/files.ts';
+import { pushAll } from '../util/arrays.ts';
 import { CA_VARIABLES, lackingNetworkVariablesOf, NETWORK_VARIABLES, pickVariables, type Variables } from '../util/net/environment.ts';
 import { readUsedPath } from './directories.ts';
 import type { Draft } from './draft.ts';
@@ -52,12 +53,12 @@ export async function addNetworkAccess(
     } else {
       const paths = absolutePathsOf(value);
       environment[name] = paths.join(':');
-      reads.push(...paths);
+      pushAll(reads, paths);
     }
   }
 
   const origin = saved === undefined ? 'this shell' : 'an earlier init';
-  warnings.push(...proxyWarningsOf(environment, origin));
+  pushAll(warnings, proxyWarningsOf(environment, origin));
   const savedCas = CA_VARIABLES.filter((name) => name in environment || name in credentialVariables);
   for (const name of savedCas)
     warnings.push(

@@ -9,6 +9,7 @@ import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
+import { pushAll } from '../util/arrays.ts';
 import { borrowNetworkVariables } from '../util/net/environment.ts';
 import { describeCompaction } from './compaction.ts';
 import { requireResponsiveDisk } from './directories.ts';
@@ -80,15 +81,15 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   const earlier = await readEarlierChoices(path);
   const chosen = chooseEndpoints(preliminary.clusters[draft.cluster]!.endpoints, view, earlier?.endpoints);
   draft.set(draft.option('endpoints'), chosen.endpoints);
-  draft.notes.push(...describeCompaction(preliminary.clusters[draft.cluster]!));
+  pushAll(draft.notes, describeCompaction(preliminary.clusters[draft.cluster]!));
   const warnings = [...first.warnings, ...access.warnings];
   if (chosen.warning !== undefined) warnings.push(chosen.warning);
   if (given('cluster') === undefined)
-    warnings.push(...(await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary })));
-  warnings.push(...(await addDiskSettings(draft, { view, etcd, identity, earlier }, { ...context, config: draft.load().config })));
+    pushAll(warnings, await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary }));
+  pushAll(warnings, await addDiskSettings(draft, { view, etcd, identity, earlier }, { ...context, config: draft.load().config }));
   const keyWarning = await checkExistingKey(draft, identity, { ...context, config: draft.load().config });
   if (keyWarning !== undefined) warnings.push(keyWarning);
-  warnings.push(...(await addDrillBinary(draft, etcd.binary)));
+  pushAll(warnings, await addDrillBinary(draft, etcd.binary));
   if (identity === undefined)
     warnings.push(
       `the backups are not encrypted${etcd.filesPreset === undefined ? '' : ', and lack the files of the control plane'}: --encrypt changes that`,

@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises';
 import { hasBegun, readOpenJournals } from '../platform/attempts/journals.ts';
 import { readText } from '../platform/instances/files.ts';
 import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
+import { pushAll } from '../util/arrays.ts';
 import { memberText } from '../util/names.ts';
 import { command } from '../util/quote.ts';
 import { bindsDiskDirectly, DISKS_UNIT } from './disk-units.ts';
@@ -22,7 +23,7 @@ export async function findRecordWarnings(signal: AbortSignal): Promise<string[]>
   if (plan === undefined) return [...ofBinds, `${RECORD_FILE} was not checked, because the settings of etcd could not be read in time`];
   const entries = await readRecord();
   const problems = recordProblemsOf(plan.running, entries);
-  if (problems.length === 0) problems.push(...(await describeChangedFiles(plan.running, entries)));
+  if (problems.length === 0) pushAll(problems, await describeChangedFiles(plan.running, entries));
   const dropIns = await Promise.all(plan.files.filter(({ path }) => path !== RECORD_FILE).map(readState));
   const hasOtherWarning = problems.length > 0 || ofBinds.length > 0;
   if (!hasOtherWarning && dropIns.some((state) => state !== 'same'))

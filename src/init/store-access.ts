@@ -9,6 +9,7 @@ import type { Environment } from '../config/load/given-values.ts';
 import type { AzureStoreConfig, GsStoreConfig, S3StoreConfig, StoreConfig } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { findCredentials, isPersonal, readCredentials } from '../store/s3/google/credentials.ts';
+import { pushAll } from '../util/arrays.ts';
 import { pickVariables } from '../util/net/environment.ts';
 import type { Draft } from './draft.ts';
 import { PROVIDER_VARIABLES } from './store-variables.ts';
@@ -31,14 +32,14 @@ export interface StoreAccess {
 /** @throws WardenError `refused` if the credentials work only in this shell */
 export async function addStoreAccess(draft: Draft, stores: readonly StoreConfig[], env: Environment): Promise<StoreAccess> {
   const variables: string[] = [];
-  if (stores.some(({ type }) => type === 's3')) variables.push(...PROVIDER_VARIABLES.s3);
-  if (stores.some(({ type }) => type === 'gs')) variables.push(...PROVIDER_VARIABLES.gs);
+  if (stores.some(({ type }) => type === 's3')) pushAll(variables, PROVIDER_VARIABLES.s3);
+  if (stores.some(({ type }) => type === 'gs')) pushAll(variables, PROVIDER_VARIABLES.gs);
   const warnings: string[] = [];
   const tokenFiles: string[] = [];
   for (const store of stores) {
     if (store.type === 's3') await addS3(draft, store, env);
-    if (store.type === 'gs') tokenFiles.push(...addGoogle(draft, store, env));
-    if (store.type === 'azure') variables.push(...(await addAzure(draft, store, env, warnings)));
+    if (store.type === 'gs') pushAll(tokenFiles, addGoogle(draft, store, env));
+    if (store.type === 'azure') pushAll(variables, await addAzure(draft, store, env, warnings));
   }
   return { environment: pickVariables(env, variables), reads: tokenFiles, warnings };
 }

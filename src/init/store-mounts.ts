@@ -9,6 +9,7 @@ import type { Owner } from '../data-dir/owner.ts';
 import { isInHome, isWholeTmp } from '../platform/sandbox.ts';
 import { showUnits } from '../platform/start/tools.ts';
 import { LOCAL_TYPES } from '../store/local/identity.ts';
+import { maximum } from '../util/arrays.ts';
 import { isWithin, type Mount } from '../util/mounts.ts';
 import { parseDuration } from '../util/units.ts';
 import { isWholeHome } from './host-files.ts';
@@ -102,7 +103,7 @@ export async function readMountTimeout(mountPoints: readonly string[], signal: A
 /** @param timeouts as systemd prints them, such as `1min 30s` */
 export function mountTimeoutOf(timeouts: readonly string[]): number {
   const millis = timeouts.map((text) => parseDuration(text.replace('min', 'm').replaceAll(' ', '')) ?? 0);
-  return Math.max(DEFAULT_MOUNT_TIMEOUT_SECONDS, ...millis.map((ms) => Math.ceil(ms / 1000)));
+  return maximum([DEFAULT_MOUNT_TIMEOUT_SECONDS, ...millis.map((ms) => Math.ceil(ms / 1000))]);
 }
 
 /**

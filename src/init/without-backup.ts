@@ -4,6 +4,7 @@ import { accessOf } from '../etcd/client/access.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
+import { pushAll } from '../util/arrays.ts';
 import type { InitPlan } from './plan.ts';
 import { asServiceUser, readServiceUser, USER } from './service-user.ts';
 import { requireWorkingStores, withoutState } from './stores.ts';
@@ -25,7 +26,7 @@ export async function testWithoutBackup(plan: InitPlan, closedToRoot: readonly s
     const steps = needsUser ? STEPS_AS_USER : STEPS;
     const test = (): Promise<string[]> =>
       withStores(config, [store.name], logger, (stores) => requireWorkingStores(stores, context, steps));
-    warnings.push(...(await (needsUser ? asServiceUser(user, test) : test())));
+    pushAll(warnings, await (needsUser ? asServiceUser(user, test) : test()));
   }
   await testSnapshot(plan, context.signal);
   return [

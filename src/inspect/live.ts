@@ -2,6 +2,7 @@
 import type { LiveRange } from '../etcd/kv/live-range.ts';
 import { NUL } from '../etcd/kv/pages.ts';
 import type { KeyValue } from '../mvcc/key-value.ts';
+import { pushAll } from '../util/arrays.ts';
 import type { DiffSide, SideKey } from './diff.ts';
 import { isRequestTimeout, LiveValues } from './live-values.ts';
 
@@ -68,7 +69,7 @@ async function* withValuesOnDemand(pages: Pages, values: LiveValues, writtenAfte
 async function* joinPages(pages: Pages): Pages {
   const joined: KeyValue[] = [];
   for await (const page of pages) {
-    joined.push(...page);
+    pushAll(joined, page);
     if (joined.length >= LOOKAHEAD_KEYS) yield joined.splice(0);
   }
   yield joined;

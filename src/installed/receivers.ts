@@ -2,6 +2,7 @@
 import { stat } from 'node:fs/promises';
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { Config, Receiver } from '../config/types.ts';
+import { pushAll } from '../util/arrays.ts';
 import { fetchLocalDaemon } from './local-daemon.ts';
 import { runProbe } from './run-probe.ts';
 import { findStaleInputs } from './stale-inputs.ts';
@@ -25,10 +26,10 @@ export async function checkServiceReceivers(loaded: LoadedConfig, inPod: boolean
   const { file } = config;
   const differences = config.notify.receivers.flatMap(undeliveredOf);
   if (file !== undefined) {
-    differences.push(...(await findStaleDifferences(file, config, signal)));
-    for (const unit of await listUnitsInUse(file, signal)) differences.push(...(await probeReceivers(unit, config, signal)));
+    pushAll(differences, await findStaleDifferences(file, config, signal));
+    for (const unit of await listUnitsInUse(file, signal)) pushAll(differences, await probeReceivers(unit, config, signal));
   }
-  if (file !== undefined || inPod) differences.push(...(await compareWithDaemon(config, inPod, signal)));
+  if (file !== undefined || inPod) pushAll(differences, await compareWithDaemon(config, inPod, signal));
 
   const obstacles = new Map<string, string>();
   const warnings = new Set<string>();

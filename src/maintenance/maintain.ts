@@ -6,6 +6,7 @@ import { voterFallbackAccess } from '../etcd/client/access.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import { type ClusterLock, withClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../etcd/coordination/coordination.ts';
+import { maximum } from '../util/arrays.ts';
 import { predictedPauseMs } from './planner/defrag-rate.ts';
 import { plan } from './planner/plan.ts';
 import { stepMsOf } from './planner/quota/depth.ts';
@@ -174,7 +175,7 @@ async function withLock<T>(
   const clusterId = BigInt(`0x${state.clusterId}`);
   const coordination = cluster.coordinate ? openCoordination(access, { keyPrefix, clusterId, logger }) : undefined;
   try {
-    const longestPauseMs = Math.max(0, ...state.members.filter(({ reachable }) => reachable).map(predictedPauseMs));
+    const longestPauseMs = maximum([0, ...state.members.filter(({ reachable }) => reachable).map(predictedPauseMs)]);
     const ttlSeconds = Math.max(leaseSeconds, Math.ceil((TTL_FACTOR * longestPauseMs) / 1000));
     const purpose = `maintenance of ${name}`;
     const underNoSpace = hasNoSpaceAlarm(state);

@@ -1,4 +1,5 @@
 /** Derives the growth of the last minutes from the daemon's samples, so that every probe on its host can warn of it. */
+import { minimum } from '../util/arrays.ts';
 import { fullestOf } from './planner/quota/pressure.ts';
 import type { ClusterState, Growth } from './planner/types.ts';
 import type { Samples } from './types.ts';
@@ -20,7 +21,7 @@ export function recentGrowthOf(samples: Samples, { clusterId, members, nowMs }: 
   if (newest === undefined) return undefined;
   const growthSince = (bytes: number): number => Math.max(0, inUseBytes - bytes);
   return {
-    addedBytes: growthSince(Math.min(...recent.map(({ dbSizeInUse }) => dbSizeInUse))),
+    addedBytes: growthSince(minimum(recent.map(({ dbSizeInUse }) => dbSizeInUse))),
     bytesPerSecond: (growthSince(newest.dbSizeInUse) * 1000) / (nowMs - newest.timeMs),
     horizonMs: 0,
   };

@@ -1,4 +1,5 @@
 /** Tracks how long a round waits for an obstacle to clear, and for the members to settle. All times are `performance.now()`. */
+import { maximum } from '../util/arrays.ts';
 import { predictedPauseMs } from './planner/defrag-rate.ts';
 import { PARTITION_CERTAIN_MS } from './planner/partition.ts';
 import type { ClusterState, Plan } from './planner/types.ts';
@@ -48,7 +49,7 @@ export class RoundWaits {
       return;
     }
     const pausesMs = members.filter(({ reachable }) => reachable).map(predictedPauseMs);
-    const overdueMs = Math.max(this.#timings.overdueMs, OVERDUE_FACTOR * Math.max(0, ...pausesMs));
+    const overdueMs = Math.max(this.#timings.overdueMs, OVERDUE_FACTOR * maximum([0, ...pausesMs]));
     this.#foreignDefragDeadline ??= performance.now() + overdueMs;
     if (performance.now() < this.#foreignDefragDeadline) this.restartObstacleTimeout();
   }

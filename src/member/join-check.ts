@@ -4,6 +4,7 @@ import type { ListedMember, MemberStatus } from '../etcd/types.ts';
 import type { Refusal } from '../data-dir/data-dir.ts';
 import type { EtcdService } from '../platform/service/types.ts';
 import { neededRelease } from '../platform/start/version.ts';
+import { minimum } from '../util/arrays.ts';
 import { formatBytes } from '../util/units.ts';
 import { configuredQuotaOf } from '../platform/quota-setting.ts';
 
@@ -51,7 +52,7 @@ async function findSmallQuota(service: Joiner, others: readonly JoinedMember[], 
   const launch = await service.readLaunch(signal);
   if (isFullAlready || !launch.complete) return undefined;
   const quota = configuredQuotaOf(launch);
-  const bytes = Math.min(...others.map(({ status }) => status.dbSize));
+  const bytes = minimum(others.map(({ status }) => status.dbSize));
   if (bytes < quota) return undefined;
   return {
     message: `${service.name} has a quota of ${formatBytes(quota)}, but the database of the cluster has ${formatBytes(bytes)}`,

@@ -2,6 +2,7 @@
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { pushAll } from '../util/arrays.ts';
 import { memberText } from '../util/names.ts';
 
 export interface StepDone<Kind extends string = string> {
@@ -58,7 +59,10 @@ export async function runProcedure<Kind extends string>(
     // A step without a result had nothing to do.
     if (notes.length === 0) continue;
     const message = notes.map((note) => (typeof note === 'string' ? note : note.warning)).join('; ');
-    warnings.push(...notes.flatMap((note) => (typeof note === 'string' ? [] : [note.warning])));
+    pushAll(
+      warnings,
+      notes.flatMap((note) => (typeof note === 'string' ? [] : [note.warning])),
+    );
     const done = { step: kind, message, tookMs: Math.round(performance.now() - started) };
     steps.push(done);
     logger.info({ member, step: kind, tookMs: done.tookMs }, message);

@@ -3,6 +3,7 @@
  * read for each page. So this searches the bytes of the file, and looks up only the matches in the tree.
  */
 import type { Bolt } from '../boltdb/bolt.ts';
+import { pushAll } from '../util/arrays.ts';
 import { keyOf, valueOf } from './key-value.ts';
 import { BYTES, varintBytes } from './protobuf.ts';
 import { isRevision, isTombstone, REVISION_LENGTH } from './revision.ts';
@@ -34,7 +35,7 @@ async function searchRevisions({ file, length }: Bolt, key: Buffer, signal: Abor
   for (let offset = 0; offset < length; offset += BLOCK_BYTES) {
     const block = await file.read(offset, Math.min(BLOCK_BYTES + overlap, length - offset), signal);
     for (let at = block.indexOf(recordStart, TOMBSTONE_LENGTH); at !== -1; at = block.indexOf(recordStart, at + 1))
-      revisions.push(...revisionsBefore(block, at));
+      pushAll(revisions, revisionsBefore(block, at));
   }
   return revisions;
 }

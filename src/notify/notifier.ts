@@ -11,6 +11,7 @@ import { asError } from '../errors.ts';
 import { isWorseForm } from '../telemetry/findings/worse-forms.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
+import { minimum } from '../util/arrays.ts';
 import { backoffMs } from '../util/backoff.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { type fetchFiringAlerts, mayBeSentByOther, resolvesOtherHost } from './firing-alerts.ts';
@@ -171,7 +172,7 @@ export class Notifier {
   }
 
   #beginningOf(condition: Condition, atMs: number): number {
-    return Math.min(atMs, ...this.#milderFormsOf(condition).map(({ beganMs }) => beganMs));
+    return minimum([atMs, ...this.#milderFormsOf(condition).map(({ beganMs }) => beganMs)]);
   }
 
   #isMilderFormAnnounced(condition: Condition): boolean {

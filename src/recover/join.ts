@@ -19,6 +19,7 @@ import { readDiskCopy, unreadableCopy } from '../restore/loss/copies.ts';
 import type { DataCopy } from '../restore/loss/types.ts';
 import { findJoinRefusal } from '../backup/succession/contest.ts';
 import { readSuccession } from '../backup/succession/in-etcd.ts';
+import { pushAll } from '../util/arrays.ts';
 import { hostOf } from '../util/net/host.ts';
 import { poll, AGAIN } from '../util/polling.ts';
 import { command } from '../util/quote.ts';
@@ -127,7 +128,7 @@ export async function checkJoin(journal: JoinJournal, situation: Situation | und
   await checkJoinTarget(journal, context);
   if (situation === undefined) return { edits: [], warnings };
   // The recovered cluster may not run yet. It most likely has the users of the old data.
-  warnings.push(...(await checkLogin(situation.disk?.summary, accessOf(cluster), { ...member, mayChange: true })));
+  pushAll(warnings, await checkLogin(situation.disk?.summary, accessOf(cluster), { ...member, mayChange: true }));
   const edits = await checkJoinEdits(member, signal);
   const [obstacle] = await findObstacles(member, managerOf(journal), signal);
   if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command again');
@@ -147,7 +148,7 @@ export async function readJoinLoss(
   const oldData = member.hasData ? [await readDiskCopy((await locateOldData(journal)) ?? member, signal)] : [];
   // A rebuild is taken back first, and a join keeps the data that it has received.
   const readLaterData = journal.mode === 'rebuild' ? readUnexpectedData : readForeignData;
-  oldData.push(...(await readLaterData(journal, context)));
+  pushAll(oldData, await readLaterData(journal, context));
   if (succession === undefined)
     return readAccount(unreadableCopy('member', `the new cluster on ${hostOf(endpoint)}`, 'it does not run yet'), oldData, signal);
   const recovered: DataCopy = {

@@ -4,6 +4,7 @@
  */
 import { hex } from '../etcd/ids.ts';
 import type { ListedMember } from '../etcd/types.ts';
+import { pushAll } from '../util/arrays.ts';
 import type { RecoverContext } from './context.ts';
 import { addsHosts, evaluateLateList, type LateMember, possibleJoinersOf, withLateMembers } from './decide/late-members.ts';
 import { othersOf, ownClusterOf } from './decide/members.ts';
@@ -30,7 +31,7 @@ export async function addReportedMembers(journal: RebuildJournal, probe: Address
   const responding = (await probe.responses()).filter((each) => each.clusterId === clusterId && each.status !== undefined);
   const lists = await Promise.all(responding.map((each) => probe.fetchMembers(each)));
   const names: string[] = [];
-  for (const list of lists) names.push(...(await addMemberList(journal, list, probe)));
+  for (const list of lists) pushAll(names, await addMemberList(journal, list, probe));
   return names;
 }
 

@@ -11,6 +11,7 @@ import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';
 import { prepareRestore } from '../restore/prepare/prepare.ts';
+import { pushAll } from '../util/arrays.ts';
 import { count } from '../util/plural.ts';
 import { configuredQuotaOf } from '../platform/quota-setting.ts';
 import type { RestoredCheck } from '../restore/check/types.ts';
@@ -140,7 +141,7 @@ export async function buildMember(
       record = performed.built.record;
       leftOutKeys = performed.built.database.leftOutKeys ?? 0;
       omittedLeaders = omittedLeadersText(performed.built.database.omittedLeaderKeys);
-      warnings.push(...performed.warnings, ...lossSentences(survivor?.reconstruction));
+      pushAll(warnings, [...performed.warnings, ...lossSentences(survivor?.reconstruction)]);
     } finally {
       await prepared.close();
     }

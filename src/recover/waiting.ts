@@ -7,6 +7,7 @@ import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import type { Store } from '../store/types.ts';
 import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
+import { pushAll } from '../util/arrays.ts';
 import { plural } from '../util/plural.ts';
 import { poll, AGAIN } from '../util/polling.ts';
 import { withTimeout } from '../util/timeouts.ts';
@@ -87,7 +88,7 @@ export async function waitForOthers(
         hint: `if a host is off by now, add --lost ${awaited.join(',')}`,
       });
     context.progress({ step: 'stop-others', message: `waiting until ${names} ${plural(awaited.length, 'has', 'have')} stopped` });
-    awaited.push(...(await addReportedMembers(journal, probe)));
+    pushAll(awaited, await addReportedMembers(journal, probe));
     return AGAIN;
   });
 }

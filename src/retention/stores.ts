@@ -1,4 +1,5 @@
 /** Retention across the stores of a cluster: which backups a store should have, and which it gives up when it is short of space. */
+import { maximum } from '../util/arrays.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { applyRetention } from './apply.ts';
 import { describePolicy, isEmptyPolicy } from './rules.ts';
@@ -45,12 +46,12 @@ export function expendableBackups(input: RetentionInput): RetentionVerdict[] {
 /** An upper bound while backups continue. A rule counts only periods that have a backup. */
 export function longestKeptMs(policy: RetentionPolicy, intervalMs = HOUR_MS): number {
   if (isEmptyPolicy(policy)) return Infinity;
-  return Math.max(policy.keepWithinMs, ...periodsOf(policy).map(([count, periodMs]) => count * Math.max(periodMs, intervalMs)));
+  return maximum([policy.keepWithinMs, ...periodsOf(policy).map(([count, periodMs]) => count * Math.max(periodMs, intervalMs))]);
 }
 
 /** How far back the rules reach. The current period counts as the first. */
 export function promisedAgeMs(policy: RetentionPolicy, intervalMs: number): number {
-  return Math.max(policy.keepWithinMs, ...periodsOf(policy).map(([count, periodMs]) => (count - 1) * Math.max(periodMs, intervalMs)));
+  return maximum([policy.keepWithinMs, ...periodsOf(policy).map(([count, periodMs]) => (count - 1) * Math.max(periodMs, intervalMs))]);
 }
 
 function periodsOf(policy: RetentionPolicy): readonly (readonly [count: number, periodMs: number])[] {

@@ -4,6 +4,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import { isAbsolute, join, resolve, sep } from 'node:path';
+import { unshiftAll } from './arrays.ts';
 import { isErrno } from './errno.ts';
 import { isShare, type Mount, mountOf } from './mounts.ts';
 import { raceTimeout } from './timeouts.ts';
@@ -49,7 +50,7 @@ export async function tracePath(
     const lookup: Lookup = isFollowing ? await lookUp(location) : { kind: 'unknown' };
     if (lookup.kind === 'link') {
       linksLeft -= 1;
-      names.unshift(...lookup.target.split(sep));
+      unshiftAll(names, lookup.target.split(sep));
       if (isAbsolute(lookup.target)) resolved = sep;
     } else {
       resolved = location;

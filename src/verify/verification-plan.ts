@@ -6,6 +6,7 @@ import { newestFor } from '../catalog/choice/selectors.ts';
 import { hasCompleteCopy } from '../catalog/copies.ts';
 import { parseKey } from '../format/object-keys.ts';
 import type { StoredCheck } from '../format/types.ts';
+import { minimum } from '../util/arrays.ts';
 import { isArchivedResult } from './drill-summary.ts';
 import type { Backup, Catalog, Copy } from '../catalog/types.ts';
 
@@ -53,7 +54,7 @@ export function summarizeVerification(
             return atMs === undefined ? [] : [{ store, level, atMs }];
           }),
     ),
-    lastMs: checks.includes(undefined) || checks.length === 0 ? undefined : Math.min(...(checks as number[])),
+    lastMs: checks.includes(undefined) || checks.length === 0 ? undefined : minimum(checks as number[]),
     failed: held.flatMap(({ store, copies }) => {
       const newest = newestOf(copies);
       if (newest?.copy.check?.outcome !== 'failed') return [];

@@ -51,6 +51,7 @@ const PLAIN_FILES = new Set([
   'util/names.ts',
   'util/net/host.ts',
   'util/plural.ts',
+  'util/arrays.ts',
   'util/backoff.ts',
   'util/units.ts',
   'util/values.ts',

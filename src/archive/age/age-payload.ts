@@ -7,6 +7,7 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { WardenError } from '../../errors.ts';
 import type { ByteQueue } from '../byte-queue.ts';
+import { pushAll } from '../../util/arrays.ts';
 
 export const CHUNK_LENGTH = 2 ** 16;
 export const TAG_LENGTH = 16;
@@ -35,7 +36,7 @@ export function createPayloadSealer(payloadKey: Buffer): PayloadSealer {
     seal(plain) {
       const sealed: Buffer[] = [];
       for (let at = 0; at < plain.length;) {
-        if (filled === CHUNK_LENGTH) sealed.push(...chunk(false));
+        if (filled === CHUNK_LENGTH) pushAll(sealed, chunk(false));
         const copied = plain.copy(pending, filled, at);
         filled += copied;
         at += copied;

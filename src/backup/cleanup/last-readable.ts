@@ -7,6 +7,7 @@ import { expendableBackups } from '../../retention/stores.ts';
 import type { RetentionInput } from '../../retention/types.ts';
 import type { Store } from '../../store/types.ts';
 import { findRecipientMismatch, hasOwnIdentity, probeReadability, type Readability } from '../identity-check.ts';
+import { pushAll } from '../../util/arrays.ts';
 
 type Pin = RetentionInput['pins'][number];
 
@@ -42,7 +43,7 @@ export function createReadablePinner(search: ReadableSearch): (input: RetentionI
       if (!own.some(({ id }) => expendable.has(id))) continue;
       // Another cluster has other data, unless an operator has released this one.
       const counted = restorable.filter((backup) => isReleased || backup.generationId === generationId);
-      pins.push(...(await findPins(counted.toReversed(), probe, cluster)));
+      pushAll(pins, await findPins(counted.toReversed(), probe, cluster));
     }
     return { ...input, pins: [...new Map(pins.map((pin) => [`${pin.id} ${pin.reason}`, pin])).values()] };
   };

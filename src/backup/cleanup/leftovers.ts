@@ -7,6 +7,7 @@ import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import { readTemporaryBytes, sweepSpools } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { formatBytes, formatDuration } from '../../util/units.ts';
 
 /** The process of another pod is not visible. A live one writes, or its disk calls time out, within this time. */
@@ -25,10 +26,16 @@ export async function removeIdleLeftovers(
   const removed: string[] = [];
   try {
     const inStore = store?.kind === 'local' ? (await store.sweep(options)).removed : [];
-    removed.push(...inStore.map(({ name }) => name));
+    pushAll(
+      removed,
+      inStore.map(({ name }) => name),
+    );
     const spools = await sweepSpools(config.stateDir, options);
-    removed.push(...spools.removed.map(({ name }) => name));
-    removed.push(...(await sweepDrills(drillDirectory(config, cluster), options)));
+    pushAll(
+      removed,
+      spools.removed.map(({ name }) => name),
+    );
+    pushAll(removed, await sweepDrills(drillDirectory(config, cluster), options));
   } catch (error) {
     signal.throwIfAborted();
     logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');

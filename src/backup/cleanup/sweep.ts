@@ -11,6 +11,7 @@ import { sweepDrills } from '../../data-dir/drill-directory.ts';
 import { sweepSpools } from '../../store/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { keptByRetention, omitsStores } from '../orphan-retention.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { askOwner } from './ask-owner.ts';
 
 export interface SweepResult {
@@ -49,8 +50,14 @@ export async function sweepListed(stores: readonly Store[], catalog: Catalog, co
         const isWanted = rules && keptByRetention(catalog, [store.name], rules, now.getTime());
         const swept = await sweepCluster(store, { clearance, stores, graceMs, now, signal, isWanted, keepFiles });
         for (const id of swept.restored) logger.info({ store: store.name, id }, 'republished a held backup whose removal was interrupted');
-        removed.push(...swept.removed.map((name) => ({ store: store.name, what: 'object' as const, name })));
-        removed.push(...swept.store.removed.map((leftover) => ({ store: store.name, ...leftover })));
+        pushAll(
+          removed,
+          swept.removed.map((name) => ({ store: store.name, what: 'object' as const, name })),
+        );
+        pushAll(
+          removed,
+          swept.store.removed.map((leftover) => ({ store: store.name, ...leftover })),
+        );
       } catch (thrown) {
         signal.throwIfAborted();
         const error = asError(thrown);

@@ -10,6 +10,7 @@ import { applyRetention } from '../../retention/apply.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict, Wait } from '../../retention/types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { command } from '../../util/quote.ts';
 import { pendingCopiesFor, unintendedCopiesFor } from '../transfer/missing.ts';
 import { createReadablePinner, type ReadableSearch } from './last-readable.ts';
@@ -55,7 +56,10 @@ export async function previewVerdicts(
     // Whoever lists the backups need not be able to read the identity.
     const pinned = await pinReadable(input, store).catch(() => input);
     search.signal.throwIfAborted();
-    verdicts.push(...applyRetention(pinned).map((verdict) => ({ store, ...verdict })));
+    pushAll(
+      verdicts,
+      applyRetention(pinned).map((verdict) => ({ store, ...verdict })),
+    );
   }
   return verdicts;
 }

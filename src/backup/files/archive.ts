@@ -9,6 +9,7 @@ import { MAX_FILE_PATHS } from '../../format/manifest.ts';
 import type { StoredFiles } from '../../format/types.ts';
 import { release } from '../../store/release-buffer.ts';
 import { crcHex } from '../../store/spool-reader.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { FilesReader, type FileObserver, type FileProblem, type ReadLimits } from './read.ts';
 
 export interface ArchivedFiles {
@@ -48,7 +49,7 @@ export async function archiveFiles(
     let used = 0;
     const flush = async (): Promise<void> => {
       const frame = await compressor.compress(block.subarray(0, used));
-      chunks.push(...payload.seal(frame));
+      pushAll(chunks, payload.seal(frame));
       compressor.done(frame);
       used = 0;
     };
@@ -66,7 +67,7 @@ export async function archiveFiles(
   }
   const { problems, count, bytes: plainBytes } = reader;
   if (count === 0) return { object: undefined, problems };
-  chunks.push(...payload.end());
+  pushAll(chunks, payload.end());
   const body = Buffer.concat(chunks);
   chunks.forEach(release);
   const sums = { sha256: createHash('sha256').update(body).digest('hex'), crc32: crcHex(crc32(body)) };

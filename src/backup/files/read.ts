@@ -6,6 +6,7 @@ import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { errnoOf } from '../../util/errno.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
@@ -134,8 +135,9 @@ export class FilesReader {
             continue;
           }
           below.set(next, { path: next, stats });
-          pending.push(
-            ...names
+          pushAll(
+            pending,
+            names
               .sort()
               .reverse()
               .map((name) => join(directory, name)),

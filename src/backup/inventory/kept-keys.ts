@@ -6,6 +6,7 @@ import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { longestKeptMs, policyOn } from '../../retention/stores.ts';
+import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import type { BackupLimit } from './limits.ts';
 import { runAdvisory } from '../advisory.ts';
@@ -107,7 +108,7 @@ function describeNeed(backups: readonly Backup[], policy: RetentionConfig, inter
   const held = backups.find((backup) => backup.held !== undefined);
   if (held !== undefined) return `${subject} as long as ${held.id} is held`;
   const policies = backups.flatMap(({ copies }) => copies.map(({ store }) => policyOn(policy, store)));
-  const end = new Date(last.timeMs + Math.max(...[...new Set(policies)].map((each) => longestKeptMs(each, intervalMs))));
+  const end = new Date(last.timeMs + maximum([...new Set(policies)].map((each) => longestKeptMs(each, intervalMs))));
   if (Number.isNaN(end.getTime())) return `${subject} as long as ${plural(backups.length, 'it is', 'they are')} kept`;
   return `${subject} until retention removes ${plural(backups.length, 'it', 'them')}, by about ${end.toISOString().split('T')[0]}`;
 }

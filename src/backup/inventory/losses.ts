@@ -12,6 +12,7 @@ import { coverage, type RevisionRange } from '../../changes/segments/segments.ts
 import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/stores.ts';
 import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
+import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { baseBackupsOf } from './change-log.ts';
 
@@ -144,7 +145,7 @@ function lostBackupIds({ store, generationId, backups }: StoreContents, catalog:
 function timeAmong(gone: readonly ListedBackup[], { asOfMs, manifest }: Backup): number {
   const hasOlderData = ({ revision }: ListedBackup): boolean => revision !== undefined && BigInt(revision) < BigInt(manifest.revision);
   const overtaken = gone.filter((backup) => backup.timeMs >= asOfMs && hasOlderData(backup));
-  return Math.max(asOfMs, ...overtaken.map(({ timeMs }) => timeMs + 1));
+  return maximum([asOfMs, ...overtaken.map(({ timeMs }) => timeMs + 1)]);
 }
 
 function lossOfChanges(before: StoreContents, { catalog, changes }: Listing, nowMs: number): StoreLoss | undefined {

@@ -8,6 +8,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { Store } from '../../store/types.ts';
 import { reviewIdentity } from '../identity-check.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { breakBefore, newestChangeOf } from './change-log.ts';
 import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits, verificationPolicy } from './inventory.ts';
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
@@ -129,7 +130,11 @@ function compare(before: LastListing, listing: Listing, cluster: ClusterConfig, 
   const broken = changes && newestChange && breakBefore(newestChange, catalog, changes);
   // The segment has come and gone between two listings.
   const isBreakUnreported = broken !== undefined && found.length === 0 && !before.losses.some(({ kind }) => kind === 'changes');
-  if (isBreakUnreported) found.push(...cluster.changes.stores.map((store) => lossAfter(broken.restorable, store, nowMs)));
+  if (isBreakUnreported)
+    pushAll(
+      found,
+      cluster.changes.stores.map((store) => lossAfter(broken.restorable, store, nowMs)),
+    );
   return {
     listing,
     after: { contents, newestChange: newestChange ?? before.newestChange, losses: [...before.losses, ...found].slice(-MAX_LOSSES) },

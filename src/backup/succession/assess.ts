@@ -12,6 +12,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import { asContested, isKnownTo, MAX_RECORDS_IN_ETCD, type Succession } from '../../format/succession.ts';
 import { graphOf, linkOf } from '../../format/succession-graph.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { compareNames } from '../../util/values.ts';
 import { lacksRunningVoters, probeKeptQuorum, probeSlowMembers } from './contest.ts';
@@ -107,7 +108,7 @@ async function probeFamily(
   // A leftover member that demands a password must not delay every command.
   const withStatus = [...own, ...others].filter(({ status }) => status !== undefined);
   const hasSlowVoters = known.filter(canBeContested).some((each) => lacksRunningVoters(withStatus, each));
-  if (hasSlowVoters && contactMs === undefined) others.push(...(await probeSlowMembers(access, urls, others, { keyPrefix, signal })));
+  if (hasSlowVoters && contactMs === undefined) pushAll(others, await probeSlowMembers(access, urls, others, { keyPrefix, signal }));
   return { own, others };
 }
 

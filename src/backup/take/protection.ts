@@ -1,4 +1,5 @@
 /** Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests. */
+import { unshiftAll } from '../../util/arrays.ts';
 import { lapsesOf } from '../../catalog/safeguards.ts';
 import { loadSigner, trustOf } from '../../catalog/signing/settings.ts';
 import { asError } from '../../errors.ts';
@@ -33,7 +34,7 @@ export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefine
   if (request.acceptLessProtection !== true) {
     const lapses = lapsesOf(backupsOfCluster(catalog, undefined), { signed: signer !== undefined, files });
     // Put these warnings first: the next backup inherits them, and a manifest keeps only the first warnings.
-    run.warnings.unshift(...lapses);
+    unshiftAll(run.warnings, lapses);
     for (const { code, message } of lapses) context.logger.warn({ code }, message);
   }
   if (cluster.signing.key === undefined && trustOf(cluster) !== undefined)

@@ -4,6 +4,7 @@ import { withBackupHeadroom } from '../../platform/headroom/rule.ts';
 import { type MeasuredDisk, measureDisk, withoutHeadroom } from '../../store/local/headroom.ts';
 import { StoreFull } from '../../store/store-full.ts';
 import type { Store } from '../../store/types.ts';
+import { maximum } from '../../util/arrays.ts';
 import { succeeds } from '../../util/waiting.ts';
 import type { FreeSpaceRequest } from '../cleanup/free-space.ts';
 import { blameTemporaryFiles, removeIdleLeftovers } from '../cleanup/leftovers.ts';
@@ -37,11 +38,11 @@ export class StoreSpace {
   guard<T>(backUp: () => Promise<T>): Promise<T> {
     const { view, assignment, cluster, request, context } = this.#run;
     const statuses = view.members.flatMap(({ status }) => status ?? []);
-    const fileBytes = Math.max(0, ...statuses.map(({ dbSize }) => dbSize));
+    const fileBytes = maximum([0, ...statuses.map(({ dbSize }) => dbSize)]);
     const hasSeveralStores = cluster.backup.stores.length > 1;
     const spoolBytes = neededBytes(fileBytes, assignment.parent?.manifest);
     const planned = {
-      databaseBytes: Math.max(0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse)),
+      databaseBytes: maximum([0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse)]),
       spoolBytes: hasSeveralStores ? spoolBytes : 0,
       expectedBytes: assignment.parent === undefined ? 0 : spoolBytes,
       endsRecovery: request.endsRecovery,

@@ -2,6 +2,7 @@
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { Candidate } from '../../etcd/types.ts';
 import { dataKey } from '../../format/object-keys.ts';
+import { maximum } from '../../util/arrays.ts';
 import { storesText } from '../../util/names.ts';
 import type { SnapshotTarget } from './snapshot/member-snapshot.ts';
 import { checkSpool, neededBytes } from './stores/spool-directory.ts';
@@ -22,7 +23,7 @@ export async function prepareTarget(
   const { recipients } = cluster.encryption;
   const isEncrypted = recipients.length > 0;
   const storedBytesOf = (plainBytes: number): number => neededBytes(plainBytes, assignment.parent?.manifest);
-  const largestDatabase = Math.max(0, ...candidates.map(({ status }) => status.dbSize));
+  const largestDatabase = maximum([0, ...candidates.map(({ status }) => status.dbSize)]);
   const expectedBytes = storedBytesOf(largestDatabase);
 
   progress({ step: 'choose', message: `checking ${storesText(destinations.responsive)}` });

@@ -11,6 +11,7 @@ import type { JobContext } from '../../context.ts';
 import { errorDetails, refused } from '../../errors.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { type CopyLine, tryCopy, tryGate } from './copy.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { doubtfulSourceWarning, foreignClusterWarning } from './copy-warnings.ts';
@@ -60,7 +61,7 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
     else request.onWarning(unlistedText(unreachable));
   }
   for (const to of destinations.filter(({ name }) => !unreached.some(({ store }) => store === name))) {
-    backups.push(...(await copyBackupsTo(to, { catalog, gate }, request, context)));
+    pushAll(backups, await copyBackupsTo(to, { catalog, gate }, request, context));
     if (!wantsMissing) continue;
     const line = await withHeadroom(context.config, cluster, () => copySegments({ catalog, changes, sources, to, gate }, context));
     if (line !== undefined) segments.push(line);

@@ -80,7 +80,7 @@ export function withPromotedLast<T extends Dated>(firsts: readonly T[], facts: r
     const promoted = ordered.filter((first) => first.generationId === generationId);
     const others = ordered.filter((first) => first.generationId !== generationId);
     const position = others.findLastIndex(({ timeMs }) => timeMs < acceptedMs) + 1;
-    ordered = others.toSpliced(position, 0, ...promoted);
+    ordered = [...others.slice(0, position), ...promoted, ...others.slice(position)];
   }
   return ordered;
 }

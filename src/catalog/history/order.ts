@@ -3,6 +3,7 @@
  * a lower revision means older data. Where timestamps contradict that order, src/catalog/history/time-uncertainty.ts determines which of
  * them are uncertain.
  */
+import { maximum, minimum, pushAll } from '../../util/arrays.ts';
 import { compareBigints } from '../../util/values.ts';
 import { withTimeBounds, type TimeBounded } from './time-uncertainty.ts';
 import { isImported, type Backup } from '../types.ts';
@@ -53,7 +54,7 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
   let last: string | undefined;
   for (const generationId of generationIdsInOrder(histories)) {
     const own = histories.get(generationId)!;
-    if (last !== undefined && earlierOf(own).has(last)) sequences.at(-1)!.push(...own);
+    if (last !== undefined && earlierOf(own).has(last)) pushAll(sequences.at(-1)!, own);
     else sequences.push([...own]);
     last = generationId;
   }
@@ -103,7 +104,7 @@ export function isCertainlyBefore(
   const [before, after] = [earlier, later].map((generationId) => backups.filter((backup) => backup.generationId === generationId));
   if (earlierOf(after!).has(earlier)) return true;
   if ([...before!, ...after!].some(({ doubt }) => doubt !== undefined)) return false;
-  return Math.max(...before!.map(({ timeMs }) => timeMs)) <= Math.min(...after!.map(({ timeMs }) => timeMs));
+  return maximum(before!.map(({ timeMs }) => timeMs)) <= minimum(after!.map(({ timeMs }) => timeMs));
 }
 
 /** Sorts the backups of one generation by their data. The raft index increases even while clients write nothing. */

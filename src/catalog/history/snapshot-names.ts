@@ -4,6 +4,7 @@
  * `etcd-2025-11-22_10:00:00` (kubespray), `etcd-snapshot-node1-1716800000` (RKE2, k3s), or any common output format
  * of `date`.
  */
+import { maximum, pushAll } from '../../util/arrays.ts';
 import { monthOfName } from '../../util/month-names.ts';
 import { DAY_MS } from '../../util/units.ts';
 
@@ -105,9 +106,9 @@ export function parseTimeInName(name: string, modified: Date): Date | undefined 
       // In 05-12, either number could be the month. Only a file that was written on one of these days tells which.
       const certain = readings.length > 1 ? readings.filter((ms) => modified.getTime() - ms < DAY_MS) : readings;
       if (readings.length > 1 && certain.length !== 1) return undefined;
-      times.push(...certain);
+      pushAll(times, certain);
     }
-    if (times.length > 0) return new Date(Math.max(...times));
+    if (times.length > 0) return new Date(maximum(times));
   }
   const unix = [...text.matchAll(UNIX)].map(([, seconds, ms = '000']) => Number(`${seconds}${ms}`)).findLast(isPossible);
   return unix === undefined ? undefined : new Date(unix);

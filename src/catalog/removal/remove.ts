@@ -1,4 +1,5 @@
 /** Removes one backup from one store. src/retention decides whether the backup may be removed. */
+import { unshiftAll } from '../../util/arrays.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { FACT_MAX_BYTES } from '../../format/facts.ts';
@@ -80,7 +81,7 @@ export async function removeBackup(store: Store, request: BackupRemovalRequest):
   }
   // Another removal may have put the manifest back while the data still existed.
   const left = await listObjects(store, request);
-  if (left.data.length === 0) rest.unshift(...left.manifests);
+  if (left.data.length === 0) unshiftAll(rest, left.manifests);
   for await (const { key } of store.list(checksPrefix(cluster, id), { signal })) {
     if (parseKey(key)?.type === 'check' && !clearance.lastingDrillKeys.has(key)) rest.push(key);
   }

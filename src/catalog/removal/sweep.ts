@@ -7,6 +7,7 @@ import { timeOfId } from '../../format/ids.ts';
 import { isRestorableFrom } from '../choice/selectors.ts';
 import type { Store, SweepReport } from '../../store/types.ts';
 import { sourcesOf } from '../copies.ts';
+import { pushAll } from '../../util/arrays.ts';
 import type { Clearance } from './clearance.ts';
 import { isPublished, checkRemoval, type RemovalRequest } from './removal-guard.ts';
 import { recoverHeldManifest } from './manifest-recovery.ts';
@@ -135,8 +136,8 @@ class ClusterSweep {
 
   async #remove(key: string): Promise<void> {
     const { removed, kept } = await deleteAll(this.#store, [key], this.#options.signal);
-    this.removed.push(...removed);
-    this.kept.push(...kept);
+    pushAll(this.removed, removed);
+    pushAll(this.kept, kept);
   }
 }
 

@@ -8,6 +8,7 @@ import { decodeStream, hashStored } from '../../archive/decode.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { finishSelfChecking } from '../../archive/self-checking.ts';
 import { asError, WardenError } from '../../errors.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import type { Clearance } from '../../catalog/removal/clearance.ts';
 import type { Trust } from '../../catalog/types.ts';
@@ -248,7 +249,7 @@ async function findDuplicates(store: Store, by: Segment, segments: readonly Segm
       options.logger.error({ store: store.name, first: group[0]!.key, error: asError(error) }, 'cannot read a change log segment');
       return common.first;
     });
-    if (revision === undefined) same.push(...group);
+    if (revision === undefined) pushAll(same, group);
     else
       options.logger.warn(
         { store: store.name, key: by.key, other: group[0]!.key, revision: String(revision) },

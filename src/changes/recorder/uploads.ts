@@ -21,6 +21,7 @@ import { unresolvedLeases } from './leases.ts';
 import { keepPlainCopy } from '../join/plaintext-copies.ts';
 import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
 import { SegmentWriter } from '../segments/signature.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { isErrno } from '../../util/errno.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 
@@ -146,7 +147,7 @@ export class Uploads {
   async #encodeOrSetAside(path: string): Promise<void> {
     try {
       const intact = await this.encode(path);
-      if (intact !== undefined) this.#leases.push(...unresolvedLeases(intact));
+      if (intact !== undefined) pushAll(this.#leases, unresolvedLeases(intact));
     } catch (thrown) {
       if (!(thrown instanceof WardenError && thrown.code === 'changes-damaged')) throw thrown;
       this.#options.logger.error({ path: `${path}.damaged`, error: thrown }, 'a change log segment in the local directory is damaged');

@@ -11,6 +11,7 @@ import { withWarnings } from '../output/json.ts';
 import { labelled } from '../output/text.ts';
 import { readScheduleView } from '../status/schedule.ts';
 import type { CommandResult } from '../command.ts';
+import { pushAll } from '../../util/arrays.ts';
 import type { DoctorInvocation } from './flags.ts';
 import { doctorRunJson, doctorRunText } from './text.ts';
 
@@ -27,7 +28,7 @@ export async function doctor(invocation: DoctorInvocation): Promise<CommandResul
   const fails = verdict === 'bad' || (options.strict === true && doctorRun.checks.some(failsStrictly));
   const schedule = doctorRun.daemon && (await readScheduleView(loaded, cluster, doctorRun.daemon, context.now()));
   const daemonWarnings = schedule?.difference === undefined ? [] : [schedule.difference];
-  daemonWarnings.push(...(await findSetupWarnings(loaded.config, context.signal)));
+  pushAll(daemonWarnings, await findSetupWarnings(loaded.config, context.signal));
   return {
     exitCode: fails ? ERRORS.sick.exit : 0,
     json: withWarnings(doctorRunJson(doctorRun), [...loaded.warnings, ...daemonWarnings]),

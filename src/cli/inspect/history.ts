@@ -12,6 +12,7 @@ import { Semaphore } from '../../store/semaphore.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import type { CommandResult } from '../command.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { nullable } from '../../util/values.ts';
 import type { HistoryInvocation } from './flags.ts';
 import { notFound } from './not-found.ts';
@@ -84,7 +85,7 @@ export async function history(invocation: HistoryInvocation): Promise<CommandRes
     const marks = backupsInGeneration(sources, backup).flatMap(({ manifest }) => manifest.marks);
     if (all) {
       try {
-        marks.push(...(await searchChanges()));
+        pushAll(marks, await searchChanges());
       } catch (thrown) {
         signal.throwIfAborted();
         const { code, message } = errorDetails(thrown);

@@ -10,6 +10,7 @@ import { findLiveKeys, testedFileOf } from '../../inspect/encryption/configurati
 import { secretPlaceOf } from '../../inspect/objects/owners.ts';
 import { UNREADABLE_CONSEQUENCE } from '../../inspect/put/gate.ts';
 import { ObjectReview } from '../../inspect/put/object-review.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { count, listText } from '../../util/plural.ts';
 import { findOwnerAdvice, oldKeysAdvice, putOwnerCommand } from './encrypted.ts';
 import type { GetInvocation } from './flags.ts';
@@ -66,6 +67,6 @@ export async function findObjectWarnings(invocation: GetInvocation, review: Obje
       `${displayKey(key)} is owned by ${listText(owners)}. If that was deleted or recreated, the garbage collector deletes the Secret. Restore it without its owner: \`${manifest}\`. Or put the owner first: ${listText(puts)}`,
     );
   }
-  if (opaqueSecret !== undefined) warnings.push(...(await findOwnerAdvice(invocation, opaqueSecret, side)));
+  if (opaqueSecret !== undefined) pushAll(warnings, await findOwnerAdvice(invocation, opaqueSecret, side));
   return warnings;
 }

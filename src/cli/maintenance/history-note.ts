@@ -2,6 +2,7 @@
 import { hasNoHistory, historyBytesOf } from '../../maintenance/planner/live-data.ts';
 import type { ClusterState } from '../../maintenance/planner/types.ts';
 import type { ActionResult } from '../../maintenance/types.ts';
+import { minimum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { hintLine } from '../output/hint.ts';
 import type { Text } from '../output/text.ts';
@@ -18,7 +19,7 @@ export function historyNoteText(state: ClusterState, actions: readonly ActionRes
   if (hasNoHistory(state) || state.alarms.length > 0) return undefined;
   const reported = state.members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse);
   const defragmented = actions.flatMap(({ afterBytes }) => afterBytes ?? []);
-  const inUseBytes = Math.min(...reported, ...defragmented);
+  const inUseBytes = minimum([...reported, ...defragmented]);
   const bytes = historyBytesOf(inUseBytes, state.live);
   if (bytes === undefined || bytes < Math.max(NOTABLE_BYTES, NOTABLE_SHARE * inUseBytes)) return undefined;
 

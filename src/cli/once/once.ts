@@ -13,6 +13,7 @@ import { fields, indented, printable, type Text } from '../output/text.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
 import { writeTerminationMessage } from '../termination-message.ts';
 import type { ONCE_FLAGS } from './flags.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { clusterText } from '../../util/names.ts';
 
 type OnceInvocation = Invocation<typeof ONCE_FLAGS>;
@@ -106,7 +107,7 @@ function clusterReportText({ cluster, parts, backup, diskFindings, gaps }: Clust
     return [part, messages.length === 0 ? label : messages.map((message, index) => (index === 0 ? `${label}: ${message}` : message))];
   });
   const warnings = backup === undefined || backup instanceof Error ? [] : storeWarningsOf(backup).map(({ message }) => message);
-  warnings.push(...diskFindings.map(({ measured, remedy }) => `${measured}. ${remedy}`), ...gaps);
+  pushAll(warnings, [...diskFindings.map(({ measured, remedy }) => `${measured}. ${remedy}`), ...gaps]);
   if (warnings.length > 0) rows.push(['warning', warnings]);
   const isIdle = parts.every(({ outcome }) => outcome === 'nothing' || outcome === 'off');
   const success = isIdle ? OUTCOME_LABELS.nothing : OUTCOME_LABELS.done;

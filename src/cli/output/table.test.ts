@@ -19,6 +19,11 @@ const spareColumns: readonly Column<Row>[] = [
 ];
 
 describe('tables', () => {
+  test('a table may have more rows than a call has arguments', () => {
+    const rows = Array.from({ length: 140_000 }, () => ({ name: 'a', size: '1' }));
+    expect(renderTable(columns.slice(0, 1), rows, 80).split('\n')).toHaveLength(140_001);
+  });
+
   test('columns are as wide as their widest cell, and numbers are right-aligned', () => {
     const rows = [
       { name: 'a', size: '1 KiB' },

@@ -1,4 +1,5 @@
 /** Human-readable tables. Scripts use `--json`. */
+import { maximum } from '../../util/arrays.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { Output } from './terminal.ts';
 import { type Edit, printable, type Text, widthOf, wrap } from './text.ts';
@@ -75,7 +76,7 @@ export function renderTable<Row>(
       const lines = renderLines(shown, widths, rows.length);
       return (part === 'next' ? lines.slice(1) : [...lines, ...hiddenColumnsNote(all, shown, width)]).join('\n');
     }
-    const spare = Math.max(...shown.map((column) => column.spare ?? -1));
+    const spare = maximum(shown.map((column) => column.spare ?? -1));
     if (spare < 0) return `${part === 'next' ? '\n' : ''}${renderLists(all, rows.length, width)}`;
     shown = shown.filter((column) => column.spare !== spare);
   }
@@ -87,7 +88,7 @@ function renderColumn<Row>(column: Column<Row>, rows: readonly Row[]): Rendered[
   const values = rows.map((row) => cellOf(column, row));
   if (width === undefined && values.every((one) => (one ?? '') === '')) return [];
   const cells = values.map((one) => cellText(column, one));
-  return [{ ...column, right: type !== undefined, cells, width: Math.max(width ?? 0, widthOf(title), ...cells.map(widthOf)) }];
+  return [{ ...column, right: type !== undefined, cells, width: maximum([width ?? 0, widthOf(title), ...cells.map(widthOf)]) }];
 }
 
 function cellText<Row>({ type, wrap }: Column<Row>, value: Cell): string {
@@ -120,7 +121,7 @@ function renderLines(columns: readonly Rendered[], widths: readonly number[], ro
       .trimEnd();
   const body = Array.from({ length: rows }, (_, row) => {
     const pieces = columns.map(({ cells }, index) => wrap(cells[row]!, widths[index]!));
-    const height = Math.max(...pieces.map((piece) => piece.length));
+    const height = maximum(pieces.map((piece) => piece.length));
     return Array.from({ length: height }, (_unused, part) => line(pieces.map((piece) => piece[part] ?? '')));
   });
   return [line(columns.map(({ title }) => title)), ...body.flat()];
@@ -133,7 +134,7 @@ function hiddenColumnsNote(all: readonly Rendered[], shown: readonly Rendered[],
 }
 
 function renderLists(columns: readonly Rendered[], rows: number, width: number): string {
-  const label = Math.max(...columns.map(({ title }) => widthOf(title)));
+  const label = maximum(columns.map(({ title }) => widthOf(title)));
   const available = Math.max(10, width - label - GAP.length);
   const lists = Array.from({ length: rows }, (_, row) =>
     columns

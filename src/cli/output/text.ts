@@ -1,5 +1,6 @@
 /** Human-readable text. Line breaks depend on the terminal width, so they are added at print time. */
 import { stripVTControlCharacters } from 'node:util';
+import { maximum } from '../../util/arrays.ts';
 
 /**
  * A string is a paragraph, and an empty string an empty line. A function makes its own line breaks.
@@ -45,7 +46,7 @@ export function indented(text: Text, spaces: number): Text {
 /** Formats names and values in two columns. Undefined values are omitted. */
 export function fields(rows: readonly (readonly [name: string, value: Text])[]): Text {
   const known = rows.filter(([, value]) => value !== undefined);
-  const column = Math.max(...known.map(([name]) => name.length)) + 2;
+  const column = maximum(known.map(([name]) => name.length)) + 2;
   return known.map(
     ([name, value]) =>
       (width, edit) =>

@@ -11,6 +11,7 @@ import { findServingOldMembers, withOldMembers } from '../../restore/check/old-m
 import { checkQuotas } from '../../restore/check/quota.ts';
 import { findRecordFile } from '../../platform/attempts/records.ts';
 import { clusterOf } from '../../store/stores.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { durationOption } from '../options.ts';
 import { pick } from '../output/json.ts';
@@ -73,7 +74,7 @@ async function loadRecords(invocation: RestoreInvocation, configured: string | u
   }
   try {
     await withCatalog(invocation, async ({ catalog }) => {
-      records.push(...restoreRecordsIn(catalog.facts));
+      pushAll(records, restoreRecordsIn(catalog.facts));
       return {};
     });
   } catch (error) {

@@ -15,6 +15,7 @@ import type { JsonObject } from '../../kubernetes/types.ts';
 import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-manifests.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, findEtcdStatefulSet, podOf, unitOf } from '../../platform/statefulset/read.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { command } from '../../util/quote.ts';
 import { refuseUnstartable } from '../../restore/plan/statefulset/gates.ts';
 import { SECRETS_MOUNT_PATH } from '../../restore/plan/statefulset/job-manifest.ts';
@@ -98,7 +99,7 @@ async function loadManifests(invocation: RestoreInvocation): Promise<JsonObject[
   if (files.length === 0) throw usageError('a plan for a StatefulSet requires its manifest', MANIFEST_HINT);
   const objects: JsonObject[] = [];
   for (const file of files)
-    objects.push(...readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
+    pushAll(objects, readManifests(await readManifestText(file, context.signal), file === '-' ? 'standard input' : file));
   return objects;
 }
 

@@ -31,6 +31,7 @@ import { withStores } from '../../store/stores.ts';
 import { assessStored } from '../../backup/succession/with-catalog.ts';
 import { findHidden } from '../hidden-backups.ts';
 import { requireStore, resolveCluster } from '../selection.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { type ClusterReport, readLeaderChanges, reportCluster } from './cluster.ts';
 import type { StatusInvocation } from './flags.ts';
 import { firstBackupSince } from './holders.ts';
@@ -95,11 +96,11 @@ export async function gatherStatus(invocation: StatusInvocation, cluster: Cluste
 /** Selects the input of the assessment. */
 export function clusterFactsOf({ cluster, etcd, stores, host, disks, maintenance, forecast, stuck }: StatusFacts): ClusterFacts {
   const checked = [...stuck];
-  if (etcd.kind === 'unreachable') checked.push(...etcd.diagnosis);
+  if (etcd.kind === 'unreachable') pushAll(checked, etcd.diagnosis);
   // A cause on this host already covers the disk of a member that is down.
-  if (etcd.kind === 'probed' || host.causes.length === 0) checked.push(...evaluateDisks(disks.disks));
-  if (stores.kind === 'unreadable') checked.push(...unreadableFindings(stores.error));
-  if (stores.kind === 'listed') checked.push(...stores.hidden, ...stores.leftBehind);
+  if (etcd.kind === 'probed' || host.causes.length === 0) pushAll(checked, evaluateDisks(disks.disks));
+  if (stores.kind === 'unreadable') pushAll(checked, unreadableFindings(stores.error));
+  if (stores.kind === 'listed') pushAll(checked, [...stores.hidden, ...stores.leftBehind]);
 
   const quota = maintenance instanceof Error ? undefined : quotaFacts(maintenance, cluster.maintenance, { by: 'operator', forecast });
   const probed = etcd.kind === 'probed' ? etcd : undefined;

@@ -2,6 +2,7 @@
 import { discoverAllClusters } from '../../backup/inventory/discovery.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { discoveryGapsOf, type ScannedCluster } from '../../backup/inventory/discovery-result.ts';
+import { maximum } from '../../util/arrays.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { watchedName } from '../../config/store-prefix.ts';
@@ -146,6 +147,6 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'NEWEST', type: 'duration', value: 'ageMs' },
   { title: 'TOO OLD AFTER', type: 'duration', value: ({ inventory }) => inventory.maxAgeMs },
   { title: 'BACKUPS', type: 'number', value: ({ inventory: { backups } }) => backups.complete + backups.partial + backups.damaged },
-  { title: 'SIZE', type: 'bytes', spare: 1, value: ({ inventory: { stores } }) => Math.max(0, ...stores.map(({ bytes = 0 }) => bytes)) },
+  { title: 'SIZE', type: 'bytes', spare: 1, value: ({ inventory: { stores } }) => maximum([0, ...stores.map(({ bytes = 0 }) => bytes)]) },
   { title: 'PROBLEM', wrap: true, value: ({ findings: [worst] }) => worst && problemText(worst) },
 ];

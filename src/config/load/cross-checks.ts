@@ -11,6 +11,7 @@ import { OPTIONS } from '../options/table.ts';
 import { WATCHED } from '../options/watched.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { closest, didYouMean } from '../../util/suggestions.ts';
 import { protectionVariablesOf } from '../protection.ts';
 import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
@@ -82,10 +83,13 @@ export function checkWithFile(
     const names = givenNames(OPTIONS[scope], env, flags);
     const alternative = file.path === DEFAULT_FILE ? ', or use --endpoints, --to or --from to work without the file' : '';
     for (const name of names.flags) if (!allowed.includes(name)) refuse(name, `set the option in the file${alternative}`);
-    ignored.push(...names.variables);
+    pushAll(ignored, names.variables);
   }
   if (flags[INSECURE_TRANSPORT] !== undefined) refuse('insecure-transport', 'prefix the endpoints in the file with http:// or https://');
-  ignored.push(...['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''));
+  pushAll(
+    ignored,
+    ['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''),
+  );
   const selected = Object.values(clusters).filter(({ name }) => cluster === undefined || name === cluster.name);
   const usesRecipientsVariable = loading.entries.some(
     (entry) => entry.origin.kind === 'environment' && entry.origin.name === RECIPIENTS_VARIABLE,

@@ -28,6 +28,7 @@ import { nameFor, readStoreChoices, storeAt, type StoreChoice } from './store-se
 import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import { unexpandedValuesOf, withUnexpanded } from './unexpanded.ts';
 import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { permissionHint } from '../../util/permission.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
 import { checkStoreSlips, type NewStoreWarning } from './store-slips.ts';
@@ -267,7 +268,7 @@ function loadDaemon(loading: LoadContext, content: FileContent | undefined): Ret
   section.setDefault('stateDir', temporary ?? defaultStateDir(env, uid));
   const daemon = buildDaemon(section);
   const isShown = ({ option, origin }: Entry): boolean => daemon.watch || origin.kind !== 'default' || !option.path.startsWith(WATCHED);
-  loading.entries.push(...[...section.entries.values()].filter(isShown));
+  pushAll(loading.entries, [...section.entries.values()].filter(isShown));
   return daemon;
 }
 
@@ -334,7 +335,7 @@ function loadStore(loading: LoadContext, name: string, scope: StoreConfig['type'
   const section = openSection(loading, scope, name, given, { use: 'stores', fileless, stores: [] });
   const store = buildStore(name, scope, section);
   const entries = [...section.entries.values()];
-  loading.entries.push(...entries);
+  pushAll(loading.entries, entries);
   const unexpanded = unexpandedValuesOf(entries, loading.env);
   return store.type === 'local' || unexpanded.length === 0 ? store : { ...store, unexpanded };
 }
@@ -380,7 +381,7 @@ function loadClusters(
     }
     const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
     clusters[name] = buildCluster(name, opened, selection.stores, skippedStoresOf(section, selection, content));
-    loading.entries.push(...opened.entries.values());
+    pushAll(loading.entries, opened.entries.values());
   }
   return clusters;
 }

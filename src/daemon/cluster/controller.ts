@@ -7,6 +7,7 @@ import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts'
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { samplesFile } from '../../maintenance/samples.ts';
 import type { UnsentProblems } from '../../notify/types.ts';
+import { minimum } from '../../util/arrays.ts';
 import { BackupSchedule, type ScheduleStatus } from './backup-schedule.ts';
 import type { StoredBackups } from './post-backup/stored-backups.ts';
 import { PostBackupTasks } from './post-backup/tasks.ts';
@@ -276,8 +277,8 @@ export class ClusterController {
       maintenance: () => this.#maintenance.tick(nowMs),
       examinations: () => this.#doctorRuns.tick(nowMs, stored()),
     };
-    return Math.min(
-      ...Object.entries(parts).map(([part, tick]) => {
+    return minimum(
+      Object.entries(parts).map(([part, tick]) => {
         try {
           return tick();
         } catch (error) {

@@ -18,6 +18,7 @@ import { PartitionTimer } from '../../maintenance/partition-timer.ts';
 import type { SamplesFile } from '../../maintenance/samples.ts';
 import type { Samples } from '../../maintenance/types.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
+import { maximum } from '../../util/arrays.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 import { QuotaCache, type ReadQuota } from './quota-cache.ts';
@@ -241,7 +242,7 @@ export class Observer {
   #measureAbsence(view: ClusterView, probedMs: number): number {
     const missing = missingVotersOf(view).map(({ id }) => hex(id));
     if (view.quorum) this.#absences.observe(missing, probedMs);
-    return Math.max(0, ...Object.values(this.#absences.durationsAt(probedMs)));
+    return maximum([0, ...Object.values(this.#absences.durationsAt(probedMs))]);
   }
 
   #outOfRoomOf(view: ClusterView, members: readonly MemberWithQuota[]): ClusterSignals['outOfRoom'] {

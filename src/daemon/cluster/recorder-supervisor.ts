@@ -7,6 +7,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { RecordingFacts } from '../../doctor/assessment/facts.ts';
 import { WardenError } from '../../errors.ts';
 import { retryDelayMs } from '../clock.ts';
+import { minimum } from '../../util/arrays.ts';
 import type { ClusterContext } from './context.ts';
 import type { Submitted } from '../jobs/queue.ts';
 import { isActive } from './leader-election.ts';
@@ -112,7 +113,7 @@ export class RecorderSupervisor {
     if (isActive(leadership())) this.#recordMetrics(nowMs);
     else this.#removeMetrics();
     const waits = [this.#run === undefined ? this.#startMs : Infinity, isNeeded && this.#backup === undefined ? this.#backupMs : Infinity];
-    return nowMs + Math.min(...waits) - monotonicMs;
+    return nowMs + minimum(waits) - monotonicMs;
   }
 
   status(): RecordingFacts | undefined {

@@ -4,6 +4,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
 import { isArchivedResult } from '../../verify/drill-summary.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
+import { pushAll } from '../../util/arrays.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { ScheduledTask } from './scheduled-task.ts';
@@ -63,7 +64,7 @@ export class VerificationSchedule {
       }
       // Empty if the backup was removed in the meantime.
       for (const line of lines) this.#reportBackup(line);
-      verified.push(...lines);
+      pushAll(verified, lines);
     }
     const hasChangeLog = changes.keepMs !== undefined;
     if (hasChangeLog && !stopping.aborted) await this.#verifyChangeLog(verified);

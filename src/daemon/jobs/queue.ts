@@ -10,6 +10,7 @@ import type { ProgressEvent } from '../../context.ts';
 import { WardenError, asError, type ErrorCode } from '../../errors.ts';
 import { codeLabel, type Metrics } from '../../telemetry/metrics.ts';
 import type { Clock } from '../clock.ts';
+import { maximum } from '../../util/arrays.ts';
 import { JOBS, type JobRequest, type JobResult, type Lane, type JobKind } from './registry.ts';
 
 export type Outcome = { readonly ok: true; readonly result: unknown } | { readonly ok: false; readonly error: WardenError };
@@ -176,7 +177,7 @@ export class JobQueue {
 
   /** Returns the longest time since a running job last sent a message, or 0 if no job is running. */
   maxIdleMs(): number {
-    return Math.max(0, ...this.#inState('running').map(({ aliveMs }) => this.#clock.monotonicMs() - aliveMs));
+    return maximum([0, ...this.#inState('running').map(({ aliveMs }) => this.#clock.monotonicMs() - aliveMs)]);
   }
 
   /** Sets the concurrency limit for backups, and for the heavy jobs that follow them. */

@@ -9,6 +9,7 @@ import { absentOf } from '../../etcd/cluster/cluster-view.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../../http/page/model.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { maximum } from '../../util/arrays.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
@@ -119,8 +120,8 @@ function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['
     damaged,
     oldestMs: inventory?.oldestMs,
     provedMs: inventory?.proof.newestProvedMs,
-    drilledMs: drilled.length === 0 ? undefined : Math.max(...drilled),
-    verifiedMs: verified.length === 0 ? undefined : Math.max(...verified.map(({ atMs }) => atMs)),
+    drilledMs: drilled.length === 0 ? undefined : maximum(drilled),
+    verifiedMs: verified.length === 0 ? undefined : maximum(verified.map(({ atMs }) => atMs)),
     days: inventory === undefined ? [] : daysOf(inventory.days, drills, nowMs),
   };
 }
@@ -165,7 +166,7 @@ function etcdOf({ observation, forecast, leaderChanges }: ClusterStatus): PageEt
     bytes === undefined || bytes <= 0 ? [] : [{ id: hex(status.memberId), usedBytes: status.dbSize, bytes, source }],
   );
   const nearest = limited.toSorted((a, b) => b.usedBytes / b.bytes - a.usedBytes / a.bytes)[0];
-  const largest = Math.max(0, ...members.map(({ status }) => status.dbSize));
+  const largest = maximum([0, ...members.map(({ status }) => status.dbSize)]);
   return {
     quorum: knownQuorum(view),
     members: byName([

@@ -9,6 +9,7 @@ import { evaluateBackups } from '../backups/evaluate.ts';
 import type { BackupFacts } from '../backups/facts.ts';
 import { forWatchedCluster } from '../backups/watched-cluster.ts';
 import type { Finding } from '../types.ts';
+import { pushAll, unshiftAll } from '../../util/arrays.ts';
 import { evaluateGaps } from './change-log.ts';
 import type { HostBackupFacts } from './facts.ts';
 
@@ -22,8 +23,8 @@ export function assessBackups(facts: HostBackupFacts, nowMs: number): { readonly
   const counted = isOneCopyEnough(facts) ? countingOneCopy(facts) : facts;
   const findings = [...evaluateBackups(counted, nowMs), ...evaluateGaps(facts.inventory?.window, facts.changesKeepMs, nowMs)];
   const { takenBy, serviceFailures = [] } = facts;
-  findings.push(...serviceFailures);
-  findings.unshift(...evaluateIdleDaemon(facts, findings));
+  pushAll(findings, serviceFailures);
+  unshiftAll(findings, evaluateIdleDaemon(facts, findings));
   if (takenBy.kind === 'watched')
     return { counted, findings: findings.map((each) => forWatchedCluster(each, takenBy.cluster, takenBy.file)) };
   if (takenBy.kind !== 'other-host') return { counted, findings };

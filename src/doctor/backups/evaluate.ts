@@ -1,5 +1,6 @@
 /** Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page. */
 import { MAX_UNPROVED_MS } from '../../backup/inventory/limits.ts';
+import { minimum, pushAll } from '../../util/arrays.ts';
 import { count, plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { command as shellCommand, optionalFlag } from '../../util/quote.ts';
@@ -37,7 +38,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       measured: `the newest backup on ${store}, ${id}, is damaged: ${reason}`,
       steps: [{ title: 'locate the first damaged part', commands: [command('verify', id, facts)] }],
     });
-  findings.push(...evaluateDrills(facts.drills, nowMs));
+  pushAll(findings, evaluateDrills(facts.drills, nowMs));
   if (disagreement !== undefined) findings.push(disagreementFinding(disagreement));
   if (newest?.suspect !== undefined)
     findings.push({
@@ -46,7 +47,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       measured: `the newest backup ${newest.id} is suspect: ${newest.suspect}`,
       steps: [{ title: 'keep this backup', commands: [command('hold', newest.id, facts)] }],
     });
-  if (newest !== undefined) findings.push(...evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
+  if (newest !== undefined) pushAll(findings, evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
   if (newest?.filesGap !== undefined)
     findings.push({ code: newest.filesGap.code, measured: `${newest.filesGap.message} (backup ${newest.id})` });
   if (newest?.staleFiles !== undefined) findings.push({ code: 'files-stale', measured: `${newest.staleFiles} (backup ${newest.id})` });
@@ -216,7 +217,7 @@ function evaluateProof(facts: BackupFacts, nowMs: number): Finding[] {
   // The limit names the cause, and does not wait for two days.
   if (inventory?.limits?.some(({ code }) => code === 'backup-unproved') === true) return [];
   const { newestProvedMs, wanting: unproved = [] } = inventory?.proof ?? {};
-  const firstMs = Math.min(...drills.stores.map((store) => store.firstMs ?? Infinity));
+  const firstMs = minimum(drills.stores.map((store) => store.firstMs ?? Infinity));
   const sinceMs = newestProvedMs ?? firstMs;
   const [newest] = unproved;
   if (newest === undefined || nowMs - sinceMs <= MAX_UNPROVED_MS) return [];

@@ -5,6 +5,7 @@ import type { JobContext } from '../../context.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Finding, CheckContext } from '../types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { hiddenBackupsFinding } from './hidden-backups.ts';
 import { evaluateDefaultHold, evaluateVersioning, type BucketFacts } from './old-versions.ts';
 import { findSharedDevices } from './shared-devices.ts';
@@ -40,13 +41,13 @@ export async function inspectStoreSettings(
       // The old versions may be the only copies, so there is no advice to expire them.
       const problems =
         hidden.length > 0 ? hidden.map(hiddenBackupsFinding) : store.type === 'azure' ? [] : evaluateVersioning(store, facts!);
-      if (store.type !== 'azure') problems.push(...evaluateDefaultHold(store, facts!));
+      if (store.type !== 'azure') pushAll(problems, evaluateDefaultHold(store, facts!));
       return { problems, unchecked: facts?.versions === 'not-kept' ? [] : unchecked };
     }),
   );
   const findings = inspected.flatMap(({ problems }) => problems);
   const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
-  findings.push(...(await findSharedDevices(cluster, stores, { endpoints, clusterIds: [hex(view.clusterId)] })));
+  pushAll(findings, await findSharedDevices(cluster, stores, { endpoints, clusterIds: [hex(view.clusterId)] }));
   for (const { message, ...limit } of await findEphemeralStores(stores)) findings.push({ ...limit, measured: message });
   return {
     findings,

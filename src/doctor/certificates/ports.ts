@@ -3,6 +3,7 @@ import { parseEndpoint, dialRefusalReason, type Endpoint } from '../../etcd/tran
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isDropped } from '../../etcd/cluster/presence.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { compareNames } from '../../util/values.ts';
 
 export interface Port {
@@ -26,7 +27,10 @@ export function portsOf(view: Pick<ClusterView, 'members' | 'silent'> | undefine
   const ports: Port[] = [];
   const unowned = view === undefined ? configured.map(({ url }) => url) : view.silent.map(({ endpoint }) => endpoint);
   const dropped = view?.silent.filter(({ endpoint, error }) => endpoint.startsWith('https:') && isDropped(error)) ?? [];
-  skipped.push(...dropped.map(({ endpoint, error }) => `the client port ${endpoint}: ${error.message}`));
+  pushAll(
+    skipped,
+    dropped.map(({ endpoint, error }) => `the client port ${endpoint}: ${error.message}`),
+  );
   for (const url of unowned.filter((one) => !dropped.some(({ endpoint }) => endpoint === one)))
     ports.push({ kind: 'server', member: undefined, endpoint: parseEndpoint(url, false), works: false });
   const members = view?.members.toSorted((a, b) => compareNames(labelOf(a), labelOf(b))) ?? [];

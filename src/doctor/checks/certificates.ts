@@ -4,6 +4,7 @@ import { credentialsOf } from '../../etcd/client/credentials.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { JobContext } from '../../context.ts';
+import { minimum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { gatherCertificates, type PortCertificates } from '../certificates/gather.ts';
@@ -82,7 +83,7 @@ async function report(
 }
 
 function expiryText(seen: readonly ObservedCertificate[], nowMs: number): string {
-  const untilMs = Math.min(...seen.map((one) => one.untilMs));
+  const untilMs = minimum(seen.map((one) => one.untilMs));
   const count = new Set(seen.map(({ fingerprint }) => fingerprint)).size;
   const first =
     untilMs > nowMs ? `expires on ${timeText(untilMs)}, in ${formatDurationShort(untilMs - nowMs)}` : `expired on ${timeText(untilMs)}`;

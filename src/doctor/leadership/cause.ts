@@ -10,6 +10,7 @@
  * - A leader whose messages were delayed by 2 s lost leadership, and counted no late heartbeat.
  */
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
+import { maximum } from '../../util/arrays.ts';
 import { type ElectionCount, isYoung } from './leader-changes.ts';
 import { quantile } from './histogram.ts';
 import { isSlow, mean, type Span } from './span.ts';
@@ -85,7 +86,7 @@ export function hasSlowDisk({ span }: MemberStats): boolean {
  */
 export function isStarved({ id, busyMs = 0 }: MemberStats, members: readonly MemberStats[]): boolean {
   const others = members.flatMap((one) => (one.id === id || one.busyMs === undefined ? [] : [one.busyMs]));
-  return others.length > 0 && busyMs >= Math.max(BUSY_MS, BUSIER_THAN_OTHERS * Math.max(...others));
+  return others.length > 0 && busyMs >= Math.max(BUSY_MS, BUSIER_THAN_OTHERS * maximum(others));
 }
 
 export function slowLinks(members: readonly MemberStats[]): Link[] {
@@ -107,7 +108,7 @@ export function linksOf(members: readonly MemberStats[]): Link[] {
 /** Returns the member that all slow links have in common, or both ends if there is only one link. */
 export function commonOf(slow: readonly Link[]): readonly MemberStats[] {
   // Ignore links that are only slightly slow.
-  const links = slow.filter(({ seconds }) => seconds >= Math.max(...slow.map((one) => one.seconds)) / 2);
+  const links = slow.filter(({ seconds }) => seconds >= maximum(slow.map((one) => one.seconds)) / 2);
   const ends = new Set(links.flatMap(({ from, to }) => [from, to]));
   const common = [...ends].filter((one) => links.every(({ from, to }) => from === one || to === one));
   return common.length > 0 ? common : [...ends];

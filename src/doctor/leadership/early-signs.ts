@@ -1,6 +1,7 @@
 /** Detects member problems that will lead to leader elections, or already slow down writes. Pure. */
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
 import type { Finding } from '../types.ts';
+import { maximum } from '../../util/arrays.ts';
 import { type InstabilityCause, commonOf, hasSlowDisk, isStarved, linksOf, slowLinks, type MemberStats } from './cause.ts';
 import { DEFAULT_RAFT_TIMINGS, type Timings, timingsFor, timingsText } from './timings.ts';
 import { busyText, fsyncText, lateText, linksText, namesOf } from './messages.ts';
@@ -24,7 +25,7 @@ export function earlySigns(members: readonly MemberStats[], current: Timings | u
 
 /** All members need the same timings, so the slowest link determines them. */
 export function timingsOf(members: readonly MemberStats[]): Timings {
-  return timingsFor(Math.max(0, ...linksOf(members).map(({ usualSeconds }) => usualSeconds)));
+  return timingsFor(maximum([0, ...linksOf(members).map(({ usualSeconds }) => usualSeconds)]));
 }
 
 /** A slow metrics response alone does not indicate a problem in etcd. */

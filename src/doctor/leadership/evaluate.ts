@@ -1,5 +1,6 @@
 /** Evaluates leadership stability from two metrics samples of each member. Pure. */
 import type { MetricsSample } from '../metrics-sample.ts';
+import { minimum } from '../../util/arrays.ts';
 import { instabilityOf, hasSlowDisk, type MemberStats } from './cause.ts';
 import { earlySigns, type LeadershipFinding, timingsOf } from './early-signs.ts';
 import { type ElectionCount, electionsIn, churnOf } from './leader-changes.ts';
@@ -95,7 +96,7 @@ function failedWrites(members: readonly MemberStats[]): number {
 
 function memberStatsOf({ id, name, before, after }: SamplePair, span: MemberStats['span']): MemberStats {
   const busy = [before.busyMs, after.busyMs].filter((one) => one !== undefined);
-  return { id, name, span, busyMs: busy.length === 0 ? undefined : Math.min(...busy) };
+  return { id, name, span, busyMs: busy.length === 0 ? undefined : minimum(busy) };
 }
 
 function withSinceStartFallback(one: MemberStats, sinceStart: MemberStats): MemberStats {

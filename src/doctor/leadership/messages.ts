@@ -1,4 +1,5 @@
 /** Formats member measurements as sentences. Pure. */
+import { maximum } from '../../util/arrays.ts';
 import { listText } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
@@ -26,7 +27,7 @@ export function lateText(members: readonly MemberStats[]): string {
 export function busyText(one: MemberStats, members: readonly MemberStats[]): string | undefined {
   const others = members.flatMap(({ id, busyMs }) => (id === one.id || busyMs === undefined ? [] : [busyMs]));
   if (one.busyMs === undefined || others.length === 0) return undefined;
-  return `${one.name} needed ${formatDurationShort(one.busyMs)} to collect its metrics, the others at most ${formatDurationShort(Math.max(...others))}`;
+  return `${one.name} needed ${formatDurationShort(one.busyMs)} to collect its metrics, the others at most ${formatDurationShort(maximum(others))}`;
 }
 
 export function worstOf(links: readonly Link[]): Link | undefined {

@@ -1,4 +1,5 @@
 /** The leader elections in a log, and their causes. */
+import { maximum, minimum } from '../../util/arrays.ts';
 
 /** What the log shows around the time of an election. Some of it is logged after the election. */
 export interface Signs {
@@ -134,8 +135,8 @@ function merge(one: Election, other: Election): Election {
   const [times, gaps] = [known('timeMs'), known('leaderlessMs')];
   return {
     ...best,
-    timeMs: times.length === 0 ? undefined : Math.min(...times),
-    leaderlessMs: gaps.length === 0 ? undefined : Math.max(...gaps),
+    timeMs: times.length === 0 ? undefined : minimum(times),
+    leaderlessMs: gaps.length === 0 ? undefined : maximum(gaps),
   };
 }
 

@@ -1,4 +1,5 @@
 /** Turns the events in a log into findings, with the commands that fix the cause. */
+import { maximum } from '../../util/arrays.ts';
 import { nameText } from '../../util/names.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -332,7 +333,7 @@ function busiest(elections: readonly Election[]): readonly Election[] {
 export function diskClaim(members: readonly LogHistory[]): string | undefined {
   const blamed = members.reduce((sum, member) => sum + member.blamedDisk, 0);
   const slow = members.reduce((sum, member) => sum + member.slowSyncs, 0);
-  const longest = formatDurationShort(Math.max(0, ...members.map(({ longestSyncMs }) => longestSyncMs)));
+  const longest = formatDurationShort(maximum([0, ...members.map(({ longestSyncMs }) => longestSyncMs)]));
   if (blamed === 0 && slow === 0) return undefined;
   if (blamed === 0) return `${count(slow, 'WAL sync')} took over a second (longest: ${longest}): the disk is slow at times`;
   const claim = `etcd blamed a slow disk for ${plural(blamed, 'a late heartbeat', `${blamed} late heartbeats`)}`;

@@ -1,4 +1,5 @@
 /** Detects differences between members that should be consistent. Pure. */
+import { maximum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
@@ -55,7 +56,7 @@ export function quotas({ view, samples }: MembersObservation): Condition[] {
   if (groups.length < 2) return [];
   const largestQuota = groups.findLast(([bytes]) => bytes !== Infinity)?.[0] ?? 0;
   // A member without a quota can have outgrown that of the others.
-  const largestDatabase = Math.max(...view.members.map(({ status }) => status?.dbSize ?? 0));
+  const largestDatabase = maximum(view.members.map(({ status }) => status?.dbSize ?? 0));
   const common = largestDatabase < largestQuota ? largestQuota : 2 ** Math.ceil(Math.log2(2 * largestDatabase));
   const text = (bytes: number): string => (bytes === Infinity ? 'no quota' : formatBytes(bytes));
   return [

@@ -1,4 +1,5 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
+import { maximum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { isNearQuota, isRelievedByDefrag, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
@@ -70,9 +71,9 @@ function hasKnownQuota({ reachable, quota }: MemberState): boolean {
 /** Returns a quota that fits every member and lowers none: the largest present one, if that is enough. */
 function commonQuota(current: number, history: number, { state, policy }: QuotaFacts): number {
   const members = state.members.filter(({ reachable }) => reachable);
-  const largest = Math.max(current, ...members.filter(hasKnownQuota).map(({ quota }) => quota.bytes ?? 0));
-  const dbSize = Math.max(...members.map((member) => member.dbSize));
-  const dbSizeInUse = Math.max(...members.map((member) => member.dbSizeInUse));
+  const largest = maximum([current, ...members.filter(hasKnownQuota).map(({ quota }) => quota.bytes ?? 0)]);
+  const dbSize = maximum(members.map((member) => member.dbSize));
+  const dbSizeInUse = maximum(members.map((member) => member.dbSizeInUse));
   const isEnough = largest > current && !wouldFill(dbSize, { dbSize, dbSizeInUse, quotaBytes: largest }, safeLimitOf(policy));
   if (isEnough) return largest;
   const raised = raisedQuota(largest, dbSizeInUse - history, policy);

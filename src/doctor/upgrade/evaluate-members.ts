@@ -2,6 +2,7 @@
 import { bugsOf, bugText } from '../../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { maximum, minimum } from '../../util/arrays.ts';
 import { listText, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import { downgradeMinorOf, downgradeSuffix } from './downgrade.ts';
@@ -32,8 +33,8 @@ export function evaluateReleases({ view, target }: UpgradeFacts): Finding[] {
     const release = releaseOf(member.status?.version ?? '');
     return release === undefined ? [] : [{ member, ...release, version: member.status!.version }];
   });
-  const oldest = Math.min(...members.map(({ minor }) => minor));
-  const newest = Math.max(...members.map(({ minor }) => minor));
+  const oldest = minimum(members.map(({ minor }) => minor));
+  const newest = maximum(members.map(({ minor }) => minor));
   const findings: Finding[] = [];
   if (newest > oldest) {
     const behind = members.filter(({ minor }) => minor === oldest);

@@ -2,6 +2,7 @@
 import type { Member } from '../../etcd/types.ts';
 import { type Setting, variableOf } from '../../platform/settings.ts';
 import { command } from '../../restore/plan/shell.ts';
+import { maximum } from '../../util/arrays.ts';
 import { count, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';
 import { namesOf } from './evaluate-members.ts';
@@ -58,7 +59,7 @@ function writtenAs(setting: string, source: Setting['source']): string {
 export function evaluateV2Api({ view, v2, target, settings }: UpgradeFacts): Finding[] {
   const serving = view.members.filter(({ id }) => v2.has(id));
   if (serving.length === 0 || target.minor < 6) return [];
-  const entries = Math.max(...serving.map(({ id }) => v2.get(id)?.entries ?? 0));
+  const entries = maximum(serving.map(({ id }) => v2.get(id)?.entries ?? 0));
   const content = serving.some(({ id }) => v2.get(id)?.entries === undefined)
     ? 'its data cannot be read without authentication'
     : entries === 0

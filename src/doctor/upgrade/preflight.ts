@@ -6,6 +6,7 @@ import { restartHazards, withPrecautions } from '../members/next-restart.ts';
 import { reportOf } from '../report.ts';
 import { detectHostSetup } from '../rolling/host-setup.ts';
 import type { CheckReport, CheckContext } from '../types.ts';
+import { minimum } from '../../util/arrays.ts';
 import { downgradeMinorOf, downgradeSuffix } from './downgrade.ts';
 import {
   evaluateHealth,
@@ -68,7 +69,7 @@ export async function checkUpgrade(checkContext: CheckContext, target: Target): 
   const plan = {
     stages,
     platform: host.platform,
-    from: Math.min(...statusesOf(view).map(({ version }) => releaseOf(version)?.minor ?? target.minor)),
+    from: minimum(statusesOf(view).map(({ version }) => releaseOf(version)?.minor ?? target.minor)),
     unread: view.members.some(({ id }) => settings.get(id)?.complete !== true),
     commandTarget: checkContext,
     downgradeMinor: downgradeMinorOf(view),

@@ -1,6 +1,7 @@
 /** The etcd releases that an upgrade goes through. All of them have major version 3, so a minor version is a plain number here. */
 import { ETCD_BUGS } from '../../etcd/known-bugs.ts';
 import { usageError } from '../../errors.ts';
+import { maximum } from '../../util/arrays.ts';
 
 export interface Target {
   readonly minor: number;
@@ -79,5 +80,5 @@ export function panicsOnOldWal({ minor, patch }: Target): boolean {
 export function recommendedRelease(minor: number): string {
   const fixes = ETCD_BUGS.flatMap(({ ranges }) => ranges.map(([, fixed]) => releaseOf(fixed)));
   const patches = fixes.flatMap((fixed) => (fixed?.minor === minor ? [fixed.patch] : []));
-  return `3.${minor}.${Math.max(0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, MIN_RECOMMENDED_PATCH[minor] ?? 0, ...patches)}`;
+  return `3.${minor}.${maximum([0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, MIN_RECOMMENDED_PATCH[minor] ?? 0, ...patches])}`;
 }

@@ -4,6 +4,7 @@ import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.t
 import type { Step } from '../../step.ts';
 import { locationOf, type CommandTarget, etcdctlCommand, wardenCommand } from '../rolling/command-builders.ts';
 import type { CheckContext } from '../types.ts';
+import { minimum } from '../../util/arrays.ts';
 import { mustUpdateFirst, releaseOf, recommendedRelease, type Target } from './releases.ts';
 import { type RemovedSetting, removedBetween } from './removed-settings.ts';
 
@@ -24,7 +25,7 @@ export function stagesOf({ members, leader }: Pick<CheckContext['view'], 'member
       return release === undefined ? [] : [{ member, release, version: member.status!.version }];
     });
   const stages: Stage[] = [];
-  for (let minor = Math.min(...known.map(({ release }) => release.minor)); minor <= target.minor; minor += 1) {
+  for (let minor = minimum(known.map(({ release }) => release.minor)); minor <= target.minor; minor += 1) {
     const isLast = minor === target.minor;
     const behind = known.filter(({ release, version }) => {
       if (release.minor !== minor) return release.minor < minor;

@@ -21,6 +21,7 @@ import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clust
 import { hasLeader, isVoter, leaderOf, onlyLearnersNote, partitionedIn } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { clusterText, memberText } from '../../util/names.ts';
 import { abortAfter, isTimeUp, raceTimeout, withTimeout } from '../../util/timeouts.ts';
 import { orUndefined } from '../../util/fallback.ts';
@@ -128,7 +129,7 @@ class ClusterProbe {
     await this.#readThrough(distinctMembers(responded));
     const clusterId = await this.#chooseCluster(responded);
     const configured = responded.filter((status) => status.clusterId === clusterId);
-    this.#notes.push(...(await refuseSeparateClusters(this.#access, configured, signal)));
+    pushAll(this.#notes, await refuseSeparateClusters(this.#access, configured, signal));
     let { list, listed } = await this.#fetchMemberList(distinctMembers(configured));
     this.#recordOwners(list);
     let found = await this.#findMembers(clusterId, { list, listed }, configured);

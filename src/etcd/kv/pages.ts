@@ -3,6 +3,7 @@ import { WardenError } from '../../errors.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
 import type { PageRequest, RangePage } from '../transport/range-page.ts';
 import { isTooLargeError } from '../error-causes.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { MAX_PAGE_KEYS } from './load-limit.ts';
 
 /** etcd treats this as the lowest key, and as "no upper bound" in a range end (RangeRequest in api/etcdserverpb). */
@@ -113,7 +114,7 @@ export function endOf(prefix: Buffer, last: Buffer): Buffer | undefined {
 export async function readFirstRecords(range: Range, span: Span, limit: number): Promise<Buffer[]> {
   const found: Buffer[] = [];
   for await (const { records } of readPages(range, span)) {
-    found.push(...records);
+    pushAll(found, records);
     if (found.length >= limit) break;
   }
   return found.slice(0, limit);

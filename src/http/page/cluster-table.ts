@@ -1,4 +1,5 @@
 /** Renders clusters as table rows, for a page with hundreds of clusters. */
+import { maximum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';
 import { html, type Html, name, tableContent } from './html.ts';
@@ -26,7 +27,7 @@ function row({ id, cluster }: ClusterEntry, nowMs: number): Html {
   const [worst] = findings;
   const at = (ms: number | undefined): Html | string => (ms === undefined ? 'never' : ago(ms, nowMs));
   // One store may have fewer backups than another.
-  const bytes = Math.max(0, ...stores.map((store) => store.bytes));
+  const bytes = maximum([0, ...stores.map((store) => store.bytes)]);
   return html`<tr id="${id}">
     <th scope="row">
       ${icon(verdict)}${name(cluster.name)}<span class="hidden">: ${VERDICT_LABELS[verdict]}</span

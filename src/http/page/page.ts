@@ -1,4 +1,5 @@
 /** Renders the complete page as text. */
+import { maximum, minimum } from '../../util/arrays.ts';
 import type { Verdict } from '../../doctor/types.ts';
 import { count, plural } from '../../util/plural.ts';
 import { clusterDetails, fact } from './cluster.ts';
@@ -114,12 +115,12 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
   const known = evaluated.filter(({ backups }) => backups.newestMs !== undefined);
   if (known.length === 0) return undefined;
   const several = known.length > 1;
-  const oldest = worstOf(known, ({ backups }) => backups.newestMs, Math.min)!;
-  const reach = worstOf(known, ({ backups }) => backups.oldestMs, Math.max);
+  const oldest = worstOf(known, ({ backups }) => backups.newestMs, minimum)!;
+  const reach = worstOf(known, ({ backups }) => backups.oldestMs, maximum);
   const broken = evaluated.filter((cluster) => ['exposed', 'unlisted'].includes(protectionOf(cluster, nowMs)));
-  const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? Math.min : Math.max);
+  const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? minimum : maximum);
   const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined)
-    ? worstOf(evaluated, ({ backups }) => backups.drilledMs, Math.min)
+    ? worstOf(evaluated, ({ backups }) => backups.drilledMs, minimum)
     : undefined;
   const newest = newestLabelOf(known);
   const isDoubtful = broken.length === 0 && evaluated.some(({ findings }) => findings.some(({ isShortfall }) => isShortfall));
@@ -134,10 +135,10 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
 function worstOf(
   clusters: readonly PageCluster[],
   timeOf: (cluster: PageCluster) => number | undefined,
-  choose: (...values: number[]) => number,
+  choose: (values: readonly number[]) => number,
 ): number | undefined {
   const times = clusters.flatMap((cluster) => timeOf(cluster) ?? []);
-  return times.length === 0 ? undefined : choose(...times);
+  return times.length === 0 ? undefined : choose(times);
 }
 
 /** @param linked the clusters that have a details section */

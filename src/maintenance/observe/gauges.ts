@@ -1,5 +1,6 @@
 /** Interprets consecutive readings of one member's /metrics. */
 import type { MemberGauges } from '../planner/types.ts';
+import { minimum } from '../../util/arrays.ts';
 import type { MetricsReading } from './metrics-parser.ts';
 
 /** etcd always keeps one read transaction open. */
@@ -39,7 +40,7 @@ function streamsOf(readings: readonly MetricsReading[]): number | undefined {
   const calls = readings.at(-1)?.snapshotCalls;
   if (calls !== undefined) return calls;
   const open = readings.flatMap(({ openReads }) => openReads ?? []);
-  return open.length === 0 ? undefined : Math.max(0, Math.min(...open) - BASELINE_OPEN_READS);
+  return open.length === 0 ? undefined : Math.max(0, minimum(open) - BASELINE_OPEN_READS);
 }
 
 function anyPositive(...counts: readonly (number | undefined)[]): boolean | undefined {

@@ -4,6 +4,7 @@ import { type MemberClient, withMember } from '../../etcd/client/member-client.t
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import type { ClusterState } from '../planner/types.ts';
+import { minimum } from '../../util/arrays.ts';
 
 /** The leader lists the leases in the order of their expiry (Leases in lease/lessor.go), so the short ones come first. */
 const MAX_LEASES = 100;
@@ -23,7 +24,7 @@ export async function fetchLeases(
       const own = await fetchOwnLeases(client, keyPrefix, signal);
       const leases = await Promise.all(ids.filter((id) => !own.has(id)).map((id) => client.leaseTtl(id, signal)));
       const ttlsMs = leases.filter(({ left }) => left >= 0n).map(({ granted }) => Number(granted) * 1000);
-      return { shortestTtlMs: ttlsMs.length === 0 ? undefined : Math.min(...ttlsMs) };
+      return { shortestTtlMs: ttlsMs.length === 0 ? undefined : minimum(ttlsMs) };
     });
   } catch {
     signal.throwIfAborted();

@@ -1,4 +1,5 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
+import { maximum } from '../../util/arrays.ts';
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
 import { refusedCheck, type RuleCheck } from './check.ts';
 import { keepText, revisionBefore } from './compaction-target.ts';
@@ -125,7 +126,7 @@ function takeoverTimeOf({ atMs, revision, isRepeated }: ForeignCompaction, state
   if (!isRepeated) return atMs + (wasRoutine(past.compaction) ? TAKEOVER_AFTER_MS.client : TAKEOVER_AFTER_MS.unknown);
   // A restart resets etcd's compactor, and a compaction of our own leaves it nothing to do.
   const startsMs = members.map(({ gauges }) => gauges?.startedMs ?? 0);
-  return Math.max(atMs, past.compaction?.atMs ?? 0, ...startsMs) + TAKEOVER_AFTER_MS.regular;
+  return maximum([atMs, past.compaction?.atMs ?? 0, ...startsMs]) + TAKEOVER_AFTER_MS.regular;
 }
 
 function compactedByOther(revision: bigint): RuleCheck {

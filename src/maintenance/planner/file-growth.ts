@@ -5,6 +5,7 @@
  * This rate tells when a file needs a defragmentation. A cut needs an amount instead, at once and for the fullest
  * member only: see `unusableBytes` in quota/growth.ts.
  */
+import { maximum } from '../../util/arrays.ts';
 import { MIN_RATE_SPAN_MS } from './quota/write-meter.ts';
 import { freeBytes } from './thresholds.ts';
 
@@ -32,7 +33,7 @@ export class FileGrowthTracker {
 
   /** The rate of the fastest member. */
   get bytesPerSecond(): number {
-    return Math.max(0, ...this.#measurements.map(({ bytesPerSecond }) => bytesPerSecond));
+    return maximum([0, ...this.#measurements.map(({ bytesPerSecond }) => bytesPerSecond)]);
   }
 }
 

@@ -3,6 +3,7 @@
  * majority, so each defragmentation briefly pauses the cluster. But the cluster rejects writes anyway, and the others
  * may be down for days.
  */
+import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { passedCheck, refusedCheck, type RuleCheck, type Purpose } from './check.ts';
@@ -51,7 +52,7 @@ export function sameRevision({ members }: Pick<View, 'members'>): RuleCheck {
 function shortPauses(view: View): RuleCheck {
   const { up, policy, state } = view;
   const due = up.filter((member) => !isDone(member, view) && isTooFullInRecovery(member.dbSize, member, view));
-  const longestPauseMs = Math.max(0, ...due.map(predictedPauseMs));
+  const longestPauseMs = maximum([0, ...due.map(predictedPauseMs)]);
   const limit = formatDurationShort(policy.maxFreezeMs);
   if (longestPauseMs <= policy.maxFreezeMs || (state.window.configured && state.window.open))
     return passedCheck('freeze-too-long', `no pause exceeds maintenance.maxFreeze (${limit}), or the maintenance window is open`);

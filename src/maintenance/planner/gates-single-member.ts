@@ -1,4 +1,5 @@
 /** With one or two voters, a defragmentation pauses the whole cluster. These rules decide when that is acceptable. */
+import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, refusedCheck, type RuleCheck } from './check.ts';
@@ -37,8 +38,8 @@ export function singleMember(view: View): RuleCheck {
   const full = up.filter((member) => isNearQuota(sizesOf(member), policy));
   if (request.kind !== 'routine' || full.length === 0) return refuse('');
   if (full.some((member) => cannotWait(member, state, policy))) return allow('etcd is about to raise NOSPACE');
-  const predictedMs = Math.max(...full.map(predictedPauseMs));
-  const worstMs = Math.max(...full.map(worstPauseMs));
+  const predictedMs = maximum(full.map(predictedPauseMs));
+  const worstMs = maximum(full.map(worstPauseMs));
   const pause = `about ${formatDurationShort(predictedMs)} (up to ${formatDurationShort(worstMs)} on a busy host)`;
   const missed = deadlinesOf(view).find(({ ms }) => worstMs > ms);
   if (missed !== undefined) return refuse(` for ${pause}, and the limit for ${missed.what} is ${formatDurationShort(missed.ms)}`);

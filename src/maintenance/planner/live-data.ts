@@ -1,4 +1,5 @@
 /** Determines whether live keys or their history fill a cluster. Compaction removes only history. */
+import { maximum, minimum } from '../../util/arrays.ts';
 import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { refusedCheck, type ManualCommands, type RuleCheck } from './check.ts';
@@ -68,7 +69,7 @@ export function probablyFullOfLiveData(view: View): RuleCheck | undefined {
 function fullOf(bytes: number, size: string, view: View): RuleCheck | undefined {
   const full = filledBy(bytes, view);
   if (full.length === 0) return undefined;
-  const quota = Math.min(...full.map((member) => sizesInRecovery(member, view).quotaBytes ?? Infinity));
+  const quota = minimum(full.map((member) => sizesInRecovery(member, view).quotaBytes ?? Infinity));
   const limit = `${safeLimitText(view.policy)} of the quota of ${namesOf(full)} (${formatBytes(quota)}${quotaOriginText(full)})`;
   const message = `live keys alone take ${size}, which is above ${limit}: neither compaction nor defragmentation can clear NOSPACE`;
   return refusedCheck('live-data', message, {
@@ -109,7 +110,7 @@ function sizeOf({ bytes, whole }: LiveData): string {
  */
 export function contentText({ live, members, revision, compactRevision, marks, nowMs }: ClusterState): string | undefined {
   if (live === undefined) return undefined;
-  const inUse = Math.max(0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse));
+  const inUse = maximum([0, ...members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse)]);
   const used = `${formatBytes(inUse)} are in use: ${storedSizeOf(live)} of live data (${count(live.keys, 'key')})`;
   const first = compactRevision ?? 0n;
   const changes = revision - (first > 1n ? first : 1n);

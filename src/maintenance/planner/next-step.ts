@@ -1,4 +1,5 @@
 /** Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints. */
+import { minimum } from '../../util/arrays.ts';
 import { isRefused, mergeChecks, refusedCheck, type RuleCheck, type Decision } from './check.ts';
 import { candidatesAmong } from './candidates.ts';
 import { requestedCompaction, routineCompaction } from './compaction.ts';
@@ -39,7 +40,7 @@ export function draftPlan(state: ClusterState, policy: Policy, request: RoundReq
     steps: obstacles === undefined ? simulateRound(view, action).steps : action === undefined ? [] : [stepOf(action)],
     ...(obstacles === undefined ? {} : { cannotEndNospace: true }),
     ...(isDefragmentingElsewhere(view) ? { frozenElsewhere: true } : {}),
-    againMs: times.length === 0 ? undefined : Math.min(...times),
+    againMs: times.length === 0 ? undefined : minimum(times),
   };
 }
 

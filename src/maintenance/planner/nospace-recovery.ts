@@ -2,6 +2,7 @@
  * NOSPACE recovery: wait for snapshots that are being read, compact, defragment every member that is too full, and
  * disarm. Each step starts only when the previous one has finished.
  */
+import { maximum } from '../../util/arrays.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import {
@@ -108,10 +109,10 @@ function tooSoon(view: View): RuleCheck {
   const { disarmedMs } = state.past;
   if (disarmedMs === undefined || !happenedWithin(disarmedMs, MIN_DISARM_INTERVAL_MS, state.nowMs))
     return passedCheck('disarm-too-soon', 'NOSPACE was not disarmed recently');
-  const share = Math.max(
+  const share = maximum([
     0,
     ...view.members.filter(({ reachable }) => reachable).map((member) => quotaShareOf(sizesForDisarming(member, view))),
-  );
+  ]);
   const ago = formatDurationShort(Math.max(0, state.nowMs - disarmedMs));
   if (share <= 1 - AMPLE_FREE_SHARE)
     return passedCheck('disarm-too-soon', `NOSPACE was disarmed ${ago} ago, but only ${shareText(share)} of the quota is used now`);

@@ -1,4 +1,5 @@
 /** Determines whether a member is near its quota or has too much free space. */
+import { maximum } from '../../util/arrays.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { AlarmState, ClusterState, MemberState, Policy } from './types.ts';
@@ -113,7 +114,7 @@ function isQuotaKnown({ quota }: MemberState): boolean {
 }
 
 function largestFile({ members, state }: View): number {
-  return Math.max(...members.map(({ id, dbSize }) => Math.max(dbSize, state.past.defrags[id]?.beforeBytes ?? 0)));
+  return maximum(members.map(({ id, dbSize }) => Math.max(dbSize, state.past.defrags[id]?.beforeBytes ?? 0)));
 }
 
 export interface Crossing {

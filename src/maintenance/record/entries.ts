@@ -5,6 +5,7 @@
 import { ratesToStore } from '../planner/defrag-rate.ts';
 import type { ForeignCompaction, MaintenanceHistory, PastCompaction, PastCut, PastDefrag, RevisionMark } from '../planner/types.ts';
 import type { LastDone } from '../types.ts';
+import { maximum } from '../../util/arrays.ts';
 import { mergedMarks } from './marks.ts';
 
 export type Change =
@@ -111,7 +112,7 @@ export function lastDoneOf({ compaction, defrags, disarmedMs }: MaintenanceHisto
   const times = Object.values(defrags).map(({ atMs }) => atMs);
   return {
     ...(compaction === undefined ? {} : { compact: compaction.atMs }),
-    ...(times.length === 0 ? {} : { defrag: Math.max(...times) }),
+    ...(times.length === 0 ? {} : { defrag: maximum(times) }),
     ...(disarmedMs === undefined ? {} : { disarm: disarmedMs }),
   };
 }

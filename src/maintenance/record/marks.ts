@@ -1,5 +1,6 @@
 /** Combines revision marks, and keeps their number small enough for a key in etcd. */
 import type { RevisionMark } from '../planner/types.ts';
+import { minimum } from '../../util/arrays.ts';
 
 /** With this many, the gap between two marks stays below a third of their age, even after years. */
 export const MAX_MARKS = 96;
@@ -22,7 +23,7 @@ export function mergedMarks(a: readonly RevisionMark[] = [], b: readonly Revisio
     const newestMs = marks.at(-1)!.timeMs;
     // The gap that the removal of each inner mark would leave, relative to its age.
     const gaps = marks.slice(2).map(({ timeMs }, before) => (timeMs - marks[before]!.timeMs) / (newestMs - marks[before]!.timeMs));
-    marks.splice(gaps.indexOf(Math.min(...gaps)) + 1, 1);
+    marks.splice(gaps.indexOf(minimum(gaps)) + 1, 1);
   }
   return marks.length === 0 ? undefined : marks;
 }

@@ -10,6 +10,7 @@
  * last three revisions are compacted one at a time: each compaction is a commit on every member, and etcd allows it
  * under NOSPACE. But each also scans all keys.
  */
+import { maximum } from '../../util/arrays.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../errors.ts';
@@ -217,7 +218,7 @@ function hasShrunk(before: ClusterState | undefined, now: ClusterState, id: stri
 }
 
 function timeoutFor(state: ClusterState, { timings }: StepContext): number {
-  const largest = Math.max(0, ...state.members.map(({ dbSizeInUse }) => dbSizeInUse));
+  const largest = maximum([0, ...state.members.map(({ dbSizeInUse }) => dbSizeInUse)]);
   return timings.compactMs + Math.round((largest / SLOWEST_BYTES_PER_SECOND) * 1000);
 }
 

@@ -1,4 +1,5 @@
 /** Reports what a compaction has freed. A member that sends a snapshot, as for a backup, frees nothing until that ends. */
+import { maximum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { holdsPages } from '../planner/quota/settled-sizes.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
@@ -18,7 +19,7 @@ export function freedSpaceOf(before: ClusterState, after: ClusterState): FreedSp
     return earlier?.reachable === true ? freeBytesOf(member) - freeBytesOf(earlier) : 0;
   });
   const pendingOn = members.filter(holdsPages).map(({ name }) => name);
-  return { freed: Math.max(0, ...gains), ...(pendingOn.length > 0 && { pendingOn }) };
+  return { freed: maximum([0, ...gains]), ...(pendingOn.length > 0 && { pendingOn }) };
 }
 
 export function freedText({ freed, pendingOn }: FreedSpace): string {

@@ -3,6 +3,7 @@ import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../ste
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { startWatched } from '../../platform/service/start.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
@@ -219,7 +220,7 @@ async function start(step: Extract<Step, { member: Member }>, name: string, stat
     running = false;
   }
   if (!running) {
-    notes.push(...(await configure(settings, manager, run)));
+    pushAll(notes, await configure(settings, manager, run));
     crashPoint('after-edit');
     await waitUntilConfigured(settings, manager, run);
   }

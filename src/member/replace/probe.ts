@@ -15,6 +15,7 @@ import { isSameFile } from '../../platform/instances/files.ts';
 import { tryEdits } from '../../platform/service/edits.ts';
 import { membershipChanges } from '../../platform/service/settings-text.ts';
 import { findJoinObstacle } from '../join-check.ts';
+import { maximum } from '../../util/arrays.ts';
 import { symptomsOf, symptomsOfLog, type EditTrial, type Evidence } from './diagnose.ts';
 import type { LocalService } from './local/service-manager.ts';
 import { findObstacles } from './local/obstacles.ts';
@@ -119,7 +120,7 @@ export async function gatherEvidence(
   const needed = neededPathsOf(context.config);
   const staying = dataPaths === undefined ? [] : await findStayingNames(dataPaths.dataDir, needed);
   const obstacles = manager === undefined || dataPaths === undefined ? [] : await findObstacles(dataPaths, manager, signal, needed);
-  const bytes = Math.max(0, ...view.members.map(({ status }) => status?.dbSize ?? 0));
+  const bytes = maximum([0, ...view.members.map(({ status }) => status?.dbSize ?? 0)]);
   // For an unreadable disk, `obstacles` has more detail.
   const freshStartObstacle =
     dataPaths === undefined ? undefined : await findFreshStartObstacle(dataPaths, bytes, signal, needed).catch(() => undefined);

@@ -4,6 +4,7 @@ import type { SettingChange } from '../../platform/service/settings-text.ts';
 import { findValueProblem } from '../../platform/service/config-values.ts';
 import type { StartObstacle } from '../../platform/start/types.ts';
 import { neededRelease } from '../../platform/start/version.ts';
+import { maximum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { fillsQuota } from '../../platform/quota-setting.ts';
 import { gate, type MemberGate } from '../rules.ts';
@@ -60,5 +61,5 @@ function quotaGates(member: Restarted, { quota, formerQuota, database }: NextSta
 function expectedBytesOf({ view, own }: Restarted, database: DatabaseFacts | undefined): number {
   if (own?.status !== undefined) return own.status.dbSize;
   const members = view instanceof Error || own === undefined ? [] : view.members;
-  return Math.max(database?.bytes ?? 0, ...members.map(({ status }) => status?.dbSizeInUse ?? 0));
+  return maximum([database?.bytes ?? 0, ...members.map(({ status }) => status?.dbSizeInUse ?? 0)]);
 }

@@ -13,6 +13,7 @@ const MAGIC_AND_VERSION: Code = [0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00]
 
 export function code(...instructions: readonly Code[]): Code {
   // `flat` and spreading are much slower, and every backup and restore assembles the module.
+  // oxlint-disable-next-line warden/no-unbounded-spread -- these were the arguments of a call already
   return ([] as number[]).concat(...instructions);
 }
 

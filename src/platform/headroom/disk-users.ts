@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
 import { findDiskPath } from '../../data-dir/disk-path.ts';
+import { maximum } from '../../util/arrays.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { tracePath } from '../../util/path-trace.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
@@ -30,7 +31,7 @@ export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config:
   const directories = await filterByDevice(await listEtcdDirectories(config), device);
   const databaseSizes = await Promise.all(directories.map((directory) => readSize(join(directory, 'db'))));
   const [kubeletPath] = await filterByDevice(await listKubeletPaths(mounts), device);
-  const etcd = directories.length === 0 ? undefined : { databaseBytes: Math.max(...databaseSizes) };
+  const etcd = directories.length === 0 ? undefined : { databaseBytes: maximum(databaseSizes) };
   if (kubeletPath === undefined) return { etcd };
   const ownBytes = await readTotalSize(await findOwnDirectoriesBeside(kubeletPath, config, mounts), mounts);
   return { etcd, kubelet: { freeWithoutUs: freeBytes + ownBytes, threshold: await findThreshold(device, mounts) } };

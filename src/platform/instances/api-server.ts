@@ -1,6 +1,7 @@
 /** Determines whether the Kubernetes API server of this host uses a given etcd, and with which certificates. */
 import { basename, join } from 'node:path';
 import { givenSettings, type UsedSettings, settingOf } from '../settings.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { readText, viewThrough, WHOLE_HOST } from './files.ts';
 import { tlsFilesOf } from './launch.ts';
@@ -113,7 +114,7 @@ export async function readApiServerCertificates(
   });
   for (const server of [...(await readApiServerPods(root)), unit])
     if (await reachesCluster(etcdServersOf(server), { instances, own, urls }, root))
-      files.push(...Object.entries(tlsFilesOf(CERTIFICATE_FLAGS, (flag) => settingOf(server, flag), server.view)));
+      pushAll(files, Object.entries(tlsFilesOf(CERTIFICATE_FLAGS, (flag) => settingOf(server, flag), server.view)));
   return files;
 }
 

@@ -27,7 +27,11 @@ export async function readRancherSettings(
   const dropIns = (await listNames(join(root, `${config}.d`))).filter((file) => /\.ya?ml$/i.test(file));
   const texts = await Promise.all([config, ...dropIns.map((file) => `${config}.d/${file}`)].map((path) => readText(join(root, path))));
   const parsed = await Promise.all(texts.map(async (text) => text && parseYaml(text)));
-  return { args: service?.argv ?? [], options: Object.assign({}, ...parsed) as Record<string, unknown>, hasUnit: service !== undefined };
+  return {
+    args: service?.argv ?? [],
+    options: Object.fromEntries(parsed.flatMap((file) => Object.entries(file ?? {}))),
+    hasUnit: service !== undefined,
+  };
 }
 
 interface RancherDatastore {

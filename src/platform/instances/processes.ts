@@ -4,6 +4,7 @@
  */
 import { readFile, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { pushAll } from '../../util/arrays.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { settingOf } from '../settings.ts';
 import { assignmentOf, isEtcdBinary, isServer } from './command-line.ts';
@@ -36,7 +37,7 @@ export async function listProcesses(root: string, signal: AbortSignal): Promise<
       pid: Number(pid),
       argv: (await readList(join(root, 'proc', pid, 'cmdline'))) ?? [],
     });
-    found.push(...(await Promise.all(pids.slice(at, at + BATCH).map(read))));
+    pushAll(found, await Promise.all(pids.slice(at, at + BATCH).map(read)));
   }
   return found;
 }
@@ -131,7 +132,10 @@ async function listOpenFiles(directory: string): Promise<string[]> {
   // A busy member has thousands of connections. Its files usually have low numbers.
   for (let at = 0; at < descriptors.length; at += BATCH) {
     const links = await Promise.all(descriptors.slice(at, at + BATCH).map((name) => readLink(join(directory, 'fd', name))));
-    found.push(...links.filter((link) => link !== undefined));
+    pushAll(
+      found,
+      links.filter((link) => link !== undefined),
+    );
     if (found.some((path) => path.endsWith(DATABASE)) && found.some((path) => path.endsWith('.wal'))) break;
   }
   return found;

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { listNames, readText } from '../instances/files.ts';
 import { readUnitFiles } from '../instances/unit-files.ts';
 import { withoutComments } from '../instances/unit-syntax.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { runTool } from './tools.ts';
 import type { KubeletFacts } from './types.ts';
 
@@ -62,7 +63,7 @@ async function readSettings(planned: ReadonlyMap<string, string>, root: string):
   const text = [...(unit?.files.map((file) => file.text) ?? []), ...(await read([...environmentFiles, ...SETTINGS]))].join('\n');
   const named: string[] = [];
   for (const [, path = ''] of text.matchAll(/--config(?:-dir)?[= ]([^\s"']+)/g))
-    named.push(path, ...(await listNames(join(root, path))).map((name) => join(path, name)));
+    pushAll(named, [path, ...(await listNames(join(root, path))).map((name) => join(path, name))]);
   return [text, ...(await read(named))].join('\n');
 }
 

@@ -1,4 +1,5 @@
 /** Compares the release that a member would start with the one that its data or its cluster needs. Pure. */
+import { minimum } from '../../util/arrays.ts';
 
 /** @returns undefined unless the tag is an etcd version, as in `registry.k8s.io/etcd:3.5.21-0` */
 export function versionOfImage(image: string | undefined): string | undefined {
@@ -13,7 +14,7 @@ export function neededRelease(version: string | undefined, others: readonly (str
   const own = minorOf(version);
   const minors = others.flatMap((other) => minorOf(other) ?? []);
   if (own === undefined || minors.length === 0) return undefined;
-  const oldest = Math.min(...minors);
+  const oldest = minimum(minors);
   return own < oldest ? `3.${oldest}` : undefined;
 }
 

@@ -2,6 +2,7 @@
 import { partOf, textOf } from '../../kubernetes/json.ts';
 import type { Container } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
+import { minimum } from '../../util/arrays.ts';
 
 export interface Sizing {
   /** Otherwise the pod requests nothing, so that it fits next to etcd on a full node. */
@@ -21,7 +22,7 @@ export function cpuShareOf(quotas: readonly JsonObject[], pods: number): number 
     return isScoped || hard === undefined ? [] : [hard - used];
   });
   if (rooms.length === 0) return undefined;
-  return Math.max(MIN_MILLICORES, Math.floor(Math.min(...rooms) / pods));
+  return Math.max(MIN_MILLICORES, Math.floor(minimum(rooms) / pods));
 }
 
 /** Less CPU only slows a pod down. Less memory would kill it, so that limit stays. */

@@ -7,6 +7,7 @@ import { writeEdit } from '../../data-dir/files.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { locateManifest, startPods, stopControlPlane } from '../../platform/service/static-pods.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
 import { type Absences, lostHostsOf } from '../decide/members.ts';
 import { type JoinJournal, keepOriginal, type RebuildJournal, type SavedJournal, saveJournal } from '../journal.ts';
@@ -74,7 +75,7 @@ async function followEndpoint(journal: JoinJournal, signal: AbortSignal): Promis
       continue;
     const response = await send(own, { path: '/api' }, signal).catch(() => undefined);
     signal.throwIfAborted();
-    if (response === undefined) notes.push(...(await repoint(journal, { oldServer: own.server, server }, signal)));
+    if (response === undefined) pushAll(notes, await repoint(journal, { oldServer: own.server, server }, signal));
   }
   return notes;
 }

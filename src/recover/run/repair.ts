@@ -6,6 +6,7 @@ import { retireJournal } from '../journal.ts';
 import { gathered } from '../plan.ts';
 import type { Replacement } from '../repair.ts';
 import { describeEtcdState, HostStateError } from '../steps.ts';
+import { maximum } from '../../util/arrays.ts';
 import { despiteHangup } from './runner.ts';
 import type { HostRun } from './perform.ts';
 
@@ -19,7 +20,7 @@ export async function prepareRepair({
   const { request, task } = gathered(readings, 'replacement');
   const { quorum, memberResponses } = gathered(readings, 'situation');
   const sizes = (quorum?.view.members ?? []).map(({ status }) => status?.dbSize ?? 0);
-  const warnings = await checkHost(member, { joins: true, databaseBytes: Math.max(0, ...sizes), memberResponses }, context).catch(
+  const warnings = await checkHost(member, { joins: true, databaseBytes: maximum([0, ...sizes]), memberResponses }, context).catch(
     async (error: unknown) => {
       await task.close();
       throw error;

@@ -19,6 +19,7 @@ import type { RebuildJournal, SavedJournal } from '../journal.ts';
 import { readStoredHistories } from '../loss.ts';
 import { readWritten, undoSteps, type WrittenSince } from '../undo.ts';
 import { writtenOmissionsOf } from '../writes.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
 
 export interface PreparedUndo extends PreparedRun {
@@ -72,7 +73,7 @@ async function readUndoLoss(host: HostRun, journal: SavedJournal, { cluster, wri
 
   const absent = othersOf(cluster === undefined ? [] : [cluster]);
   const others = absent.map((other) => unreadableCopy('member', locationOf(other), 'it does not respond as a member of the new cluster'));
-  others.push(...declared, ...sourceBeyondOldData(journal, newData), ...(await readStoredBeyond(newData, host)));
+  pushAll(others, [...declared, ...sourceBeyondOldData(journal, newData), ...(await readStoredBeyond(newData, host))]);
   const sinceRecovery = writesSinceRecovery(journal, newData, written);
   return accountOf(kept.history, [sinceRecovery, ...(await compareCopies(kept, others, signal))], writtenOmissionsOf(written?.keys));
 }

@@ -11,6 +11,7 @@ import { fillsQuota, quotaBytesOf } from '../../platform/quota-setting.ts';
 import { checkRestored } from '../../restore/check/check.ts';
 import { nameOf } from '../../restore/check/members.ts';
 import type { RestoredMember } from '../../restore/check/types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { accessAt } from '../context.ts';
 import { majorityOf } from '../decide/members.ts';
@@ -108,7 +109,7 @@ async function makeRoomInMembers(
   const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
   const notes: StepNote[] = [];
   for (const { endpoint } of new Set([...followers, ...statuses]))
-    notes.push(...(await makeRoom(accessAt(context, endpoint), request, context)));
+    pushAll(notes, await makeRoom(accessAt(context, endpoint), request, context));
   return [...new Map(notes.map((note) => [JSON.stringify(note), note])).values()];
 }
 

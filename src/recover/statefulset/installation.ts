@@ -3,6 +3,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { exists } from '../../data-dir/files.ts';
 import { refused } from '../../errors.ts';
+import { pushAll } from '../../util/arrays.ts';
 
 /** Types, tests, source maps, documents, and the builds for bundlers and browsers. */
 const NEVER_LOADED = /\.(?:d\.[cm]?ts|test\.ts|map|md)$|^(?:dist-types|react-native)$/;
@@ -21,7 +22,7 @@ export async function listInstalledFiles(root: string): Promise<string[]> {
   // The loop also visits the packages that it adds.
   const packages = new Set(await findDependencies(root));
   for (const directory of packages) {
-    files.push(...(await listFiles(directory)));
+    pushAll(files, await listFiles(directory));
     for (const dependency of await findDependencies(directory)) packages.add(dependency);
   }
   return files;
@@ -32,7 +33,7 @@ async function listFiles(directory: string): Promise<string[]> {
   for (const entry of await readdir(directory, { withFileTypes: true })) {
     if (entry.name === 'node_modules' || NEVER_LOADED.test(entry.name)) continue;
     const path = join(directory, entry.name);
-    if (entry.isDirectory()) files.push(...(await listFiles(path)));
+    if (entry.isDirectory()) pushAll(files, await listFiles(path));
     else if (entry.isFile()) files.push(path);
   }
   return files;

@@ -5,6 +5,7 @@
  * index. Raft elects a leader by the same rule, so no acknowledged write is lost. Revisions cannot decide this: an
  * entry that no majority accepted may have the highest revision.
  */
+import { maximum } from '../../util/arrays.ts';
 import { memberText } from '../../util/names.ts';
 import { formatDuration } from '../../util/units.ts';
 import { compareBigints } from '../../util/values.ts';
@@ -40,7 +41,7 @@ function newestFirst(survivors: readonly DataSource[]): DataSource[] {
   const byLog = (a: DataSource, b: DataSource): number =>
     compare(b.term, a.term) || compare(b.index, a.index) || Number(a.reconstructed ?? false) - Number(b.reconstructed ?? false);
   return [...Map.groupBy(survivors, ({ clusterId }) => clusterId).values()]
-    .map((group) => ({ group: group.toSorted(byLog), lastMs: Math.max(...group.map(lastWrittenMs)) }))
+    .map((group) => ({ group: group.toSorted(byLog), lastMs: maximum(group.map(lastWrittenMs)) }))
     .toSorted((a, b) => (a.lastMs === b.lastMs ? byLog(a.group[0]!, b.group[0]!) : b.lastMs - a.lastMs))
     .flatMap(({ group }) => group);
 }

@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { usageError } from '../../errors.ts';
 import { refuseControlCharacters } from '../build/control-characters.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { DataSource } from './types.ts';
 
@@ -22,7 +23,10 @@ export function parseSurvivorArg(text: string): DataSource {
   );
   const [name, location, host] = [values.get('name'), values.get('place'), values.get('host')];
   const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
-  numbers.push(...['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []));
+  pushAll(
+    numbers,
+    ['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []),
+  );
   if (name === undefined || location === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
     throw usageError(
       `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`,

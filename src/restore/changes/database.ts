@@ -19,6 +19,7 @@ import { ChangesError } from './errors.ts';
 import { HistoryContinuityCheck } from './history-continuity.ts';
 import { resolveOverlaps } from './overlapping-segments.ts';
 import type { RecoveryPoint } from './types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { command } from '../../util/quote.ts';
 
 export interface RecoveryPointInputs {
@@ -123,7 +124,10 @@ async function build(
     // Check this first, because mixed histories would explain a hash mismatch.
     const otherHistory = await history.check(db, provedAt, signal);
     if (failure !== undefined) throw failure;
-    doubts.push(...[otherHistory, history.unlinked(provedAt)].filter((each) => each !== undefined));
+    pushAll(
+      doubts,
+      [otherHistory, history.unlinked(provedAt)].filter((each) => each !== undefined),
+    );
     // A command that prints notes immediately does not need them in the result.
     if (inputs.note !== undefined) for (const doubt of doubts.splice(0)) inputs.note(doubt);
     return { databaseBytes, store, provedAt, doubts };

@@ -5,6 +5,7 @@ import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type Base, continuedRanges, type TimeBracket, type TimeMark } from '../../changes/point-in-time.ts';
 import type { RevisionRange } from '../../changes/segments/segments.ts';
 import { refused, type WardenError } from '../../errors.ts';
+import { minimum } from '../../util/arrays.ts';
 
 /** The stores lack writes that the cluster may have had at the requested time. */
 export interface Gap {
@@ -70,7 +71,7 @@ export function findReplacement(catalog: Catalog, base: Backup, timeMs: number):
     .filter(({ clusterId }) => clusterId === next.manifest.clusterId)
     .map((fact) => Date.parse(fact.kind === 'succession' ? fact.record.time : fact.time))
     .filter((createdMs) => createdMs > base.timeMs);
-  const wasCreatedLater = creationTimes.length > 0 && Math.min(...creationTimes) > timeMs;
+  const wasCreatedLater = creationTimes.length > 0 && minimum(creationTimes) > timeMs;
   return wasCreatedLater ? undefined : next;
 }
 

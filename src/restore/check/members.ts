@@ -3,6 +3,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ListedMember } from '../../etcd/types.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import type { RestoredClusterProbe, ObservedMember } from './probe.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { memberText } from '../../util/names.ts';
 
 export interface Comparison {
@@ -27,9 +28,9 @@ export function compareMembers(record: RestoreRecord, probe: RestoredClusterProb
     if (member === undefined) different.push(`${each.status.endpoint} is member ${id}, which is not in the restore record`);
     else {
       present.set(id, each);
-      different.push(...memberDifferences(record, member.name, each, ignoresNoSpace));
-      late.push(...pendingConditions(record, member.name, each));
-      renamed.push(...renameNotes(record, each.listed ?? []));
+      pushAll(different, memberDifferences(record, member.name, each, ignoresNoSpace));
+      pushAll(late, pendingConditions(record, member.name, each));
+      pushAll(renamed, renameNotes(record, each.listed ?? []));
     }
   }
   for (const { endpoint, clusterId, memberId, removed } of probe.strays)
@@ -96,7 +97,10 @@ function pendingConditions(record: RestoreRecord, name: string, { status, listed
     late.push(`${name} follows leader ${hex(status.leader)}, which is not in the restore record`);
   // A member publishes its client URLs once it is ready to serve clients.
   const unpublished = (listed ?? []).filter((member) => member.clientUrls.length === 0 || member.name === '');
-  late.push(...unpublished.map((member) => `${nameOf(record, hex(member.id))} has not published its client URLs to ${name} yet`));
+  pushAll(
+    late,
+    unpublished.map((member) => `${nameOf(record, hex(member.id))} has not published its client URLs to ${name} yet`),
+  );
   return late;
 }
 

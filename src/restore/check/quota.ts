@@ -6,6 +6,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
 import { type MetricsReader, openMetrics } from '../../maintenance/observe/metrics.ts';
 import { quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts';
+import { maximum, minimum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { RestoredCheck, RestoredMember } from './types.ts';
 
@@ -56,8 +57,8 @@ async function checkMember(
 
 function describeExcesses(excesses: readonly Excess[]): string {
   const names = excesses.map(({ name }) => name).join(', ');
-  const bytes = Math.max(...excesses.map(({ dbSize }) => dbSize));
-  const smallest = Math.min(...excesses.map(({ quota }) => quota));
+  const bytes = maximum(excesses.map(({ dbSize }) => dbSize));
+  const smallest = minimum(excesses.map(({ quota }) => quota));
   const disarm = excesses.some(({ hasAlarm }) => hasAlarm) ? ', then run `etcdctl alarm disarm`' : '';
   const cause = `the database has ${formatBytes(bytes)}, which exceeds the quota of ${formatBytes(smallest)} on member ${names}`;
   return `${cause}: restart etcd there with a quota-backend-bytes of ${sufficientQuotaOf(bytes)} or more${disarm}`;

@@ -23,6 +23,7 @@ import { type PreviewOptions, previewPrepared } from './preview.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
 import { findLeftOutNotes } from './left-out-keys.ts';
 import { refuseForeignData } from '../old-data.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { compareNames } from '../../util/values.ts';
 
 export interface SurvivorCommands extends Pick<PlannedSurvivor, 'backup' | 'accept'> {
@@ -123,7 +124,7 @@ function plannedSurvivorOf(
   if (base !== undefined) flags.push('--onto', base);
   else if (maySalvage) flags.push('--salvage');
   if (member.acceptsMissingWrites === true) flags.push(ACCEPT_MISSING_WRITES);
-  if (mayNeedStores) flags.push(...storeFlags);
+  if (mayNeedStores) pushAll(flags, storeFlags);
   return { ...survivor, ...commands, stagingDir, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
 }
 

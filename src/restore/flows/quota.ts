@@ -1,5 +1,6 @@
 /** Compares the database of a restore with the quota of the etcd that will start on it. Pure. */
 import { DEFAULT_QUOTA, parseQuota, quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts';
+import { minimum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { needsRewriting } from '../build/database/build.ts';
 import type { BuiltDatabase } from '../build/types.ts';
@@ -52,5 +53,5 @@ export function expectedQuotaOf({ purpose }: Options, { platform, running }: Pre
 
 function smallestOf(quotas: readonly (number | undefined)[]): number | undefined {
   const known = quotas.filter((quota) => quota !== undefined);
-  return known.length === 0 ? undefined : Math.min(...known);
+  return known.length === 0 ? undefined : minimum(known);
 }

@@ -5,6 +5,7 @@
  */
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import { BYTES, readBytes, readFields, readInt64, skipValue, VARINT } from '../../mvcc/protobuf.ts';
+import { pushAll } from '../../util/arrays.ts';
 
 export interface Put {
   readonly key: Buffer;
@@ -82,8 +83,8 @@ export function writesOf(bytes: Buffer): EntryWrites {
   const request = requestOf(entry);
   const [puts, deletions]: [Put[], Deletion[]] = [[], []];
   const collect = (message: Message, fields: Readonly<Record<keyof typeof OPERATION, number>>): void => {
-    puts.push(...message.messages(fields.put).map(putOf));
-    deletions.push(...message.messages(fields.deleteRange).map(deletionOf));
+    pushAll(puts, message.messages(fields.put).map(putOf));
+    pushAll(deletions, message.messages(fields.deleteRange).map(deletionOf));
     for (const txn of message.messages(fields.txn))
       for (const operation of [...txn.messages(TXN.success), ...txn.messages(TXN.failure)]) collect(operation, OPERATION);
   };

@@ -17,6 +17,7 @@ import type { Head } from '../../mvcc/head.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-summary.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
 import { diskError } from '../../archive/disk-errors.ts';
+import { maximum } from '../../util/arrays.ts';
 import { isDenied } from '../../util/permission.ts';
 
 export interface DataDirectory {
@@ -184,7 +185,7 @@ async function listWalFiles(directory: string): Promise<string[]> {
 
 async function readNewestMtimeMs(paths: readonly string[]): Promise<number> {
   const stats = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)));
-  return Math.max(...stats.map((each) => each?.mtimeMs ?? 0));
+  return maximum(stats.map((each) => each?.mtimeMs ?? 0));
 }
 
 /** @throws WardenError `disk-failed` if this user may not look for the file */

@@ -12,6 +12,7 @@ import type { LossAccount } from './account/types.ts';
 import type { Store } from '../../store/types.ts';
 import type { SuccessionState } from '../../backup/succession/types.ts';
 import { overruledBy } from '../../backup/succession/verdict.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { compareBigints } from '../../util/values.ts';
 import { readAccount } from './compare.ts';
@@ -92,7 +93,7 @@ export async function readChoiceLoss(choice: Choice, stores: ClusterStores, cont
   const { signal } = context;
   const losers = overruledBy(winner, { records, running: sides.map(({ clusterId }) => clusterId) });
   const others = await Promise.all(losers.map((clusterId) => readSideCopy(clusterId, choice, signal)));
-  others.push(...(await readBackupsOf(losers, stores, context)));
+  pushAll(others, await readBackupsOf(losers, stores, context));
   const running = await readSideCopy(winner, choice, signal);
   // A successor shares only its source with the clusters before it, however high its revision is by now.
   const origin = records.findLast(({ successor }) => successor === winner);

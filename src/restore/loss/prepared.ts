@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import type { JobContext } from '../../context.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import type { LossAccount, Omission } from './account/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
@@ -37,7 +38,7 @@ export async function readRestoreLoss(
   };
   const stored = inputs.catalog && (await listStoredData(inputs.catalog, inputs, signal));
   const inStores = stored === undefined ? [] : await readStoredCopies(stored, openBackupsOf(stored.catalog), signal);
-  if (stored !== undefined) inStores.push(...(await readUndoneCopies(stored, revisionReached(prepared), signal)));
+  if (stored !== undefined) pushAll(inStores, await readUndoneCopies(stored, revisionReached(prepared), signal));
   const otherDisks = replaced.filter(({ dataDir }) => !isWholeDisk(kept.source, dataDir));
   const onDisks = await Promise.all(otherDisks.map((paths) => readDiskCopy(paths, signal)));
   const omissions = [...raftLogLossOf(prepared), ...omissionsOf(kept), laterWritesOf(kept, now())];

@@ -2,6 +2,7 @@
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { readAttempts } from '../../platform/attempts/read.ts';
 import type { GivenUp, LossAccount } from './account/types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { command } from '../../util/quote.ts';
 
 /** @param keptData completes "writes that ... lacks" */
@@ -23,7 +24,7 @@ export async function findRestoreSaveWarnings(replaced: readonly DataPaths[], lo
     const { setAside } = await readAttempts(paths);
     const moved = setAside.findLast(({ reason }) => reason === 'before-restore');
     const givenUp = loss.givenUp.filter(({ name }) => name === paths.dataDir);
-    warnings.push(...saveWarningsOf(givenUp, moved, 'the restored data'));
+    pushAll(warnings, saveWarningsOf(givenUp, moved, 'the restored data'));
   }
   return warnings;
 }

@@ -8,6 +8,7 @@ import type { Survivor } from '../from-member/survivor.ts';
 import { requireRevision } from '../../mvcc/state.ts';
 import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { shortList } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { factsOf } from '../candidates/collect.ts';
@@ -113,7 +114,7 @@ async function openBackup(
   });
   if (!namesBackupId(selector)) requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());
   const passedOver = passedOverNotes(catalog, chosen);
-  notes.push(...passedOver);
+  pushAll(notes, passedOver);
 
   // The first pages get the open connections, because everything else waits for them.
   const firstPages = readFirstPages(chosen, options, inputs, context);
@@ -122,7 +123,7 @@ async function openBackup(
     await early.cancel();
     throw error;
   });
-  notes.push(...summaryNotes);
+  pushAll(notes, summaryNotes);
 
   const { backup, recoveryPoint, revision } = chosen;
   const kubernetes = summary?.kubernetes;

@@ -11,6 +11,7 @@ import { missing, tooLong } from '../object-errors.ts';
 import { withSpool } from '../spool-reader.ts';
 import { sweepTemporaryFiles } from '../temporary-files.ts';
 import type { DeleteResult, Range, Store, StoredObject } from '../types.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { requireAccess } from '../../util/access.ts';
 import { isErrno } from '../../util/errno.ts';
 import { succeeds } from '../../util/waiting.ts';
@@ -236,7 +237,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         const at = await root.forReading();
         const directories = at === undefined ? [] : await listTemporaryDirectories(at);
         const swept = [];
-        for (const directory of directories) swept.push(...(await sweepTemporaryFiles(directory, options)).removed);
+        for (const directory of directories) pushAll(swept, (await sweepTemporaryFiles(directory, options)).removed);
         return { removed: swept };
       }, options.signal),
 

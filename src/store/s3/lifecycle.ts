@@ -1,5 +1,6 @@
 /** Finds out when the lifecycle rules of a bucket remove our objects. */
 import { GetBucketLifecycleConfigurationCommand } from '@aws-sdk/client-s3';
+import { minimum } from '../../util/arrays.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { CallOptions, Expiry, SampleObject } from '../types.ts';
 import type { Bucket } from './bucket.ts';
@@ -66,5 +67,5 @@ export function expiryOf(rules: readonly Rule[], samples: readonly SampleObject[
   const actions = rules.filter((rule) => samples.some((sample) => appliesTo(rule, sample))).flatMap((rule) => rule.Expiration ?? []);
   const ages = actions.flatMap(({ Days = 0 }) => (Days > 0 ? Days * DAY_MS : []));
   const dates = actions.flatMap((action) => action.Date?.getTime() ?? []);
-  return { ...(ages.length > 0 && { afterMs: Math.min(...ages) }), ...(dates.length > 0 && { dateMs: Math.min(...dates) }) };
+  return { ...(ages.length > 0 && { afterMs: minimum(ages) }), ...(dates.length > 0 && { dateMs: minimum(dates) }) };
 }

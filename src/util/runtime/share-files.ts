@@ -7,6 +7,7 @@ import type { ChildProcess, IOType } from 'node:child_process';
 import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { orUndefined } from '../fallback.ts';
 import { isShare, mountOf, parseMounts } from '../mounts.ts';
+import { maximum } from '../arrays.ts';
 
 const FIRST_FILE_DESCRIPTOR = 3;
 /** A close without unsent data needs no server. */
@@ -66,7 +67,7 @@ function canClose(shell: string, descriptors: readonly number[]): boolean {
 function startWith(descriptors: readonly number[], shell: string, script: string): ChildProcess | undefined {
   // Loading this module would slow down the start of every command.
   const { spawn } = process.getBuiltinModule('node:child_process');
-  const stdio = Array.from({ length: Math.max(...descriptors) + 1 }, (): IOType | number => 'ignore');
+  const stdio = Array.from({ length: maximum(descriptors) + 1 }, (): IOType | number => 'ignore');
   stdio[0] = 'pipe';
   for (const descriptor of descriptors) stdio[descriptor] = descriptor;
   return orUndefined(() => spawn(shell, ['-c', script], { cwd: '/', env: {}, detached: true, stdio }));

@@ -5,6 +5,7 @@
  * write stall would exceed the limit.
  */
 import type { ProofConfig } from '../../config/types.ts';
+import { maximum, minimum } from '../../util/arrays.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
 import { REACH_HINT } from '../../etcd/cluster/presence.ts';
@@ -112,7 +113,7 @@ export function planProof(input: ProofPlanInput): ProofPlan {
   }
   const allowed = voters.filter(({ predictedMs }) => input.inWindow || confirmedRatio * predictedMs <= input.config.maxStallMs);
   if (allowed.length === 0) {
-    const predictedMs = Math.min(...voters.map((voter) => voter.predictedMs));
+    const predictedMs = minimum(voters.map((voter) => voter.predictedMs));
     return {
       kind: 'refused',
       code: 'stall-too-long',
@@ -126,7 +127,7 @@ export function planProof(input: ProofPlanInput): ProofPlan {
   );
   const due = new Set(order.filter((prover) => isDue(prover, input)).map(({ label }) => label));
   const expected = order.filter((prover, index) => index === 0 || due.has(prover.label));
-  return { kind: 'ask', order, due, predictedMs: Math.max(...expected.map(({ predictedMs }) => predictedMs)) };
+  return { kind: 'ask', order, due, predictedMs: maximum(expected.map(({ predictedMs }) => predictedMs)) };
 }
 
 /** The leader comes last. A member with a CORRUPT alarm comes after others of its role. */

@@ -6,6 +6,7 @@ import type { JobContext } from '../../context.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { maximum } from '../../util/arrays.ts';
 import { expectedKeys, proofHistory, type KeyEstimate } from './history.ts';
 import { planProof, type ProofPlan } from './policy.ts';
 import { namesIn, sideOf } from '../../etcd/cluster/divergence.ts';
@@ -39,7 +40,7 @@ export async function prepareProofPlan({
   const members = view.members.filter(({ id }) => sideOf(otherSides, id) === undefined);
   const statuses = await refreshStatuses(access, { ...view, members }, context.signal);
   const { proofs, sinceMs, disagreement } = proofHistory(catalog, generationId);
-  const inUse = Math.max(0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse));
+  const inUse = maximum([0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse)]);
   const nowMs = context.now().getTime();
   return planProof({
     statuses,

@@ -10,6 +10,7 @@ import { hex } from '../../etcd/ids.ts';
 import { hashTimeoutMs } from '../../etcd/hashkv/member-hash.ts';
 import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
+import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './hash-requests.ts';
 import type { ProofPlan } from './policy.ts';
@@ -199,7 +200,7 @@ async function confirm(
     return { id: status.memberId, name, learner: false, endpoint: status.endpoint, status, reachable: true, error: undefined };
   });
   const leader = provers.find(({ status }) => status.role === 'leader')?.status.memberId;
-  const timeoutMs = Math.min(limits.timeoutMs, hashTimeoutMs(Math.max(...provers.map(({ predictedMs }) => predictedMs))));
+  const timeoutMs = Math.min(limits.timeoutMs, hashTimeoutMs(maximum(provers.map(({ predictedMs }) => predictedMs))));
   const { verdict, revision, message, ...found } = await compareHashes({ members, leader }, { access, context, timeoutMs, byKey: false });
   const hashOf = ({ prover }: HashResponse): number | undefined => found.members.find(({ id }) => id === prover.status.memberId)?.hash;
   const right = verdict === 'differ' ? hashOf(agreeing) : undefined;

@@ -19,6 +19,7 @@ import { subjectOf } from '../../../verify/proof/local.ts';
 import { prepareProofPlan } from '../../../verify/proof/prepare-plan.ts';
 import { labelOf, type ProofPlan } from '../../../verify/proof/policy.ts';
 import { evaluateProof, type ProofSubject, type Verdict } from '../../../verify/proof/verdict.ts';
+import { maximum } from '../../../util/arrays.ts';
 import type { AttemptResult } from './attempt.ts';
 
 export interface ProofContext {
@@ -96,7 +97,7 @@ export class BackupProof {
     }
     const { timeoutMs } = cluster.proof;
     const times = results.responses.map(({ hash }) => hash.tookMs);
-    const stall = { predictedMs: plan.predictedMs, ...(times.length === 0 ? {} : { longestMs: Math.round(Math.max(...times)) }) };
+    const stall = { predictedMs: plan.predictedMs, ...(times.length === 0 ? {} : { longestMs: Math.round(maximum(times)) }) };
     try {
       const verdict = await evaluateProof(subject, plan, results, { access, timeoutMs, context });
       return withWarning({ ...verdict, ...this.#remainingDisagreement(verdict), stall });

@@ -4,6 +4,7 @@ import { findBackup, nothingFound, periodOf, idOfManifest } from '../../../catal
 import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';
 import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
+import { pushAll } from '../../../util/arrays.ts';
 import { clusterText } from '../../../util/names.ts';
 import { command } from '../../../util/quote.ts';
 import type { Store } from '../../../store/types.ts';
@@ -81,7 +82,7 @@ async function verifyBackups(
     const unread: Anomaly[] = [];
     for (const store of stores) {
       const backups = selectBackups(catalog, store, reference, options.all === true);
-      unread.push(...unusableManifestsOn(store, catalog, backups, reference, options.all === true));
+      pushAll(unread, unusableManifestsOn(store, catalog, backups, reference, options.all === true));
       for (const backup of backups) {
         const line = await verifyCopy(backup, store, level ?? 'proved', identities, context);
         const index = options.repairIndex === true ? { index: await repairIndex(backup, line, store, identities, context) } : {};

@@ -1,5 +1,6 @@
 /** Evaluates a step of a cut, from the cluster before and after it. Later steps and rounds decide by the result. */
 import type { ClusterState, CutStep, PastCut } from '../types.ts';
+import { maximum } from '../../../util/arrays.ts';
 import { bytesWrittenIn } from './depth.ts';
 import { fullestOf, pressureOf } from './pressure.ts';
 
@@ -13,7 +14,7 @@ export function pastCutOf(step: CutStep, revision: bigint, before: ClusterState,
   const isExhausted = revision >= headRevision - 1n;
 
   const gains = gainsOf(before, after, bytesWrittenIn(tookMs, before));
-  const mostBytes = Math.max(0, ...gains.map(({ bytes }) => bytes));
+  const mostBytes = maximum([0, ...gains.map(({ bytes }) => bytes)]);
   const freedLess = gains.filter(({ bytes }) => mostBytes - bytes > step.excessBytes / 2).map(({ id }) => id);
   // The bytes may lie in newer revisions, unless they were measured in these, or clients mostly add keys.
   const expectedBytes = before.live?.isGrowing === true ? step.excessBytes : step.measuredBytes;

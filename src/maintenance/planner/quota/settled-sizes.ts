@@ -6,6 +6,7 @@ import { MAX_LAG } from '../../../etcd/cluster/voters.ts';
 import { SNAPSHOT_WAIT_TIMEOUT_MS } from '../nospace-recovery.ts';
 import type { MemberState } from '../types.ts';
 import { isStreaming, happenedWithin, lagOf, type View } from '../view.ts';
+import { maximum } from '../../../util/arrays.ts';
 
 /**
  * Returns the reachable members, each with the bytes that it will have in use once it has settled.
@@ -15,7 +16,7 @@ export function settledSizesOf(view: View): readonly MemberState[] | undefined {
   const reachable = view.members.filter((member) => member.reachable);
   const settled = reachable.filter((member) => !holdsPages(member) && !isBehind(member, view));
   if (settled.length === 0) return undefined;
-  const mostBytes = Math.max(...settled.map(({ dbSizeInUse }) => dbSizeInUse));
+  const mostBytes = maximum(settled.map(({ dbSizeInUse }) => dbSizeInUse));
   return reachable.map((member) => ({ ...member, dbSizeInUse: Math.min(member.dbSizeInUse, mostBytes) }));
 }
 

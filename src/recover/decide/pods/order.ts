@@ -1,5 +1,6 @@
 /** The order of the steps in a StatefulSet. */
 import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../step-names.ts';
+import { pushAll } from '../../../util/arrays.ts';
 import { hasChangedSettings } from './progress.ts';
 import type { PastPodRun, PodFacts, SetShape } from './types.ts';
 import { needsNewPvc } from './volumes.ts';
@@ -11,7 +12,7 @@ export const RELEASE_ORDER: readonly PodUndoStepName[] = ['undo-resume-gitops'];
 export function rebuildOrder(set: SetShape, pods: readonly PodFacts[], run: PastPodRun): PodRebuildStepName[] {
   const order: PodRebuildStepName[] = [];
   if (run.mayHaveServed !== true) {
-    order.push(...stopOrder(set));
+    pushAll(order, stopOrder(set));
     if (pods.some(needsNewPvc)) order.push('replace-claims');
   }
   order.push('restore');
@@ -33,7 +34,7 @@ export function undoOrder(set: SetShape, run: PastPodRun): PodUndoStepName[] {
   if (run.state === 'undone') return ['undo-withdraw'];
   const stops = undoStops(set, run);
   const order: PodUndoStepName[] = [];
-  if (stops) order.push(...stopOrder(set).map((name) => `undo-${name}` as const), 'undo-restore');
+  if (stops) pushAll(order, [...stopOrder(set).map((name) => `undo-${name}` as const), 'undo-restore']);
   // The daemons must not take the old cluster for a superseded one when it starts.
   if (run.hasStores && run.restoreRecord !== undefined) order.push('undo-withdraw');
   // Pods that an operator has started keep running.

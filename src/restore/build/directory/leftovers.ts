@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { listNames } from '../../../data-dir/set-aside.ts';
 import { removeTree, syncDirectory } from '../../../store/local/directories.ts';
 import { isAbandoned } from '../../../store/temporary-files.ts';
+import { maximum } from '../../../util/arrays.ts';
 import { visitTree } from '../../../util/held-directory.ts';
 import { BLOCKER, STAGING, stagingName, type Directory, type TargetLocation } from './location.ts';
 import { probeWriter } from './writer-socket.ts';
@@ -70,7 +71,7 @@ async function findAbandonedStaging({ path, buildDirectory }: Directory, data: D
   const found: string[] = [];
   for (const name of (await listNames(buildDirectory)).filter((each) => each.startsWith(prefix))) {
     const staging = join(buildDirectory, name);
-    const mtimeMs = Math.max(0, ...(await statTree(staging)).map((each) => each.mtimeMs));
+    const mtimeMs = maximum([0, ...(await statTree(staging)).map((each) => each.mtimeMs)]);
     if (await isWriterGone(name.slice(prefix.length), mtimeMs, data)) found.push(staging);
   }
   return found;

@@ -1,4 +1,5 @@
 /** Evaluates Google's lifecycle rules, which have nothing in common with S3's format. All conditions of a rule must match. */
+import { minimum } from '../../../util/arrays.ts';
 import { DAY_MS } from '../../../util/units.ts';
 import type { Expiry, SampleObject } from '../../types.ts';
 
@@ -40,7 +41,7 @@ export function expiryOf(rules: readonly DeleteRule[], samples: readonly SampleO
     samples.some((sample) => [...rule].every(([name, values]) => matchesLiveObject(name, values, sample, nowMs))),
   );
   const ages = applying.map((rule) => Number(rule.get('Age')?.[0] ?? 0) * DAY_MS).filter(Number.isFinite);
-  return ages.length === 0 ? {} : { afterMs: Math.min(...ages) };
+  return ages.length === 0 ? {} : { afterMs: minimum(ages) };
 }
 
 /** Whether a condition will match a new object, once that is old enough. */

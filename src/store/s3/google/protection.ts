@@ -1,5 +1,6 @@
 /** Provides the locks, the versions and the expiry of objects at Google, where the requests of S3 do not show them. */
 import { WardenError } from '../../../errors.ts';
+import { pushAll } from '../../../util/arrays.ts';
 import { DAY_MS } from '../../../util/units.ts';
 import type { CallOptions, Expiry, ObjectVersion, SampleObject, Versions } from '../../types.ts';
 import type { Bucket } from '../bucket.ts';
@@ -36,7 +37,7 @@ export function openGoogleProtection(bucket: Bucket): BucketProtection {
       // With versioning, Google lets a deletion hide an object that the retention policy protects.
       async hidden({ modified }, signal) {
         const known = await readSettings(signal);
-        if (notes.length === 0) notes.push(...notesOf(bucket, known));
+        if (notes.length === 0) pushAll(notes, notesOf(bucket, known));
         const until = retainedUntil(known, modified);
         return until === undefined ? undefined : { until, reason: 'the retention policy of the bucket' };
       },
