@@ -28,7 +28,7 @@ export async function readEarlierChoices(path: string): Promise<EarlierChoices |
 
 /** @returns undefined if the text is no configuration with endpoints */
 function earlierChoicesOf(text: string): EarlierChoices | undefined {
-  const file = orUndefined((): unknown => parse(text, { logLevel: 'error' }));
+  const file = orUndefined((): unknown => parse(text, { logLevel: 'error', uniqueKeys: false }));
   const clusters = recordOf(recordOf(file)['clusters']);
   const { endpoints, retention, drill } = recordOf(Object.values(clusters)[0]);
   if (!Array.isArray(endpoints)) return undefined;

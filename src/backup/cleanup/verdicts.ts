@@ -50,7 +50,7 @@ export async function previewVerdicts(
   changes: KeptChanges | undefined,
 ): Promise<(RetentionVerdict & { readonly store: string })[]> {
   const pinReadable = createReadablePinner(search);
-  const verdicts = [];
+  const verdicts: (RetentionVerdict & { readonly store: string })[] = [];
   for (const { name: store } of search.stores) {
     const input = retentionInputOn(search.catalog, store, policy, now, changes);
     // Whoever lists the backups need not be able to read the identity.

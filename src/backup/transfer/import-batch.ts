@@ -21,7 +21,7 @@ export class ImportBatch {
   }
 
   /** Lists the stores again between an encrypted and a plain file, because the gate must see the encrypted backup. */
-  async readCatalog(stores: readonly Store[], cluster: string, inheritsRecipients: boolean, context: JobContext): Promise<Catalog> {
+  async listBackups(stores: readonly Store[], cluster: string, inheritsRecipients: boolean, context: JobContext): Promise<Catalog> {
     if (this.#listed?.inheritsRecipients === inheritsRecipients) return this.#listed.catalog;
     const catalog = await readTrustedCatalog(stores, cluster, context);
     // A store that is away may be back for the next file.

@@ -119,7 +119,7 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
   const given = request.time === undefined ? undefined : { time: request.time, undated: false };
   const destinations = new Destinations(stores, logger);
   const inherited = request.recipients.length === 0 ? await findRecipientsOfFile(path, identities) : [];
-  const catalog = await batch.readCatalog(stores, request.cluster, inherited.length > 0, context);
+  const catalog = await batch.listBackups(stores, request.cluster, inherited.length > 0, context);
   destinations.dropUnreachable(catalog);
   const { recipients, admitted } = await passGate({ request, stores, catalog, inherited }, context);
   destinations.replaceStores(admitted);

@@ -10,7 +10,7 @@ import { validKey, validPrefix, TEMPORARY_DIRECTORY } from '../keys.ts';
 import { missing, tooLong } from '../object-errors.ts';
 import { withSpool } from '../spool-reader.ts';
 import { sweepTemporaryFiles } from '../temporary-files.ts';
-import type { DeleteResult, Range, Store, StoredObject } from '../types.ts';
+import type { DeleteResult, Range, Store, StoredObject, SweepReport } from '../types.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { requireAccess } from '../../util/access.ts';
 import { isErrno } from '../../util/errno.ts';
@@ -236,7 +236,7 @@ export function openLocalStore(config: LocalStoreConfig, tools?: LocalStoreTools
         await requireModifiable(options.signal);
         const at = await root.forReading();
         const directories = at === undefined ? [] : await listTemporaryDirectories(at);
-        const swept = [];
+        const swept: SweepReport['removed'][number][] = [];
         for (const directory of directories) pushAll(swept, (await sweepTemporaryFiles(directory, options)).removed);
         return { removed: swept };
       }, options.signal),

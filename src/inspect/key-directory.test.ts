@@ -1,0 +1,39 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { zstdCompressSync } from 'node:zlib';
+import { afterAll, expect, test, vi } from 'vitest';
+import { boltFile, inMemory } from '../../test/support/database/bolt-file.ts';
+import { rawOf } from '../../test/support/database/history.ts';
+import { differences, noDifferences, snapshotSide } from './diff.ts';
+import { openKeyDirectory } from './key-directory.ts';
+
+const { signal } = new AbortController();
+const scratchDirectory = mkdtempSync(join(tmpdir(), 'key-directory-'));
+afterAll(() => rmSync(scratchDirectory, { recursive: true }));
+
+const KEYS = 601;
+
+test('a comparison of all values reads a compressed snapshot a few times, and not once for each key', async () => {
+  const records = Array.from({ length: KEYS }, (_, index) => {
+    // The keys are not in the order of their writes.
+    const [key, main] = [`/app/${1_000 + ((index * 100) % KEYS)}`, BigInt(index + 2)];
+    const record = { key: Buffer.from(key), createRevision: main, modRevision: main, version: 1n, lease: 0n, unknown: [] };
+    return rawOf({ main, sub: 0n, key, record: { ...record, value: Buffer.alloc(20_000, key) } });
+  });
+  const { bytes } = boltFile({ key: records.map(({ key, value }) => [key, value] as const), meta: [] }, { pageSize: 4096 });
+  const name = join(scratchDirectory, 'snapshot.db.zst');
+  writeFileSync(name, zstdCompressSync(bytes));
+  const close = (): Promise<void> => Promise.resolve();
+  const file = { ...inMemory(bytes), encrypted: true, compressed: true, close };
+  const snapshot = { name, file, backup: undefined, store: undefined, close };
+  const { directory } = await openKeyDirectory(snapshot, { identities: undefined, signal, scratchDirectory });
+  await Array.fromAsync(directory.entries({}, signal));
+
+  const read = vi.spyOn(file, 'read');
+  const [side, counts] = [snapshotSide(directory, 1_000n), noDifferences()];
+  await Array.fromAsync(differences(side, side, { range: {}, sameHistory: false, counts, signal }));
+  await directory.close();
+  expect(counts.same).toBe(KEYS);
+  expect(read.mock.calls.length).toBeLessThan(KEYS / 4);
+});
