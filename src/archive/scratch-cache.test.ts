@@ -11,13 +11,13 @@ const VALUE_LENGTH = 100;
 /** Each value is in another frame than the one before. Some span two frames. */
 const SCATTERED = Array.from({ length: 600 }, (_, index) => (index % FRAMES) * FRAME_LENGTH + (index % 7 === 0 ? -50 : index)).slice(1);
 
-async function readValues(offsets: readonly number[], changeFile = (_: ScratchFile): void => undefined) {
+async function readValues(offsets: readonly number[], changeFile?: (file: ScratchFile) => void) {
   const counts = { reads: 0, writtenBytes: 0 };
   const files: ScratchFile[] = [];
   const scratch: Scratch = {
     async create() {
       const file = await memoryScratch().create();
-      changeFile(file);
+      changeFile?.(file);
       files.push(file);
       return file;
     },

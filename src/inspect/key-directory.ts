@@ -50,7 +50,9 @@ function closingToo(directory: KeyDirectory, cache: ScratchCache | undefined): K
     entries: (range, signal) => directory.entries(range, signal),
     find: (key, signal) => directory.find(key, signal),
     value: (entry, revision, signal) => directory.value(entry, revision, signal),
-    close: () => directory.close().finally(() => cache?.close()),
+    async close() {
+      await Promise.all([directory.close(), cache?.close()]);
+    },
   };
 }
 
