@@ -16,8 +16,8 @@ const KEYS = 601;
 
 test('a comparison of all values reads a compressed snapshot a few times, and not once for each key', async () => {
   const records = Array.from({ length: KEYS }, (_, index) => {
-    // The keys are not in the order of their writes.
-    const [key, main] = [`/app/${1_000 + ((index * 100) % KEYS)}`, BigInt(index + 2)];
+    // Neighbouring keys were written 50 records, or one frame, apart.
+    const [key, main] = [`/app/${1_000 + ((index * 12) % KEYS)}`, BigInt(index + 2)];
     const record = { key: Buffer.from(key), createRevision: main, modRevision: main, version: 1n, lease: 0n, unknown: [] };
     return rawOf({ main, sub: 0n, key, record: { ...record, value: Buffer.alloc(20_000, key) } });
   });
