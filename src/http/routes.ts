@@ -6,6 +6,7 @@ import { json, problem, type HttpResponse } from './response.ts';
 import type { Handler, Request } from './listener.ts';
 import { pageResponse, render } from './page/response.ts';
 import { reportWithoutDetails, withoutDetails } from './page/without-details.ts';
+import { reusedUnderLoad } from './reused-under-load.ts';
 import type { ApiSource, ProbeSource } from './types.ts';
 
 /** Requests within this time share one response, because the metrics and the status page are expensive to compute. */
@@ -30,19 +31,23 @@ export function probeRoutes(source: ProbeSource, { hosts, details }: PageOptions
     return { status: 200, contentType, body: Buffer.from(body) };
   }, CACHE_TTL_MS);
   const page = cached(async () => render(details ? source.page() : withoutDetails(source.page())), CACHE_TTL_MS);
-  // Probes get the same status code for any Host header: the kubelet sends the pod IP, and other clients send a name.
-  const ready = (request: Request): HttpResponse => {
+  const readiness = reusedUnderLoad(() => {
     const report = source.ready();
     const status = report.ready ? 200 : 503;
+    return { report, detailed: json(status, report), plain: json(status, reportWithoutDetails(report)) };
+  });
+  // Probes get the same status code for any Host header: the kubelet sends the pod IP, and other clients send a name.
+  const ready = (request: Request): HttpResponse => {
+    const { detailed, plain } = readiness();
     // /metrics is served for every name, so only the details are withheld from a foreign web page.
-    return json(status, details && isOwnHost(request, hosts) ? report : reportWithoutDetails(report));
+    return details && isOwnHost(request, hosts) ? detailed : plain;
   };
   const routes = new Map<string, (request: Request) => HttpResponse | Promise<HttpResponse>>([
     ['/', async (request) => wrongHost(request, hosts) ?? pageResponse(await page(), request)],
     ['/healthz', () => json(200, { alive: true })],
     ['/livez', () => LIVE],
     ['/readyz', ready],
-    ['/health', ({ query }) => healthResponse(source.ready(), query)],
+    ['/health', ({ query }) => healthResponse(readiness().report, query)],
     ['/metrics', metrics],
   ]);
   const { volume } = source;
@@ -79,6 +84,7 @@ const JOB = /^\/api\/v1\/jobs\/([0-9a-f-]{36})$/;
 
 export function apiRoutes(options: ApiOptions): Handler {
   const { source } = options;
+  const status = reusedUnderLoad(() => json(200, source.status()));
   return (request) => {
     const wrong = wrongHost(request, options.hosts);
     if (wrong !== undefined) return wrong;
@@ -94,7 +100,8 @@ export function apiRoutes(options: ApiOptions): Handler {
       return problem(404, 'not-found', 'no such path; docs/api.md lists the paths');
     const rejection = onlyGet(request);
     if (rejection !== undefined) return rejection;
-    const view = job === undefined ? source.status() : source.job(job);
+    if (job === undefined) return status();
+    const view = source.job(job);
     if (view !== undefined) return json(200, view);
     return problem(404, 'unknown-job', 'no such job; the daemon keeps the last 100 jobs until it stops');
   };
