@@ -7,6 +7,7 @@ import { DurationReporter } from './tools/tests/durations.ts';
 // uses more than that.
 /** These files mock modules, or use modules that keep state for the lifetime of the process. */
 const ISOLATED_TESTS = [
+  'src/store/part-upload.test.ts',
   'src/util/runtime/share-files.test.ts',
   'src/platform/headroom/rule.test.ts',
   'src/store/local/delete.test.ts',

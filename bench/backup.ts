@@ -2,9 +2,10 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { MEMORY_FLAGS } from '../src/util/runtime/memory-flags.ts';
 import { program } from '../tools/programs.ts';
-import { startGateway } from '../test/support/stores/s3-gateway.ts';
+import { type Gateway, startGateway } from '../test/support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts';
 import { benchDirectory, type Database, startMemberWith } from './databases.ts';
+import { startFarLink } from './far-link.ts';
 import { inputsIn, keepInputs, saveSnapshot } from './inputs.ts';
 import type { Bound } from './bounds.ts';
 import { measure, type Run } from './measure.ts';
@@ -87,9 +88,16 @@ async function compareToDisk({ database, work, endpoint, bytes }: Source, option
   return withinLimits;
 }
 
-async function compareToS3({ database, work, endpoint }: Source, { rounds }: ComparisonOptions): Promise<boolean> {
-  await using gateway = await startGateway({ dataRoot: work, keepAlive: true });
+async function compareToS3(source: Source, { rounds }: ComparisonOptions): Promise<boolean> {
+  await using gateway = await startGateway({ dataRoot: source.work, keepAlive: true });
   await gateway.createBucket('bench');
+  using link = await startFarLink(gateway.endpoint);
+  const isNearWithinLimits = await compareToBucket(`backup to S3, ${source.database}`, source, gateway, rounds);
+  const far = { ...gateway, endpoint: link.endpoint };
+  return (await compareToBucket(`backup to a far S3, ${source.database}`, source, far, rounds)) && isNearWithinLimits;
+}
+
+async function compareToBucket(title: string, { work, endpoint }: Source, gateway: Gateway, rounds: number): Promise<boolean> {
   const { plain } = inputsIn(work);
   const upload = ['--endpoint-url', gateway.endpoint, 's3', 'cp', '--no-progress', `${plain}.zst`, 's3://bench/manual/db.zst'];
   const chain = async (): Promise<Run> =>
@@ -100,7 +108,7 @@ async function compareToS3({ database, work, endpoint }: Source, { rounds }: Com
       await measure(program('aws'), upload, { ...awsEnvironment(gateway), HOME: work }),
     ]);
   return await compare(
-    `backup to S3, ${database}`,
+    title,
     {
       name: 'snapshot save, snapshot status, zstd -1 -T2, aws s3 cp',
       outputs: [plain, `${plain}.zst`, join(gateway.root, 'bench/manual')],

@@ -173,10 +173,10 @@ async function removeIndex(manifest: Manifest, store: Store, { signal }: JobCont
 export async function copyIndex(manifest: Manifest, from: Store, to: Store, context: JobContext): Promise<IndexLine | undefined> {
   const { signal } = context;
   const key = keyOf(manifest);
-  const source = await from.head(key, { signal });
+  const [source, present] = await Promise.all([from.head(key, { signal }), to.head(key, { signal })]);
   if (source === undefined) return undefined;
   const line = { id: manifest.id, store: to.name, bytes: source.size };
-  if ((await to.head(key, { signal })) !== undefined) return { ...line, outcome: 'present' };
+  if (present !== undefined) return { ...line, outcome: 'present' };
   const directory = await prepareSpoolDirectory([to], context);
   const spool = await createSpool(join(directory, temporaryName()), source.size);
   try {
@@ -331,15 +331,19 @@ async function sendAll(manifest: Manifest, index: EncodedIndex, stores: readonly
   // The store whose directory holds the spool comes last, because it renames the spool.
   const hasSpool = ({ spoolDirectory: directory }: Store): boolean =>
     directory !== undefined && index.spool.path.startsWith(`${directory}/`);
-  for (const store of [...stores].sort((a, b) => Number(hasSpool(a)) - Number(hasSpool(b)))) {
+  const sendTo = async (store: Store): Promise<void> => {
     try {
       const outcome = await send(manifest, index, store, context);
       lines.push({ id, store: store.name, outcome, bytes: index.stored.bytes });
     } catch (error) {
-      context.signal.throwIfAborted();
+      if (context.signal.aborted) return;
       context.logger.warn({ id, store: store.name, err: asError(error) }, 'failed to upload the key index to the store');
       lines.push(failed(id, store.name, error));
     }
+  };
+  for (const group of [stores.filter((store) => !hasSpool(store)), stores.filter(hasSpool)]) {
+    await Promise.all(group.map(sendTo));
+    context.signal.throwIfAborted();
   }
   await signIndex(
     manifest,

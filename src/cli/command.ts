@@ -44,6 +44,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   outputs?(args: readonly string[], options: ParsedFlags<Own>): OutputPaths;
   /** The command makes changes, so it keeps running if its output pipe is closed. */
   readonly hasSideEffects?: true;
+  /** Whether this invocation of a command with side effects has none. */
+  onlyReads?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The loss of the terminal stops the command gracefully, as Ctrl-C does. */
   readonly stopsOnHangup?: true;
   run(invocation: Invocation<Own>): Promise<CommandResult>;

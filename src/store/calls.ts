@@ -10,8 +10,9 @@ import { CredentialsFailure } from './credentials-failure.ts';
 import { faultError, retriesFor, TOO_MANY_REQUESTS, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Route } from './http-agent.ts';
 import { readBudget } from './read/budget.ts';
-import { ReadLimiter, type ReadSlot } from './read/limiter.ts';
+import { ReadLimiter } from './read/limiter.ts';
 import { RequestQuota } from './read/request-quota.ts';
+import { maxRetriesIfRefused } from './refused-connections.ts';
 import type { Tuning } from './tuning.ts';
 import { withUnexpandedCause } from './unexpanded-cause.ts';
 import type { UploadWatch } from './upload-watch.ts';
@@ -19,6 +20,13 @@ import { wait } from '../util/waiting.ts';
 
 /** A refusal is retried too, because a new role takes effect with a delay, and a busy metadata service looks like none. */
 const MAX_CREDENTIALS_RETRIES = 2;
+
+/** A place among the concurrent requests to a store. */
+export interface AttemptSlot {
+  acquire(signal: AbortSignal): Promise<void>;
+  /** @returns whether our own load may have caused the failure, which then does not count against `retries` */
+  fail(diagnosis: Diagnosis): boolean;
+}
 
 export interface CallSettings {
   readonly signal: AbortSignal;
@@ -31,8 +39,8 @@ export interface CallSettings {
    * have replaced the error of the store, or have lost its route to the store.
    */
   readonly isListed?: ((signal: AbortSignal) => Promise<boolean>) | undefined;
-  /** Each attempt of a read waits for this slot. The caller releases it when it has the body. */
-  readonly slot?: ReadSlot | undefined;
+  /** Each attempt of a read or of a part waits for this slot. The caller releases it. */
+  readonly slot?: AttemptSlot | undefined;
   /** Set if the request uploads data. All parts of an object share one watch. */
   readonly watch?: UploadWatch;
 }
@@ -127,7 +135,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
             const isExcused = slot?.fail(diagnosis) ?? false;
             if (!isExcused) failures++;
             quota.recordFailure(diagnosis);
-            const mayRetry = isExcused || failures <= retriesFor(diagnosis, retries) || quota.isWorthWaiting(diagnosis);
+            const mayRetry = isExcused || failures <= retriesAfter(diagnosis) || quota.isWorthWaiting(diagnosis);
             if (!mayRetry) throw errorOf(diagnosis, what, failures, error);
             retryReason = diagnosis.proxy === undefined ? diagnosis.message || diagnosis.code : `proxy: ${diagnosis.message}`;
             await pause(failures, diagnosis, signal);
@@ -140,6 +148,13 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
         );
       }
     }
+  }
+
+  function retriesAfter(diagnosis: Diagnosis): number {
+    const usual = retriesFor(diagnosis, retries);
+    // A store that has responded before is probably restarting, and a long download is worth the wait.
+    const isDown = diagnosis.code === 'ECONNREFUSED' && service.route()?.hasResponded !== true;
+    return isDown ? Math.min(usual, maxRetriesIfRefused()) : usual;
   }
 
   async function diagnose(error: unknown, settings: Settings): Promise<Diagnosis | undefined> {

@@ -1,8 +1,10 @@
 /**
- * Uploads a file to an object store in parts while the file is still growing. The buffers are allocated once, so memory
- * use does not depend on the file size.
+ * Uploads a file to an object store in parts while the file is still growing. The buffers are reused, so memory use
+ * does not depend on the file size.
  */
 import { crashPoint } from '../util/runtime/crash-points.ts';
+import type { CallSettings } from './calls.ts';
+import { MIN_PARTS, PartWindow } from './part-window.ts';
 import { release } from './release-buffer.ts';
 import { withSpool, type SpoolReader } from './spool-reader.ts';
 import { partSizeFor, type Tuning } from './tuning.ts';
@@ -11,19 +13,20 @@ import { orAbort, createRateLimiter } from '../util/waiting.ts';
 
 /**
  * @param number the part number, starting at 1
- * @param signal aborts when another part has failed
+ * @param settings its signal aborts when another part has failed
  */
-export type SendPart = (number: number, bytes: Buffer, signal: AbortSignal) => Promise<void>;
+export type SendPart = (number: number, bytes: Buffer, settings: Pick<CallSettings, 'signal' | 'slot'>) => Promise<void>;
 
 /** The service-specific parts of an upload. */
 export interface Destination {
   readonly tuning: Tuning;
+  readonly requestTimeoutMs: number;
   /**
-   * Avoids an unnecessary upload.
+   * Avoids an unnecessary upload of parts.
    * @throws WardenError `object-exists`
    */
   refuseExisting(): Promise<void>;
-  /** Uploads a file that is smaller than one part. */
+  /** Uploads a file that is smaller than one part, unless the object exists. */
   putWhole(body: Buffer): Promise<StoredObject>;
   /**
    * Makes the object visible after `sendAll`, which resolves when the service has all parts and the caller has accepted
@@ -33,26 +36,29 @@ export interface Destination {
   putParts(sendAll: (send: SendPart) => Promise<void>, spool: SpoolReader): Promise<StoredObject>;
 }
 
+/** The uploads of this process that are sending parts. They divide `sharedBufferBytes` among them. */
+let activeUploads = 0;
+
 export async function uploadInParts(source: GrowingFile, options: UploadOptions, destination: Destination): Promise<StoredObject> {
   const { signal } = options;
   return withSpool(source, options, async (spool) => {
-    await destination.refuseExisting();
-    const { tuning } = destination;
-    const partSize = partSizeFor(source.maxLength, tuning);
-    const free = Array.from({ length: tuning.partsInFlight + 1 }, () => Buffer.allocUnsafeSlow(partSize));
-    const first = free.pop()!;
+    const first = Buffer.allocUnsafeSlow(partSizeFor(source.maxLength, destination.tuning));
     const length = await spool.fill(first, signal);
     crashPoint('first-byte');
     const accept = async (): Promise<void> => {
       await spool.confirm(signal);
       await orAbort(options.accepted, signal);
     };
-    if (length === partSize)
+    if (length === first.length) {
+      // This check shares its round trip with the request that starts the upload.
+      const checked = destination.refuseExisting();
+      checked.catch(() => {});
       return destination.putParts(async (send) => {
-        await sendParts(send, spool, { first, free }, tuning.partsInFlight, options);
-        free.forEach(release); // the snapshot check needs the memory now
+        await checked;
+        await sendParts(send, spool, first, destination, options);
         await accept();
       }, spool);
+    }
     await accept();
     await createRateLimiter(options.maxRate ?? 0)(length, signal);
     crashPoint('before-complete');
@@ -63,56 +69,66 @@ export async function uploadInParts(source: GrowingFile, options: UploadOptions,
   });
 }
 
-interface Buffers {
-  /** Holds the first part. */
-  readonly first: Buffer;
-  readonly free: Buffer[];
-}
-
 /**
- * Reads the next part while earlier parts are being sent. After a failure it waits for the other parts, so that none
- * arrives after the cleanup and their buffers are free.
+ * Reads a part whenever the window has room for it. After a failure it waits for the other parts, so that none arrives
+ * after the cleanup.
+ * @param first holds the first part, and is freed afterwards
  */
 async function sendParts(
   send: SendPart,
   spool: SpoolReader,
-  { first, free }: Buffers,
-  partsInFlight: number,
+  first: Buffer,
+  { tuning, requestTimeoutMs }: Destination,
   options: UploadOptions,
 ): Promise<void> {
+  const partSize = first.length;
+  const window = new PartWindow({
+    maxParts: () => MIN_PARTS + Math.floor(tuning.sharedBufferBytes / activeUploads / partSize),
+    stallMs: requestTimeoutMs,
+  });
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const inFlight = new Set<Promise<void>>();
-  const throttle = createRateLimiter(options.maxRate ?? 0);
+  const free: Buffer[] = [];
   let uploaded = 0;
   // A failed part leaves `inFlight` immediately, so failures need their own promise.
   const { promise: failure, reject: fail } = Promise.withResolvers<never>();
   failure.catch(() => {});
 
   async function sendOne(number: number, buffer: Buffer, length: number): Promise<void> {
-    await send(number, buffer.subarray(0, length), signal);
+    await window.withSlot((slot) => send(number, buffer.subarray(0, length), { signal, slot }));
     uploaded += length;
     options.onProgress?.(uploaded);
-    free.push(buffer);
+    const isSurplus = inFlight.size + free.length > window.size;
+    if (isSurplus) release(buffer);
+    else free.push(buffer);
     crashPoint('mid');
   }
 
+  activeUploads += 1;
   try {
     let buffer = first;
-    let length = buffer.length;
+    let length = partSize;
     for (let number = 1; length > 0; number++) {
+      // Each part has its own limiter, so that a pause does not allow a burst afterwards.
+      const paced = createRateLimiter(options.maxRate ?? 0)(length, signal);
+      paced.catch(fail);
       const sending = sendOne(number, buffer, length).finally(() => inFlight.delete(sending));
       sending.catch(fail);
       inFlight.add(sending);
-      await throttle(length, signal);
-      while (inFlight.size >= partsInFlight) await Promise.race([...inFlight, failure]);
-      buffer = free.pop()!;
+      while (inFlight.size >= window.size) await Promise.race([...inFlight, failure]);
+      buffer = free.pop() ?? Buffer.allocUnsafeSlow(partSize);
       length = await Promise.race([spool.fill(buffer, signal), failure]);
+      await Promise.race([paced, failure]);
     }
     await Promise.race([Promise.all(inFlight), failure]);
+    // The check of the snapshot needs the memory now.
+    [buffer, ...free].forEach(release);
   } catch (error) {
     stop.abort(error);
     await Promise.allSettled(inFlight);
     throw error;
+  } finally {
+    activeUploads -= 1;
   }
 }

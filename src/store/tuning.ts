@@ -4,7 +4,8 @@ export interface Tuning {
   readonly partBytes: number;
   /** S3 allows 10 000 parts, but the estimated length may be a little too low. */
   readonly maxParts: number;
-  readonly partsInFlight: number;
+  /** The memory for parts beyond the two that each upload has. All uploads of a process share it. */
+  readonly sharedBufferBytes: number;
   /** The size of the concurrent ranges of a download. With a given memory, smaller ranges use more connections. */
   readonly rangeBytes: number;
   /** A transfer with fewer bytes per second counts as stalled. */
@@ -17,9 +18,9 @@ export interface Tuning {
 }
 
 export const TUNING: Tuning = {
-  partBytes: 8 << 20,
+  partBytes: 5 << 20,
   maxParts: 9000,
-  partsInFlight: 2,
+  sharedBufferBytes: 40 << 20,
   rangeBytes: 2 << 20,
   minRate: 32 << 10,
   initialBackoffMs: 250,

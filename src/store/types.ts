@@ -52,6 +52,11 @@ export interface CallOptions {
   readonly signal: AbortSignal;
 }
 
+export interface CheckOptions extends CallOptions {
+  /** The caller has listed the store in this run. The check of an object store is a listing too, so it needs no request. */
+  readonly wasListed?: boolean;
+}
+
 export interface GetOptions extends StoreReadOptions {
   readonly maxLength?: number;
 }
@@ -161,7 +166,7 @@ export interface Store {
   /** Returns the earliest expiry of these objects. Only buckets show their rules to clients. */
   readExpiry?: ((samples: readonly SampleObject[], options: CallOptions) => Promise<Expiry>) | undefined;
   /** @throws WardenError when the store cannot accept an object, for example because the disk is full */
-  check(neededBytes: number, options: CallOptions): Promise<void>;
+  check(neededBytes: number, options: CheckOptions): Promise<void>;
   /** Only directories have it. Whether other users on this host can read new objects, although that is not meant. */
   probeIsExposed?: ((options: CallOptions) => Promise<boolean>) | undefined;
   /** Only directories have it. Returns undefined if the file system has no size. */

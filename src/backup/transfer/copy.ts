@@ -149,8 +149,11 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       });
       if (!(await isPublished(from, manifest.cluster, id, context.signal)))
         throw new WardenError('nothing-found', `${id} was removed from ${from.name} during the copy, so it is not published on ${to.name}`);
-      await copySignatures(from, to, manifest, context.signal);
-      await putManifest(manifest, await readStoredManifest(manifest, from, context.signal), to, context.signal);
+      const [body] = await Promise.all([
+        readStoredManifest(manifest, from, context.signal),
+        copySignatures(from, to, manifest, context.signal),
+      ]);
+      await putManifest(manifest, body, to, context.signal);
       // The copy is valid without its key index, which the daemon builds later.
       const { copyIndex } = await import('../key-index.ts');
       await copyIndex(manifest, from, to, context).catch((error: unknown) => {
@@ -239,7 +242,7 @@ async function copyData(manifest: Manifest, from: Store, to: Store, context: Job
     if (await matchesStored(present, to, key, stored, context)) return;
     await discardDamaged(manifest, from, to, context);
   }
-  await to.check(stored.bytes, { signal: context.signal });
+  await to.check(stored.bytes, { signal: context.signal, wasListed: true });
   const directory = await prepareSpoolDirectory([to], context);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);

@@ -1,5 +1,5 @@
 /**
- * Imports a snapshot file from another tool as a backup. The file is checked completely before any upload. Only a
+ * Imports a snapshot file from another tool as a backup. No upload completes before the whole file is checked. Only a
  * member could identify its cluster or prove it, so the cluster stays unknown and the backup unproved.
  */
 import { createHash, randomBytes, randomInt } from 'node:crypto';
@@ -32,7 +32,7 @@ import type { Scratch } from '../../mvcc/scratch.ts';
 import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
 import { withoutHeadroom } from '../../store/local/headroom.ts';
 import { temporaryName } from '../../store/temporary-files.ts';
-import type { GrowingFile, Store } from '../../store/types.ts';
+import type { Store } from '../../store/types.ts';
 import { type PlainFile, readSnapshot } from '../../verify/read-snapshot.ts';
 import { toolName } from '../../version.ts';
 import type { EncodedSnapshot } from '../take/snapshot/attempt.ts';
@@ -44,7 +44,7 @@ import { contentFields } from '../take/manifest.ts';
 import { publishEach } from '../take/stores/publish.ts';
 import { checkSpool, neededBytes } from '../take/stores/spool-directory.ts';
 import { retryAfterSpoolFailure } from '../take/stores/spool-retry.ts';
-import { upload, type StoreResult } from '../take/stores/uploads.ts';
+import { SpoolUploads, type StoreResult, type UploadResult } from '../take/stores/uploads.ts';
 
 export interface ImportRequest {
   readonly cluster: string;
@@ -89,6 +89,7 @@ export function importSnapshot(path: string, stores: readonly Store[], request: 
 interface OpenedSnapshot {
   readonly path: string;
   readonly file: PlainFile;
+  readonly revision: string;
   /** The size on disk, which differs for a compressed or encrypted file. */
   readonly size: number;
   readonly mtime: Date;
@@ -127,8 +128,9 @@ async function checkAndStore(path: string, stores: readonly Store[], request: Im
   const scratch = inspectScratch(scratchDirectory(config), { encrypted: recipients.length > 0 });
   const { file } = await openSnapshotFile(path, { identities, signal, progress, scratchDirectory: scratchDirectory(config), scratch });
   try {
-    requireKnownSchema(await readHead(await openBolt(file, signal), signal), `importing ${path}`);
-    const opened = { path, file, size, mtime, dated, hasGivenTime: given !== undefined };
+    const head = await readHead(await openBolt(file, signal), signal);
+    requireKnownSchema(head, `importing ${path}`);
+    const opened = { path, file, revision: String(head.revision), size, mtime, dated, hasGivenTime: given !== undefined };
     const job = { request, stores, destinations, catalog, signer, recipients, inherited, scratch, started };
     return await retryAfterSpoolFailure({ destinations, signal }, () => spoolAndPublish(opened, job, context));
   } finally {
@@ -151,7 +153,7 @@ async function passGate(
 }
 
 async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context: JobContext): Promise<ImportLine> {
-  const { path, file, size, mtime, dated, hasGivenTime } = snapshot;
+  const { path, file, revision, size, mtime, dated, hasGivenTime } = snapshot;
   const { request, stores, destinations, catalog, signer, recipients, inherited, scratch, started } = job;
   const { signal, logger, config, progress } = context;
   const requiredBytes = neededBytes(file.size, undefined);
@@ -169,12 +171,21 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
     signal,
     onPlain: (block) => scan?.write(block),
   });
+  const id = newId(dated.time, randomBytes);
+  const key = dataKey(request.cluster, id, recipients.length > 0 ? 'age' : 'none');
+  const stopUploads = new AbortController();
+  const uploads = new SpoolUploads(writer.spool, { key, logger, progress, signal: AbortSignal.any([signal, stopUploads.signal]) });
+  const startUploads = (): Promise<UploadResult>[] => destinations.ready.map((store) => uploads.start(store));
+  // Users import the same directory again, and a file that is already stored must not use the link.
+  const mayBeStored = catalog.backups.some(({ manifest }) => manifest.revision === revision);
+  const earlyUploads = mayBeStored ? undefined : startUploads();
   let opened: OpenArchive | undefined;
   try {
     const plain = await readSnapshot(file, path, (block) => writer.write(block), context);
     // The backup always gets a trailer, as etcdctl writes it.
     await writer.write(plain.databaseSha256);
     const encoded = await writer.finish();
+    uploads.setFinalSize(encoded.storedBytes);
     progress({ step: 'check', message: `checking ${path}` });
     // A local store renames the spool, so it must stay open for the key index.
     opened = await openFinishedSpool(writer.finishedSpool());
@@ -197,12 +208,15 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
       scanResult,
       { ...encoded, databaseSha256 },
       {
+        id,
         stores: stores.map(({ name }) => name),
         imported,
         totalMs: performance.now() - started,
       },
     );
-    const results = destinations.results(await publish(manifest, signer, writer.spool, destinations.ready, context));
+    uploads.accept();
+    const publishing = { manifest, signer, key, stores: destinations.ready, logger, signal, progress };
+    const results = destinations.results(await publishEach(earlyUploads ?? startUploads(), publishing));
     const storesWithBackup = stores.filter(({ name }) => results.some(({ store, outcome }) => store === name && outcome === 'stored'));
     request.batch.add(manifest, storesWithBackup);
     const records = await collector?.finish(scanResult);
@@ -218,6 +232,9 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
     logger.info({ id: manifest.id, file: path, revision: manifest.revision, outcome }, 'snapshot imported');
     return { ...lineOf(path, manifest), keyCount, outcome, stores: results, ...(inherited.length > 0 && { warning: ONLY_FOR_IDENTITY }) };
   } finally {
+    // The uploads read the spool, so they must end before it is removed.
+    stopUploads.abort();
+    await uploads.settled();
     await scan?.close();
     await collector?.close();
     await opened?.close();
@@ -228,36 +245,18 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
 const STORED_IN_PLAIN_TEXT = 'that backup is not encrypted: delete it, and import the file again';
 const ONLY_FOR_IDENTITY = 'no recipients are set, so the backup is encrypted only for the identity that decrypted the file';
 
-async function publish(
-  manifest: Manifest,
-  signer: Signer | undefined,
-  spool: GrowingFile,
-  stores: readonly Store[],
-  context: JobContext,
-): Promise<StoreResult[]> {
-  const { signal, logger, progress } = context;
-  const { cluster, id, stored } = manifest;
-  const key = dataKey(cluster, id, stored.encryption);
-  const uploads = stores.map((store) => {
-    const message = `uploading ${id} to ${store.name}`;
-    const onProgress = (bytes: number): void => progress({ step: 'upload', message, bytes, totalBytes: stored.bytes, subject: store.name });
-    return upload(store, { key, logger }, spool, { signal, onProgress });
-  });
-  return publishEach(uploads, { manifest, signer, key, stores, logger, signal, progress });
-}
-
 function composeImportManifest(
   { cluster, label }: ImportRequest,
   time: Date,
   { head, keyCount }: IntegrityScanResult,
   encoded: EncodedSnapshot,
-  { totalMs, stores, imported }: Pick<Manifest, 'stores' | 'imported'> & { readonly totalMs: number },
+  { id, totalMs, stores, imported }: Pick<Manifest, 'id' | 'stores' | 'imported'> & { readonly totalMs: number },
 ): Manifest {
   const ms = Math.round(totalMs);
   return {
     schema: MANIFEST_SCHEMA,
     tool: toolName,
-    id: newId(time, randomBytes),
+    id,
     cluster,
     time: time.toISOString(),
     ...(label === undefined ? {} : { label }),

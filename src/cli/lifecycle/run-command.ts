@@ -2,6 +2,7 @@
 import { traitsOf } from '../../config/command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
+import { setRefusalPolicy } from '../../store/refused-connections.ts';
 import type { CommandResult, Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
 import type { Flags } from '../options.ts';
@@ -36,6 +37,8 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
   reporter.warn(definition.habitWarning?.(request.args, request.options));
   // A command that makes changes ignores a closed pipe, so that `| head` cannot stop it halfway.
   if (definition.hasSideEffects === true) keepRunningOnClosedPipe();
+  const onlyReads = definition.onlyReads?.(request.args, request.options) ?? definition.hasSideEffects !== true;
+  setRefusalPolicy(onlyReads ? 'give-up' : 'wait');
 
   const stop = stopOnSignals((name) => reporter.reportSignal(name));
   if (definition.stopsOnHangup === true) stop.includeHangup();
@@ -55,6 +58,7 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
     return reporter.reportFailure(await withFileHint(causeOf(error, stop.signal), request));
   } finally {
     stop.remove();
+    setRefusalPolicy('wait');
   }
 }
 

@@ -20,16 +20,17 @@ export async function uploadFile(container: Container, key: string, source: Grow
   const { signal, alwaysReadable = false } = options;
   return uploadInParts(source, options, {
     tuning: container.tuning,
+    requestTimeoutMs: container.requestTimeoutMs,
     refuseExisting: () => refuseExisting(container, key, options),
     putWhole: (body) => putBlob(container, key, body, !alwaysReadable, { signal }),
     async putParts(sendAll, spool) {
       const idOf = blockIds();
       const watch = new UploadWatch(container);
       const blocks: string[] = [];
-      await sendAll(async (number, bytes, inner) => {
+      await sendAll(async (number, bytes, settings) => {
         const id = idOf(number);
         blocks[number - 1] = id;
-        await sendBlock(container, key, id, bytes, `block ${number} of ${key}`, { signal: inner, watch });
+        await sendBlock(container, key, id, bytes, `block ${number} of ${key}`, { ...settings, watch });
       });
       const sent = { key, size: spool.length, crc32: spool.crc32 };
       const creation = creationOptionsOf(container, sent, !alwaysReadable);

@@ -32,7 +32,9 @@ export function openAzureStore(
     spoolDirectory: undefined,
     remarks: versions.notes,
     versions: openVersions(container, config.container),
-    check: (_neededBytes, { signal }) => probe(container, signal),
+    async check(_neededBytes, { signal, wasListed }) {
+      if (wasListed !== true) await probe(container, signal);
+    },
     checkRequestSize: (options) => checkBlockSize(container, options),
     put: (key, body, options) => putBlob(container, key, body, false, options),
     upload: (key, source, options) =>

@@ -165,9 +165,9 @@ describe('the hint', () => {
   });
 });
 
-test('parts are 8 MiB for files up to 70 GiB, and larger above that', () => {
+test('parts are 5 MiB for files up to 43 GiB, and larger above that', () => {
   const MiB = 1 << 20;
-  expect(partSizeFor(0, TUNING)).toBe(8 * MiB);
-  expect(partSizeFor(70 * 1024 * MiB, TUNING)).toBe(8 * MiB);
+  expect(partSizeFor(0, TUNING)).toBe(5 * MiB);
+  expect(partSizeFor(43 * 1024 * MiB, TUNING)).toBe(5 * MiB);
   expect(partSizeFor(100 * 1024 * MiB, TUNING)).toBe(12 * MiB);
 });

@@ -18,6 +18,7 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
   const { signal, alwaysReadable = false } = options;
   return uploadInParts(source, options, {
     tuning: bucket.tuning,
+    requestTimeoutMs: bucket.requestTimeoutMs,
     refuseExisting: () => refuseExisting(bucket, key, options),
     putWhole: (body) => putObject(bucket, key, body, !alwaysReadable, { signal }),
     async putParts(sendAll, spool) {
@@ -26,8 +27,8 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
       try {
         const watch = new UploadWatch(bucket);
         let hasReceipt = true;
-        await sendAll(async (number, bytes, inner) => {
-          const result = await sendPart(bucket, upload, number, bytes, { signal: inner, watch });
+        await sendAll(async (number, bytes, settings) => {
+          const result = await sendPart(bucket, upload, number, bytes, { ...settings, watch });
           upload.parts[number - 1] = result.part;
           hasReceipt &&= result.hasReceipt;
         });

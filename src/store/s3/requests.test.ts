@@ -14,6 +14,7 @@ import type { S3StoreConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { canUseProxy } from '../../util/net/proxy.ts';
+import { setRefusalPolicy } from '../refused-connections.ts';
 import type { Store, UploadOptions } from '../types.ts';
 import { openS3Store } from './store.ts';
 
@@ -521,6 +522,20 @@ test('an abort interrupts the backoff between attempts', async () => {
     return true;
   };
   await expect(open({ retries: 9 }).check(0, { signal: stop.signal })).rejects.toThrow('stopped');
+});
+
+test('a command that only reads still waits for a store that refuses connections after it has responded', async () => {
+  setRefusalPolicy('give-up');
+  onTestFinished(() => setRefusalPolicy('wait'));
+  const restarting = createServer((_, response) => {
+    response.writeHead(200, { connection: 'close', 'x-amz-request-id': '1' });
+    response.end('<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>');
+  });
+  await new Promise<void>((resolve) => restarting.listen(0, '127.0.0.1', resolve));
+  const store = open({ endpoint: `http://127.0.0.1:${(restarting.address() as AddressInfo).port}`, retries: 3 });
+  await store.check(0, { signal });
+  await new Promise((resolve) => restarting.close(resolve));
+  await expect(store.check(0, { signal })).rejects.toThrow('failed 4 times, last with ECONNREFUSED');
 });
 
 test('while a call is being retried, the store reports the fault', async () => {

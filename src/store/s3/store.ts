@@ -31,7 +31,9 @@ export function openS3Store(config: BucketConfig, tools: { readonly logger: Logg
     remarks: locks.notes,
     versions,
     readExpiry,
-    check: (_neededBytes, { signal }) => bucket.probe(signal),
+    async check(_neededBytes, { signal, wasListed }) {
+      if (wasListed !== true) await bucket.probe(signal);
+    },
     put: (key, body, options) => putObject(bucket, key, body, false, options),
     upload: (key, source, options) =>
       uploadFile(bucket, key, source, config.maxRate > 0 ? { maxRate: config.maxRate, ...options } : options),

@@ -108,7 +108,7 @@ const objects = (path: string): string[] =>
 describe('a backup that finds the disk missing while the bucket hangs', () => {
   test.concurrent.for([
     ['listing', { verb: 'List' }],
-    ['check', { verb: 'List', path: 'max-keys=1&' }],
+    ['upload', { verb: 'PutObject', path: '.db.zst' }],
     ['manifest', { verb: 'PutObject', path: '.json' }],
   ] as const)('goes to the disk once that is back, during the %s', async ([phase, rule], { expect }) => {
     await using ownProxy = await startS3FaultProxy(gateway.endpoint);

@@ -15,7 +15,7 @@ beforeAll(async () => {
   directory = temporaryDirectory('azure-backups');
   [cluster, azurite] = await Promise.all([startCluster({ minor: '3.6' }), startAzurite()]);
   await azurite.createContainer('etcd');
-  // The database exceeds 8 MiB, so that it is uploaded in blocks.
+  // The database exceeds 5 MiB, so that it is uploaded in blocks.
   await cluster.fill({ keys: 1000, valueBytes: 10_000, prefix: '/data/', compressible: false });
   await cluster.etcdctl(['put', '/app/settings', 'as it was']);
 });

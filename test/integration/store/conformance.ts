@@ -206,7 +206,7 @@ export function describeStore(kind: string, open: () => Promise<StoreUnderTest>,
       expect(await leftovers()).not.toContain(basename(spool.source.path));
     });
 
-    test.each([1, 8 * 1024 * 1024, 16 * 1024 * 1024])('a file of %i bytes arrives intact', async (length) => {
+    test.each([1, 5 * 1024 * 1024, 10 * 1024 * 1024])('a file of %i bytes arrives intact', async (length) => {
       const content = seeded(length).fill(Buffer.alloc(length));
       const key = `up/exact-${length}`;
       await store.upload(key, completeSpool(spoolPath(), content), { signal });

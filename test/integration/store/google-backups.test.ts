@@ -19,7 +19,7 @@ let env: Record<string, string>;
 beforeAll(async () => {
   [cluster, google] = await Promise.all([startCluster({ minor: '3.6', members: 1 }), startGoogle()]);
   env = { ...google.env, HTTPS_PROXY: google.url, NODE_EXTRA_CA_CERTS: google.caFile, GOOGLE_SDK_NODE_LOGGING: 'all' };
-  // The database exceeds 8 MiB, so that it is uploaded in parts.
+  // The database exceeds 5 MiB, so that it is uploaded in parts.
   await cluster.fill({ keys: 1000, valueBytes: 10_000, prefix: '/data/', compressible: false });
 });
 afterAll(() => Promise.all([cluster?.stop(), google?.stop()]));

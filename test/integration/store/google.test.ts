@@ -77,7 +77,7 @@ describe('requests', () => {
     await store.put('manifest', BODY, { signal });
     const [creation, ...rest] = writes();
     expect(creation!.headers).toMatchObject({ 'x-goog-storage-class': 'COLDLINE', 'x-goog-encryption-kms-key-name': kmsKeyName });
-    expect(rest.filter(({ method }) => method === 'PUT').map(({ headers }) => 'content-md5' in headers)).toEqual([true, true, true, true]);
+    expect(rest.filter(({ method }) => method === 'PUT').map(({ headers }) => 'content-md5' in headers)).toEqual(Array(5).fill(true));
     expect(rest.at(-1)!.headers).toMatchObject({ 'x-goog-if-generation-match': '0', 'x-goog-encryption-kms-key-name': kmsKeyName });
     expect(rest.at(-1)!.headers).not.toHaveProperty('x-goog-storage-class');
   });

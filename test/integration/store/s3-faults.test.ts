@@ -535,9 +535,9 @@ describe('older servers', () => {
   });
 });
 
-test('an upload uses a fixed set of part buffers, with at most two parts in flight', async () => {
+test('without shared buffers, an upload has at most two parts in flight', async () => {
   await using fresh = await startS3FaultProxy(gateway.endpoint);
-  store = open({ endpoint: fresh.url });
+  store = open({ endpoint: fresh.url }, { sharedBufferBytes: 0 });
   await upload(newKey());
   expect(fresh.concurrent('UploadPart')).toBeLessThanOrEqual(2);
   await store.close();

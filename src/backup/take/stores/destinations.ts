@@ -50,6 +50,8 @@ export class Destinations {
   readonly #failures = new Map<string, Error>();
   /** Stores that responded too slowly. They may still accept the backup. */
   readonly #late = new Map<string, Error>();
+  /** Stores that were listed, and not checked since. */
+  #justListed = new Set<string>();
   #all: readonly Store[];
   readonly #logger: Logger;
   readonly #pollPauseMs: number;
@@ -96,6 +98,7 @@ export class Destinations {
       if (error instanceof WardenError && error.code === 'store-slow') this.#late.set(store, error);
       else this.#drop(store, error);
     }
+    this.#justListed = new Set(this.#ready.map(({ name }) => name).filter((name) => !this.#late.has(name)));
     this.#requireOne();
   }
 
@@ -117,7 +120,8 @@ export class Destinations {
     };
     const checkOne = async (store: Store): Promise<boolean> => {
       try {
-        await store.check(neededBytes, { signal });
+        const wasListed = this.#justListed.delete(store.name);
+        await store.check(neededBytes, { signal, wasListed });
         return true;
       } catch (error) {
         signal.throwIfAborted();

@@ -51,6 +51,7 @@ export const definition = defineCommand({
   // The certificates of this host's etcd must not go to the endpoints that --check names.
   findsLocalEtcd: (_, { check }) => typeof check !== 'string',
   hasSideEffects: true,
+  onlyReads: (_, { plan, preview }) => plan === true || preview === true,
   outputs: (_, { dataDir, walDir, check, plan, preview }) => ((check ?? plan ?? preview) ? {} : { directories: [dataDir, walDir] }),
   stopsOnHangup: true,
   ignoresHeadroom: (_, { preview }) => preview !== true,
