@@ -11,6 +11,7 @@ const ISOLATED_TESTS = [
   'src/util/runtime/share-files.test.ts',
   'src/platform/headroom/rule.test.ts',
   'src/store/local/delete.test.ts',
+  'src/archive/zstd/frames-contexts.test.ts',
   'src/cli/output/terminal.test.ts',
   'src/util/net/ca-certificates.test.ts',
 ];

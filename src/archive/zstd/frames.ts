@@ -159,17 +159,22 @@ interface Lane {
 /**
  * Handles `count` frames at a time on the libuv thread pool. Each lane keeps its zstd context: a
  * new one per frame costs a quarter more CPU time when compressing (3.1 against 2.5 s/GiB), and a
- * third more when decoding, with 70 full garbage collections for 2 GiB.
+ * third more when decoding, with 70 full garbage collections for 2 GiB. A lane is created on first use,
+ * because most objects are smaller than one frame.
  */
 function createLanes(count: number, createStream: () => ZstdCompress | ZstdDecompress): Lane {
-  const lanes = Array.from({ length: count }, () => createLane(createStream()));
+  const lanes: Lane[] = [];
   let turn = 0;
+  let isClosed = false;
   return {
     run(input) {
-      turn = (turn + 1) % lanes.length;
-      return lanes[turn]!.run(input);
+      const lane = (lanes[turn] ??= createLane(createStream()));
+      turn = (turn + 1) % count;
+      if (isClosed) lane.close();
+      return lane.run(input);
     },
     close() {
+      isClosed = true;
       for (const lane of lanes) lane.close();
     },
   };
