@@ -52,14 +52,9 @@ type ListedSegment = Pick<Segment, 'generationId' | 'first' | 'last' | 'storedMs
 
 /** Returns undefined if no part of the change log is usable. */
 export function recoveryWindow({ backups, generations }: Listed, segments: readonly ListedSegment[]): RecoveryWindow | undefined {
-  const all = generations.flatMap(({ id: generationId }) => {
-    const own = backupsFor('point-in-time', backups).filter((backup) => backup.generationId === generationId);
-    return restorableRangesOf(
-      generationId,
-      own,
-      segments.filter((segment) => segment.generationId === generationId),
-    );
-  });
+  const backupsOf = Map.groupBy(backupsFor('point-in-time', backups), ({ generationId }) => generationId);
+  const segmentsOf = Map.groupBy(segments, ({ generationId }) => generationId);
+  const all = generations.flatMap(({ id }) => restorableRangesOf(id, backupsOf.get(id) ?? [], segmentsOf.get(id) ?? []));
   // Old backups that the retention rules keep are isolated points in time before the window.
   const begin = all.findIndex(({ recorded }) => recorded);
   const end = all.findLastIndex(({ recorded }) => recorded) + 1;

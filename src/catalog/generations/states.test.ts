@@ -33,6 +33,24 @@ describe('generations', () => {
     expect(statesOf([first, second, restored, rebuilt], [restore, acceptance])).toEqual(['ended', 'ended', 'ended', 'active']);
   });
 
+  test('ten times as many read ten times as many fields of their backups, not a thousand times', () => {
+    function countReads(generations: number): number {
+      let reads = 0;
+      const backups = Array.from({ length: generations }, (_, index) => {
+        const backup = { ...first, generationId: `generation-${index}`, timeMs: first.timeMs + index };
+        return new Proxy(backup, {
+          get(target, field: keyof Backup) {
+            reads += 1;
+            return target[field];
+          },
+        });
+      });
+      expect(generationsOf(backups, []).every(({ isOrderKnown }) => isOrderKnown)).toBe(true);
+      return reads;
+    }
+    expect(countReads(100) / countReads(10)).toBeLessThanOrEqual(12);
+  });
+
   test('are ordered by their first backup', () => {
     expect(generationsOf([first, backupAt(2), third], [])).toEqual([
       {

@@ -25,7 +25,7 @@
 import { MAX_EARLIER_GENERATIONS } from '../../format/manifest.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { graphOf, type SuccessionGraph } from '../../format/succession-graph.ts';
-import { isCertainlyBefore } from '../history/order.ts';
+import { type HistorySpan, historySpansOf, isCertainlyBefore } from '../history/order.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
 import { announcedStartOf, announcementsIn, firstBackupsOf, isRestore } from './announcements.ts';
 import { cloneIdsOf, withPromotedLast } from './clones.ts';
@@ -66,6 +66,8 @@ export function generationsOf(backups: readonly First[], facts: readonly Generat
     return isReplaced || wasSkipped || releasedIds.has(first.generationId) ? 'ended' : 'active';
   }
 
+  const spans = historySpansOf(backups);
+  const ownSpans = own.map(({ generationId }) => spans.get(generationId)!);
   const imported = firsts.filter(isImported);
   const clones = firsts.filter((first) => stateOf(first) === 'clone');
   return [...imported, ...clones, ...own].map((first) => ({
@@ -74,7 +76,7 @@ export function generationsOf(backups: readonly First[], facts: readonly Generat
     firstId: first.id,
     state: stateOf(first),
     isReleased: releasedIds.has(first.generationId),
-    isOrderKnown: !own.includes(first) || precedesLaterOnes(first, own, backups),
+    isOrderKnown: !own.includes(first) || precedesLaterOnes(own.indexOf(first), ownSpans),
   }));
 }
 
@@ -107,9 +109,8 @@ function withWinnerLast(started: readonly First[], graph: SuccessionGraph): read
   return [...started.filter((first) => first !== current), current];
 }
 
-function precedesLaterOnes(first: First, own: readonly First[], backups: readonly First[]): boolean {
-  const later = own.slice(own.indexOf(first) + 1);
-  return later.every(({ generationId }) => isCertainlyBefore(backups, first.generationId, generationId));
+function precedesLaterOnes(position: number, spans: readonly HistorySpan[]): boolean {
+  return spans.slice(position + 1).every((later) => isCertainlyBefore(spans[position]!, later));
 }
 
 export function isAccepted({ state }: Pick<Generation, 'state'>): boolean {

@@ -67,18 +67,16 @@ function sequencesOf<T extends Listed>(backups: readonly T[]): T[][] {
  */
 function generationIdsInOrder<T extends Listed>(histories: ReadonlyMap<string, readonly T[]>): string[] {
   if (histories.size === 1) return [...histories.keys()];
-  const left = new Map(
-    Array.from(histories, ([generationId, own]) => {
-      const trusted = withTimeBounds(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
-      return [generationId, { startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) }] as const;
-    }),
-  );
+  const starts = Array.from(histories, ([generationId, own]) => {
+    const trusted = withTimeBounds(own, ({ timeMs }) => timeMs).find(({ doubt }) => doubt === undefined)?.item;
+    return { generationId, startedMs: (trusted ?? own[0]!).timeMs, earlier: earlierOf(own) };
+  });
+  const left = new Map(starts.sort((a, b) => a.startedMs - b.startedMs).map((start) => [start.generationId, start]));
   const order: string[] = [];
   while (left.size > 0) {
-    const candidates = [...left].toSorted(([, a], [, b]) => a.startedMs - b.startedMs);
+    const ready = [...left.values()].find(({ earlier }) => ![...earlier].some((generationId) => left.has(generationId)));
     // Damaged manifests could form a cycle. In that case the time decides.
-    const [next] =
-      candidates.find(([, { earlier }]) => ![...left.keys()].some((generationId) => earlier.has(generationId))) ?? candidates[0]!;
+    const next = ready?.generationId ?? left.keys().next().value!;
     order.push(next);
     left.delete(next);
   }
@@ -91,20 +89,33 @@ function earlierOf(backups: readonly Pick<Backup, 'generationId' | 'manifest'>[]
   );
 }
 
-/**
- * Whether one history definitely ended before the other started, according to a manifest or to timestamps that no other
- * backup contradicts.
- * @param backups sorted by the age of their data
- */
-export function isCertainlyBefore(
+/** What the backups of one history say about its place among the others. */
+export interface HistorySpan {
+  readonly generationId: string;
+  readonly earlierIds: ReadonlySet<string>;
+  /** The times of its oldest and its newest backup. Undefined if another backup contradicts one of its timestamps. */
+  readonly times: { readonly fromMs: number; readonly toMs: number } | undefined;
+}
+
+/** @returns the spans by generation ID */
+export function historySpansOf(
   backups: readonly Pick<Backup, 'generationId' | 'manifest' | 'timeMs' | 'doubt'>[],
-  earlier: string,
-  later: string,
-): boolean {
-  const [before, after] = [earlier, later].map((generationId) => backups.filter((backup) => backup.generationId === generationId));
-  if (earlierOf(after!).has(earlier)) return true;
-  if ([...before!, ...after!].some(({ doubt }) => doubt !== undefined)) return false;
-  return maximum(before!.map(({ timeMs }) => timeMs)) <= minimum(after!.map(({ timeMs }) => timeMs));
+): ReadonlyMap<string, HistorySpan> {
+  const spans = new Map<string, HistorySpan>();
+  for (const [generationId, own] of Map.groupBy(backups, (backup) => backup.generationId)) {
+    const timesMs = own.map(({ timeMs }) => timeMs);
+    const isDoubtful = own.some(({ doubt }) => doubt !== undefined);
+    const times = isDoubtful ? undefined : { fromMs: minimum(timesMs), toMs: maximum(timesMs) };
+    spans.set(generationId, { generationId, earlierIds: earlierOf(own), times });
+  }
+  return spans;
+}
+
+/** Whether one history definitely ended before the other started, according to a manifest or to the timestamps. */
+export function isCertainlyBefore(earlier: HistorySpan, later: HistorySpan): boolean {
+  if (later.earlierIds.has(earlier.generationId)) return true;
+  if (earlier.times === undefined || later.times === undefined) return false;
+  return earlier.times.toMs <= later.times.fromMs;
 }
 
 /** Sorts the backups of one generation by their data. The raft index increases even while clients write nothing. */
