@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { seeded } from '../../../test/support/random.ts';
-import { chooseSegments, coverage, parseSegmentKey, segmentKey } from './segments.ts';
+import { chooseSegments, coverage, overlappingPairs, parseSegmentKey, segmentKey } from './segments.ts';
 
 const GENERATION = '0123456789abcdef'.replaceAll(/[ilou]/g, '0');
 const random = (length: number): Uint8Array => new Uint8Array(length).fill(7);
@@ -53,4 +53,17 @@ test('property: the chosen segments hold every revision, and none is chosen when
     }
     if (isComplete) expect(last).toBeGreaterThanOrEqual(to);
   }
+});
+
+test('segments overlap if they share a revision, also with a joined segment that started much earlier', () => {
+  const [joined, inside, atItsEnd, adjacent] = [
+    { first: 1n, last: 10n },
+    { first: 2n, last: 3n },
+    { first: 10n, last: 12n },
+    { first: 13n, last: 14n },
+  ] as const;
+  expect(overlappingPairs([adjacent, atItsEnd, inside, joined])).toEqual([
+    [joined, inside],
+    [joined, atItsEnd],
+  ]);
 });

@@ -113,6 +113,15 @@ export function chooseSegments<S extends RevisionRange>(segments: readonly S[], 
   return chosen;
 }
 
+/** Returns each pair of segments that have a revision in common, once. */
+export function overlappingPairs<S extends RevisionRange>(segments: readonly S[]): (readonly [S, S])[] {
+  const sorted = segments.toSorted(byFirst);
+  const pairs: (readonly [S, S])[] = [];
+  for (const [index, segment] of sorted.entries())
+    for (let at = index + 1; at < sorted.length && sorted[at]!.first <= segment.last; at += 1) pairs.push([segment, sorted[at]!]);
+  return pairs;
+}
+
 function byFirst(a: RevisionRange, b: RevisionRange): number {
   return compareBigints(a.first, b.first) || compareBigints(a.last, b.last);
 }

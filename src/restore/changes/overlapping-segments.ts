@@ -6,7 +6,7 @@
 import { findFirstDifference } from '../../changes/join/compare.ts';
 import { decodingBytesOf } from '../../changes/segments/prefetch.ts';
 import { readSegments, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
-import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
+import { chooseSegments, overlappingPairs, type RevisionRange } from '../../changes/segments/segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { WardenError } from '../../errors.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
@@ -49,7 +49,7 @@ export async function resolveOverlaps(
   const hashes = new Map<StoredSegment, readonly bigint[]>();
   const damaged = new Set<StoredSegment>();
   // Only overlapping segments can replace each other.
-  const overlapping = all.filter((one) => all.some((each) => each !== one && each.first <= one.last && one.first <= each.last));
+  const overlapping = [...new Set(overlappingPairs(all).flat())];
   const read = async (segment: StoredSegment, signal: AbortSignal) => ({
     segment,
     found: await readHashRevisions(segment, { ...options, signal }),
@@ -67,7 +67,8 @@ export async function resolveOverlaps(
   if (first === undefined) return chosen;
   const proved: (readonly StoredSegment[])[] = [];
   for (const side of ['other', 'chosen'] as const) {
-    const remaining = usable.filter((each) => !conflicts.some((conflict) => conflict[side] === each));
+    const dropped = new Set(conflicts.map((conflict) => conflict[side]));
+    const remaining = usable.filter((each) => !dropped.has(each));
     const chain = chooseSegments(remaining, from, revision);
     if (chain === undefined) continue;
     const wanted = remaining.flatMap((each) => hashes.get(each) ?? []).filter((each) => each >= first.revision);
@@ -84,11 +85,13 @@ async function findConflicts(
   options: ReadSegmentOptions,
 ): Promise<Conflict[]> {
   const overlaps: Overlap[] = [];
-  for (const other of usable.filter((each) => !chosen.includes(each)))
-    for (const each of chosen) {
-      const common = { first: maxOf(each.first, other.first, wanted.first), last: minimum(each.last, other.last, wanted.last) };
-      if (common.first <= common.last) overlaps.push({ chosen: each, other, common });
-    }
+  const inChain = new Set(chosen);
+  for (const [a, b] of overlappingPairs(usable)) {
+    if (inChain.has(a) === inChain.has(b)) continue;
+    const common = { first: maxOf(a.first, b.first, wanted.first), last: minimum(a.last, b.last, wanted.last) };
+    if (common.first > common.last) continue;
+    overlaps.push(inChain.has(a) ? { chosen: a, other: b, common } : { chosen: b, other: a, common });
+  }
   async function compare({ common, ...pair }: Overlap, signal: AbortSignal): Promise<Conflict[]> {
     const reading = { ...options, signal };
     const revision = await findFirstDifference(readSegments([pair.chosen], reading), readSegments([pair.other], reading), common);
