@@ -111,7 +111,8 @@ export function idOfManifest(key: string): string | undefined {
 /** Returns the IDs of backups that are ignored because no trusted key has signed them. */
 export function unsignedBackups({ backups, anomalies }: Pick<Catalog, 'backups' | 'anomalies'>): string[] {
   const ids = anomalies.flatMap(({ kind, key }) => (kind === 'not-signed' ? (idOfManifest(key) ?? []) : []));
-  return [...new Set(ids)].filter((id) => !backups.some((backup) => backup.id === id)).sort();
+  const signed = new Set(backups.map(({ id }) => id));
+  return [...new Set(ids)].filter((id) => !signed.has(id)).sort();
 }
 
 /** @param candidates the backups of that period, with all marks */

@@ -47,6 +47,11 @@ export async function findUnsigned(
   const all = assembleCatalog(cluster, scans, []);
   const signedBy = (keys: ReadonlySet<string>): Catalog => assembleCatalog(cluster, trustedScans(scans, cluster, { keys, except: [] }), []);
   const signed = signedBy(new Set([publicKey]));
+  const signedIds = new Set(signed.backups.map(({ id }) => id));
+  const checks = Map.groupBy(
+    scans.flatMap((scan) => scan.checks.map(({ id, key, timeMs }) => ({ id, key, timeMs, scan }))),
+    ({ id }) => id,
+  );
   const trusted = new Set(signedBy(trust?.keys ?? new Set()).backups.map(({ id }) => id));
   const isSigned = (generation: Generation, has: (generation: Generation) => boolean): boolean =>
     signed.generations.some((each) => each.id === generation.id && has(each));
@@ -55,23 +60,29 @@ export async function findUnsigned(
   return {
     isEmpty: all.backups.length === 0,
     backups: all.backups
-      .filter(({ id }) => !signed.backups.some((backup) => backup.id === id))
-      .map((backup) => ({ backup, trusted: trusted.has(backup.id), objects: objectsOf(backup.id, scans) })),
+      .filter(({ id }) => !signedIds.has(id))
+      .map((backup) => ({ backup, trusted: trusted.has(backup.id), objects: objectsOf(backup.id, scans, checks.get(backup.id) ?? []) })),
     accepted: accepted === undefined || isSigned(accepted, isAccepted) ? undefined : accepted,
     released: all.generations.filter((each) => isReleased(each) && !isSigned(each, isReleased)),
     clones: all.generations.filter((each) => isClone(each) && !isSigned(each, isClone)),
   };
 }
 
-function objectsOf(id: string, scans: readonly StoreScan[]): readonly string[] | undefined {
+interface ScannedCheck {
+  readonly scan: StoreScan;
+  readonly key: string;
+  readonly timeMs: number;
+}
+
+function objectsOf(id: string, scans: readonly StoreScan[], ownChecks: readonly ScannedCheck[]): readonly string[] | undefined {
   const digests = (scan: StoreScan, key: string | undefined): string[] => {
     const digest = key === undefined ? undefined : scan.cacheable.get(key)?.digest;
     return digest === undefined ? [] : [digest];
   };
   const manifests = new Set(scans.flatMap((scan) => digests(scan, scan.manifests.get(id)?.info.key)));
   if (manifests.size !== 1) return undefined;
-  const newestFirst = scans.flatMap((scan) => scan.checks.filter((check) => check.id === id).map((check) => ({ scan, ...check })));
-  const checks = newestFirst.sort((a, b) => b.timeMs - a.timeMs).flatMap(({ scan, key }) => digests(scan, key));
+  const newestFirst = ownChecks.toSorted((a, b) => b.timeMs - a.timeMs);
+  const checks = newestFirst.flatMap(({ scan, key }) => digests(scan, key));
   return [...new Set([...manifests, ...checks])].slice(0, MAX_OBJECTS);
 }
 

@@ -210,13 +210,14 @@ export function catalogNotes(catalog: Catalog, running?: Mismatch): string[] {
   const loss = newestDataLossOf(catalog);
   // An acceptance is always for the newest generation, so only the note on that one may suggest it if it is emptied.
   const accept = loss === undefined ? `; if this is the right cluster: \`${acceptCommand}\`` : '';
+  const ids = new Set<string | undefined>(backups.map(({ id }) => id));
   const newerData = new Map(backups.map(({ id, behind }) => [id, behind]));
   return [
     ...unreachable.map(({ store, error }) => `store ${store} could not be listed: ${error.message}`),
     ...unsignedNote({ backups, anomalies }),
     ...anomalies
       // If another store has the signed manifest, this copy was modified or replaced.
-      .filter(({ kind, key }) => kind !== 'not-signed' || backups.some(({ id }) => id === idOfManifest(key)))
+      .filter(({ kind, key }) => kind !== 'not-signed' || ids.has(idOfManifest(key)))
       .map(({ store, key, kind, detail }) => `${store}: ${key}: ${kind} (${detail})`),
     ...generations
       .filter(({ state }) => state !== 'imported')
