@@ -1,5 +1,5 @@
 /** The `fleet` benchmark measures the resources that a daemon needs for many clusters whose backups are all due at the same time. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { timeOfId } from '../src/format/ids.ts';
@@ -11,7 +11,7 @@ import { DISTANT_SCHEDULE } from '../test/support/distant-schedule.ts';
 import { IDLE_PERIOD_MS, scheduleAt, untilIdle } from './daemon.ts';
 import { benchDirectory, startWithDatabase } from './databases.ts';
 import { verdict } from './bounds.ts';
-import { listChildren, processUsage, table } from './measure.ts';
+import { listChildren, processUsage, readCpuTimes, table } from './measure.ts';
 import { measurePeakMemory, readMemory } from './memory.ts';
 import { EXECUTABLE } from './warden.ts';
 
@@ -166,8 +166,5 @@ function listBackupStarts(store: string): readonly BackupStart[] {
 
 /** Returns the CPU seconds that the daemon and all its jobs have used, including jobs that have exited. */
 function readCpuSeconds(pid: number): number {
-  // Fields 16 and 17 of proc(5), after the name in parentheses.
-  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ');
-  const exitedSeconds = (Number(fields[13]) + Number(fields[14])) / 100;
-  return exitedSeconds + [pid, ...listChildren(pid)].reduce((sum, one) => sum + (processUsage(one)?.cpuSeconds ?? 0), 0);
+  return readCpuTimes(pid).reaped + [pid, ...listChildren(pid)].reduce((sum, one) => sum + (processUsage(one)?.cpuSeconds ?? 0), 0);
 }

@@ -1,8 +1,8 @@
 /** Implements `npm run bench -- NAME`. See bench/README.md. */
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { benchBackup } from './backup.ts';
 import { benchCatalog } from './catalog.ts';
-import { benchOutage } from './outage.ts';
 import { benchPointInTime } from './point-in-time.ts';
 import { benchCompaction } from './compaction.ts';
 import { benchDamage } from './damage.ts';
@@ -10,7 +10,9 @@ import { type Database, DATABASE_NAMES, prepareDatabase } from './databases.ts';
 import { benchDefrag } from './defrag.ts';
 import { benchFleet } from './fleet.ts';
 import { benchGet } from './get.ts';
+import type { GrowthOptions } from './growth/main.ts';
 import { benchIdle } from './idle.ts';
+import { runIsolated } from './isolated.ts';
 import { benchJobs } from './jobs.ts';
 import { benchPage } from './page.ts';
 import { benchPreview } from './preview.ts';
@@ -25,7 +27,7 @@ import { benchSampling } from './sampling.ts';
 import { benchStall } from './stall.ts';
 import { benchVerify } from './verify.ts';
 import { benchWatch } from './watch.ts';
-import { buildWarden } from './warden.ts';
+import { buildWarden, EXECUTABLE } from './warden.ts';
 
 const USAGE = `npm run bench -- NAME
 
@@ -60,6 +62,10 @@ const USAGE = `npm run bench -- NAME
   catalog [--rounds 5]               CPU time and memory of commands with many backups in the store
     [--backups 20000]                  how many backups the store has
     [--s3]                             in S3 instead of a directory
+  growth                             CPU time, memory and requests of each command and endpoint, at a usual size and at ten times that
+    [--only REGEX]                     only rows with a matching name, such as 'keys, S3: diff' or '^backups'
+    [--scale 1]                        multiply all sizes
+    [--executable PATH]                measure this executable instead, such as an earlier release
   outage                             time of commands while two of three hosts are powered off
   preview [--rounds 5]               time and memory of a restore preview with 200 000 objects
   recover [--rounds 5] [--platform kubeadm|statefulset]   time from the question to a recovered cluster on test nodes, against the manual steps
@@ -96,6 +102,8 @@ const { positionals, values } = parseArgs({
     'skip-build': { type: 'boolean', default: false },
     other: { type: 'string' },
     only: { type: 'string' },
+    scale: { type: 'string', default: '1' },
+    executable: { type: 'string' },
     keep: { type: 'boolean', default: false },
   },
 });
@@ -121,7 +129,12 @@ const benches: Record<string, () => Promise<boolean>> = {
   jobs: () => benchJobs(databases),
   get: () => benchGet({ rounds: Number(values.rounds), gib: gib(2) }),
   catalog: () => benchCatalog({ rounds: Number(values.rounds), backups: Number(values.backups ?? 20_000), s3: values.s3 }),
-  outage: () => benchOutage(),
+  outage: () => runIsolated(join(import.meta.dirname, 'outage-hosts.ts')),
+  growth: () => {
+    const executable = resolve(values.executable ?? EXECUTABLE);
+    const options: GrowthOptions = { only: values.only ?? '', scale: Number(values.scale), executable };
+    return runIsolated(join(import.meta.dirname, 'growth/main.ts'), [JSON.stringify(options)]);
+  },
   preview: () => benchPreview({ rounds: Number(values.rounds) }),
   recover: () => benchRecover({ rounds: Number(values.rounds), platform: values.platform }),
   damage: () => benchDamage({ ...comparison, seed: Number(values.seed), only: values.only }),
@@ -156,7 +169,8 @@ if (bench === undefined || positionals.length > 1) {
   process.exitCode = 2;
 } else {
   // Test nodes install their own build, and the simulation runs the source.
-  if (!values['skip-build'] && !['recover', 'damage'].includes(positionals[0]!)) await buildWarden();
+  const needsExecutable = !['recover', 'damage'].includes(positionals[0]!) && values.executable === undefined;
+  if (needsExecutable && !values['skip-build']) await buildWarden();
   const isWithinLimits = await bench();
   // As the CLI does: after long runs, Node's own teardown can spin without end.
   process.exit(isWithinLimits ? 0 : 1);

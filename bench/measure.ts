@@ -19,12 +19,12 @@ const SAMPLE_INTERVAL_MS = 10;
 const TICKS_PER_SECOND = 100;
 const MIB = 1024 * 1024;
 
-/** @throws Error if the exit code is not the expected one */
+/** @throws Error if the exit code is not an expected one */
 export async function measure(
   command: string,
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
-  exitCode = 0,
+  exitCodes: readonly number[] = [0],
 ): Promise<Run> {
   const started = performance.now();
   const child = spawn(command, args, {
@@ -47,7 +47,8 @@ export async function measure(
   child.once('exit', () => (exitedAt = performance.now()));
   const [code, signal] = (await once(child, 'close')) as [number | null, NodeJS.Signals | null];
   clearInterval(timer);
-  if (code !== exitCode) throw new Error(`${command} ${args.join(' ')} exited with ${code ?? signal}:\n${stdout}${stderr}`);
+  if (code === null || !exitCodes.includes(code))
+    throw new Error(`${command} ${args.join(' ')} exited with ${code ?? signal}:\n${stdout}${stderr}`);
   return { seconds: (exitedAt - started) / 1000, cpuSeconds: usage.cpuSeconds, peakRssMiB: Math.max(usage.peakRssMiB, peakOfJobs), stdout };
 }
 
@@ -59,12 +60,17 @@ export function processUsage(pid: number): { cpuSeconds: number; peakRssMiB: num
     // A zombie process has no memory.
     if (peak === undefined) return undefined;
     const kib = (field: string): number => Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0) / 1024;
-    // Fields 14 and 15 of proc(5). Field 2, the name, may contain spaces and parentheses.
-    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ');
-    return { cpuSeconds: (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND, peakRssMiB: kib('VmHWM'), rssMiB: kib('VmRSS') };
+    return { cpuSeconds: readCpuTimes(pid).own, peakRssMiB: kib('VmHWM'), rssMiB: kib('VmRSS') };
   } catch {
     return undefined;
   }
+}
+
+/** Returns the CPU seconds of a process itself, and those of its descendants that have exited. */
+export function readCpuTimes(pid: number): { readonly own: number; readonly reaped: number } {
+  // Fields 14 to 17 of proc(5). Field 2, the name, may contain spaces and parentheses.
+  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').pop()!.split(' ').map(Number);
+  return { own: (fields[11]! + fields[12]!) / TICKS_PER_SECOND, reaped: (fields[13]! + fields[14]!) / TICKS_PER_SECOND };
 }
 
 /** Returns the direct children of a process, or none if it has exited. */

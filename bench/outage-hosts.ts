@@ -76,7 +76,7 @@ for (const [args, limit, exitCode] of [
 ] as const) {
   const row = [`\`${args.filter((arg) => !store.includes(arg)).join(' ')}\``];
   for (const endpoints of [urls, urls.slice(0, 1)]) {
-    const { seconds } = await measure(EXECUTABLE, [...args, '--endpoints', endpoints.join()], wardenEnv, exitCode);
+    const { seconds } = await measure(EXECUTABLE, [...args, '--endpoints', endpoints.join()], wardenEnv, [exitCode]);
     row.push(verdict(seconds, limit));
     isWithinLimits &&= seconds <= limit;
   }
