@@ -10,7 +10,7 @@ export const USUAL_SIZES = {
   'backups between segments': 200,
   generations: 30,
   'snapshot files': 20,
-  'host files': 500,
+  'host files': 100,
   'log lines': 10_000,
   'config keys': 5_000,
   clusters: 10,
