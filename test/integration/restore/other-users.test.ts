@@ -118,7 +118,7 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
     await cluster.etcdctl(['put', 'newest', 'only in the log']);
     cpSync(cluster.members[0]!.dataDir, data, { recursive: true });
     writeFileSync(join(data, 'member/snap/db'), Buffer.alloc(65_536, 1));
-    const args = ['restore', 'latest', '--plan', ...from, '--data-dir', data, '--drill-etcd', program('etcd', '3.6')];
+    const args = ['recover', '--plan', ...from, '--data-dir', data, '--drill-etcd', program('etcd', '3.6')];
     const folder = linkOf(SERVICE, 'state/folder', target);
     const stopped = await warden(...args, '--drill-folder', folder);
     expect(stopped).toMatchObject({ code: 14, text: expect.stringContaining(`chown -h root ${folder}`) });
