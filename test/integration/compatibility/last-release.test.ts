@@ -531,8 +531,7 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const [unused] = await freePorts(1);
     host.use(`http://127.0.0.1:${unused}`);
     const printed = await runWarden(['config', 'print', '--config', host.config], { executable: executables[before] });
-    // A release refuses options that are newer than it, so a downgrade removes them.
-    writeFileSync(host.config, printed.stdout.replaceAll(/^ +(?:ephemeral|readable): false\b.*\n/gm, ''));
+    writeFileSync(host.config, printed.stdout);
     const [last, today] = await Promise.all([host.run('last', 'config', 'print'), host.run('today', 'config', 'print')]);
     expect(today['values']).toMatchObject(last['values'] as Settings);
     const [lastCheck, todayCheck] = await Promise.all([host.run('last', 'config', 'check'), host.run('today', 'config', 'check')]);
