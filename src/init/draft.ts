@@ -10,7 +10,7 @@ import { loadConfig, type LoadedConfig } from '../config/load/load.ts';
 import type { Entry } from '../config/load/schema.ts';
 import { credentialStorePath, UNIT_CREDENTIALS } from '../config/load/secret.ts';
 import { OPTIONS } from '../config/options/table.ts';
-import { usageError } from '../errors.ts';
+import { refused, usageError } from '../errors.ts';
 
 const HEADER =
   ' Written by `etcd-warden init`. `etcd-warden config docs` describes all options.\n After a change: etcd-warden config check && systemctl reload etcd-warden';
@@ -122,6 +122,11 @@ export function readDraft(path: string, flags: Flags, env: Environment): { reado
   });
   refuseAmbiguousPeriods(given.entries);
   const cluster = Object.values(given.config.clusters)[0]!;
+  if (cluster.encryption.hasEmptyRecipientsFlag === true)
+    throw refused(
+      'a value of --recipients is empty',
+      'check whether its environment variable is set. To do without that key, omit the empty flag',
+    );
   const draft = new Draft(path, cluster.name);
   draft.set(draft.option('endpoints'), cluster.endpoints);
   const secrets = new Map(given.entries.filter(({ option }) => option.format === 'secret').map((entry) => [entry.path, entry]));

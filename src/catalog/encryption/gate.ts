@@ -107,8 +107,8 @@ export function plainDataError(ban: PlainDataBan): WardenError {
       return refused('the cluster encrypts its backups, so no store gets unencrypted data');
     case 'empty-flag':
       return refused(
-        '--recipients is empty, so the data would be stored unencrypted',
-        'check whether its environment variable is set. For no encryption, omit the flag, or run `etcd-warden backup --accept-less-protection`',
+        'a value of --recipients is empty, so the data would not be encrypted for that key',
+        'check whether its environment variable is set. To do without that key, omit the empty flag, or run `etcd-warden backup --accept-less-protection`',
       );
     case 'earlier-backup':
       return refused(

@@ -9,8 +9,8 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'backup-files': 'that no host files are stored',
 };
 
-/** These refuse to store anything without a key, unless --accept-less-protection says that this is meant. */
-const GATED_COMMANDS: ReadonlySet<string> = new Set(['backup', 'import']);
+/** These refuse an empty --recipients themselves. */
+const GATED_COMMANDS: ReadonlySet<string> = new Set(['backup', 'import', 'init']);
 
 export function emptyValueWarningsOf({ definition, options }: Pick<CommandRequest, 'definition' | 'options'>): string[] {
   return Object.entries(MEANINGS).flatMap(([flag, meaning]) => {
@@ -18,12 +18,8 @@ export function emptyValueWarningsOf({ definition, options }: Pick<CommandReques
     if (!Array.isArray(values) || !actsOnFlag(definition.name, flag)) return [];
     const empty = values.filter((value) => /^[\s,]*$/.test(String(value)));
     if (empty.length === 0) return [];
-    const isRefused = flag === 'recipients' && empty.length === values.length && GATED_COMMANDS.has(definition.name);
-    if (isRefused) return [];
-    // `init` has other ways to get a key, and says itself if the backups are not encrypted.
-    const mayGetKey = flag === 'recipients' && definition.loadsOwnConfig === true;
-    const turnsOff = empty.length === values.length && !mayGetKey;
-    const effect = turnsOff ? `is empty, which means ${meaning}` : 'has an empty value, which is ignored';
+    if (flag === 'recipients' && GATED_COMMANDS.has(definition.name)) return [];
+    const effect = empty.length === values.length ? `is empty, which means ${meaning}` : 'has an empty value';
     return [`--${flag} ${effect}: check whether its environment variable is set`];
   });
 }

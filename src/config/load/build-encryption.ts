@@ -14,14 +14,15 @@ export interface EncryptionConfig {
    * * `borrowed`: the ignored default file has it for other stores, so it may not fit these backups.
    */
   readonly identityOrigin?: 'named' | 'found' | 'borrowed';
-  /** `--recipients` was given without a key, which usually means that a shell variable is not set. */
+  /** A value of `--recipients` is empty, which usually means that a shell variable is not set. */
   readonly hasEmptyRecipientsFlag?: true;
 }
 
 export function buildEncryption(section: Section, { recipients, identity }: EncryptionConfig): EncryptionConfig {
   const originOf = (option: string): string => section.entry(`encryption.${option}`).origin.kind;
   const isNamed = ['identity', 'identityFile'].some((option) => ['file', 'flag'].includes(originOf(option)));
-  const hasEmptyRecipientsFlag = originOf('recipients') === 'flag' && (recipients ?? []).length === 0;
+  const givenRecipients = [section.entry('encryption.recipients').given].flat();
+  const hasEmptyRecipientsFlag = originOf('recipients') === 'flag' && givenRecipients.some(isEmptyList);
   return {
     recipients,
     identity,

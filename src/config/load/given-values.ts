@@ -40,12 +40,15 @@ export function givenNames(options: readonly Option[], env: Environment, flags: 
   };
 }
 
+/** Templates leave them at the end of a list. Any other empty item may be a shell variable that is not set. */
+const TRAILING_COMMAS = /(?<=[^\s,]),[\s,]*$/;
+
 /** commander sets an absent `--no-discover` to `discover: true`, which is not a value from the user. */
 function flagValue(option: Option, value: unknown): RawValue | undefined {
   if (typeof value === 'boolean') return value && option.default === true ? undefined : value;
   if (typeof value === 'string' || typeof value === 'number') return value;
   return Array.isArray(value) && value.length > 0 && value.every((item) => typeof item === 'string')
-    ? value.flatMap((item) => item.split(','))
+    ? value.flatMap((item) => item.replace(TRAILING_COMMAS, '').split(','))
     : undefined;
 }
 

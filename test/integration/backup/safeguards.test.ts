@@ -84,6 +84,16 @@ test('an empty --recipients needs the flag, also in a new store', async () => {
   expect(await runInProcess([...args, '--accept-less-protection'])).toMatchObject({ code: 0 });
 });
 
+test('an empty --recipients is refused beside a key too, but a trailing comma is not', async () => {
+  const [key] = encryption.recipients;
+  const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(directory, 'one-empty'), '--recipients'];
+  const withEmpty = [...args, key!, '--recipients', ''];
+  expect(await runInProcess(withEmpty)).toMatchObject({ code: 14, stderr: expect.stringContaining('--recipients is empty') });
+  expect(await runInProcess([...withEmpty, '--accept-less-protection'])).toMatchObject({ code: 0 });
+  expect(await runInProcess([...args, `${key},`])).toMatchObject({ code: 0 });
+  expect(readdirSync(join(directory, 'one-empty', 'default')).filter((name) => name.endsWith('.db.zst'))).toEqual([]);
+});
+
 test('a host without the configuration adds no plain backup of the same etcd under another name', async () => {
   await configure('named', { encryption }).backUp();
   const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(directory, 'named', 'backups')];
