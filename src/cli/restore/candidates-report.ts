@@ -7,6 +7,7 @@ import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { newStagingDir } from '../../restore/build/paths.ts';
 import { ssh } from '../../restore/plan/shell.ts';
 import { inStagingDir } from '../../restore/plan/staging.ts';
+import { OPTIONAL_BACKUP_NOTE } from '../../restore/plan/step.ts';
 import { command } from '../../util/quote.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
@@ -107,6 +108,7 @@ export function planOnOtherHost(
             where: 'this host',
             commands: [warden('backup', '--accept-no-quorum')],
             answer: '"complete"',
+            notes: [OPTIONAL_BACKUP_NOTE],
           },
         ]
       : []),

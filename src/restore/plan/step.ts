@@ -13,3 +13,6 @@ export function step(fields: Omit<PlanStep, Optional> & Partial<Pick<PlanStep, O
 export function whereOf({ name, host, here }: MemberPlan): string {
   return here === true ? `this host (${memberText(name)})` : `${name} (${host})`;
 }
+
+/** A backup before a restore is a precaution, so it must not hold up the restore. */
+export const OPTIONAL_BACKUP_NOTE = 'if the backup is refused or fails, follow its hint, or continue without it: no later step needs it';

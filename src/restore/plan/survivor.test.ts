@@ -54,6 +54,7 @@ describe("the plan to restore from a member's data directory", () => {
   test('first backs up a running member, and stops it after all other members', () => {
     expect(names(plan(RUNNING)).slice(0, 6)).toEqual(['safety-copy', 'prepare-hosts', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
     expect(commandsOf(plan(RUNNING), 'safety-copy')).toBe('etcd-warden backup --to /b');
+    expect(plan(RUNNING).steps[0]!.notes).toContainEqual(expect.stringContaining('refused or fails, follow its hint, or continue'));
   });
 
   test('without a store, creates the private directory before it backs up into it', () => {

@@ -11,7 +11,7 @@ import { and, described, withInput } from '../../util/script.ts';
 import { command } from './shell.ts';
 import { exportToStagingDir, inStagingDir, inStagingDirOn, removalNoteOf, removalOf, savedDataIn } from './staging.ts';
 import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
-import { step, whereOf } from './step.ts';
+import { OPTIONAL_BACKUP_NOTE, step, whereOf } from './step.ts';
 
 export interface PlannedSurvivor extends Survivor {
   readonly dataDir: string;
@@ -67,7 +67,7 @@ function safetyCopy({ name, backup, accept, stagingDir }: PlannedSurvivor): Plan
     commands: [hasStore ? backup : described('Back up to a directory that only you can read.', inStagingDir(stagingDir, backup))],
     notes: [
       'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
-      'if the backup is refused because it would not be encrypted, add --recipients, or continue: the next steps do not need it',
+      OPTIONAL_BACKUP_NOTE,
     ],
   });
 }

@@ -6,7 +6,7 @@ import { kubectlFor } from '../../../platform/statefulset/hosts.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
 import { type Command, noteWith, WHERE_PHRASES } from '../../../step.ts';
 import { plural } from '../../../util/plural.ts';
-import { step } from '../step.ts';
+import { OPTIONAL_BACKUP_NOTE, step } from '../step.ts';
 import { restartCaches } from '../restart-caches.ts';
 import type { PlanStep, PlannedRevisionBump } from '../types.ts';
 import { and, described } from '../../../util/script.ts';
@@ -180,7 +180,7 @@ function backupFirst(plan: JobPlan, kubectl: (...args: readonly string[]) => str
     title: 'take a fresh backup, if a member still responds',
     why: 'a pod of the Bitnami chart can remove its member from the cluster when it stops, so the old data directories alone may not be enough to roll back',
     ...backupProcedure(plan, kubectl),
-    notes: ['without quorum, the backup is stored, but exits with code 3. In that case, continue'],
+    notes: ['without quorum, the backup is stored, but exits with code 3. In that case, continue', OPTIONAL_BACKUP_NOTE],
   });
 }
 
