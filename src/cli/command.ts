@@ -36,8 +36,8 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   findsLocalEtcd?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Whether this invocation changes the configured etcd, or is the dry run of such a change. */
   changesEtcd?(args: readonly string[], options: ParsedFlags<Own>): boolean;
-  /** Whether this invocation restores, and may therefore write scratch files into the headroom of a disk. */
-  ignoresHeadroom?(args: readonly string[], options: ParsedFlags<Own>): boolean;
+  /** Whether this invocation may restore. Its scratch files then leave only what a running etcd needs to survive. */
+  mayRestore?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** Whether this invocation creates its stores if they are missing. */
   createsStores?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The paths that this invocation writes, besides those of the configuration. */

@@ -59,10 +59,12 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
 }
 
 async function runWithinHeadroom({ definition, args, options }: CommandRequest, invocation: Invocation<Flags>): Promise<CommandResult> {
-  if (definition.ignoresHeadroom?.(args, options) === true) return definition.run(invocation);
-  const { withScratchHeadroom } = await import('../../platform/headroom/rule.ts');
+  const { withRestoreHeadroom, withScratchHeadroom } = await import('../../platform/headroom/rule.ts');
   const { config, selected } = invocation.loaded;
-  return withScratchHeadroom(config, selected.cluster, () => definition.run(invocation));
+  const run = (): Promise<CommandResult> => definition.run(invocation);
+  return definition.mayRestore?.(args, options) === true
+    ? withRestoreHeadroom(config, run)
+    : withScratchHeadroom(config, selected.cluster, run);
 }
 
 async function warnOfNewStores({ config, newStoreWarnings = [] }: LoadedConfig, reporter: Reporter, signal: AbortSignal): Promise<void> {

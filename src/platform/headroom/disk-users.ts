@@ -8,6 +8,7 @@ import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts'
 import { tracePath } from '../../util/path-trace.ts';
 import type { MeasuredDisk } from '../../store/local/headroom.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import type { EtcdInstance } from '../instances/types.ts';
 import { findDiskPaths, observeInstances } from '../record/observe.ts';
 import { VOLUME_PATH } from '../sidecar/pod.ts';
 import { succeeds } from '../../util/waiting.ts';
@@ -36,6 +37,12 @@ export async function findDiskUsers({ device, freeBytes }: MeasuredDisk, config:
   return { etcd, kubelet: { freeWithoutUs: freeBytes + ownBytes, threshold: await findThreshold(device, mounts) } };
 }
 
+/** Never rejects. */
+export async function hasRunningEtcd({ device }: MeasuredDisk): Promise<boolean> {
+  const running = (await findInstances()).filter((instance) => instance.running !== undefined);
+  return (await filterByDevice(await listDiskPaths(running, []), device)).length > 0;
+}
+
 /** Unless the images are known to be on another disk, they count as on this one. */
 async function findThreshold(device: number, mounts: readonly Mount[]): Promise<Kubelet['threshold']> {
   const isK3sHost = (await Promise.all(K3S_DIRECTORIES.map((path) => succeeds(stat(path))))).includes(true);
@@ -47,15 +54,23 @@ async function findThreshold(device: number, mounts: readonly Mount[]): Promise<
 
 /** Returns a path on the disk of each database and each WAL. Includes members of other clusters, which a full disk stops too. */
 async function listEtcdDirectories({ clusters }: Config): Promise<string[]> {
-  const instances = await observeInstances(abortAfter(DETECTION_TIMEOUT_MS)).catch(() => []);
+  const instances = await findInstances();
   const configured = Object.values(clusters).flatMap(({ dataDir }) => dataDir ?? []);
   // Where the data is known to be below a usual directory, that directory says nothing more: it may be on another disk.
   const isExplained = (usual: string): boolean =>
     instances.some(({ effective: { dataDir } }) => dataDir !== undefined && isWithin(dataDir, usual));
   const assumed = KNOWN_DATA_DIRS.filter((usual) => !isExplained(usual));
+  return listDiskPaths(instances, [...configured, ...assumed]);
+}
+
+function findInstances(): Promise<EtcdInstance[]> {
+  return observeInstances(abortAfter(DETECTION_TIMEOUT_MS)).catch(() => []);
+}
+
+async function listDiskPaths(instances: readonly EtcdInstance[], dataDirs: readonly string[]): Promise<string[]> {
   const disks = await Promise.all([
     ...instances.flatMap(({ effective }) => (effective.readAt === undefined ? [] : [findDiskPaths(effective.readAt, effective)])),
-    ...[...configured, ...assumed].map((dataDir) => findDiskPaths({ dataDir, walDir: undefined })),
+    ...dataDirs.map((dataDir) => findDiskPaths({ dataDir, walDir: undefined })),
   ]);
   return disks.flatMap(({ database, wal }) => [database, wal]).filter((path) => path !== undefined);
 }

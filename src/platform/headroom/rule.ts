@@ -3,7 +3,17 @@ import { join } from 'node:path';
 import type { Config } from '../../config/types.ts';
 import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../store/local/headroom.ts';
 import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
-import { backupHeadroomOf, type DiskUsers, headroomOf, largestOf, lastThresholdOf, MAX_SHARE, UNCHECKED_BYTES, withSpool } from './size.ts';
+import {
+  backupHeadroomOf,
+  type DiskUsers,
+  headroomOf,
+  largestOf,
+  lastThresholdOf,
+  MAX_SHARE,
+  runningEtcdHeadroomOf,
+  UNCHECKED_BYTES,
+  withSpool,
+} from './size.ts';
 
 export interface ClusterSizes {
   /** The part of the database that is in use, which a defragmentation copies. */
@@ -36,6 +46,20 @@ export function withHeadroom<T>(config: Config, cluster: string, work: () => T):
 export function withScratchHeadroom<T>(config: Config, cluster: string | undefined, work: () => T): T {
   const rule = new ClusterRule(config, cluster, {});
   return withHeadroomRule(async (disk, use, bytes) => (use === 'work' ? rule.find(disk, use, bytes) : undefined), work);
+}
+
+/** A restore may take the headroom. Its scratch files only must not stop an etcd that still runs on their disk. */
+export function withRestoreHeadroom<T>({ diskHeadroom = Infinity }: Config, work: () => T): T {
+  const devicesWithoutEtcd = new Set<number>();
+  return withHeadroomRule(async (disk, use, bytes) => {
+    const headroom = runningEtcdHeadroomOf(disk, diskHeadroom);
+    const isThreatened = use === 'work' && headroom.bytes > 0 && disk.freeBytes - bytes < headroom.bytes;
+    if (!isThreatened || devicesWithoutEtcd.has(disk.device)) return undefined;
+    const { hasRunningEtcd } = await import('./disk-users.ts');
+    if (await hasRunningEtcd(disk)) return headroom;
+    devicesWithoutEtcd.add(disk.device);
+    return undefined;
+  }, work);
 }
 
 /** Applies the rule of a backup with the saved sizes: to import one, or to test whether a store would accept one. */

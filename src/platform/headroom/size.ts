@@ -79,6 +79,11 @@ export function largestOf(...needs: readonly (Headroom | undefined)[]): Headroom
   return needs.filter((need) => need !== undefined).toSorted((a, b) => b.bytes - a.bytes)[0];
 }
 
+/** The least that keeps etcd running. `limitBytes` can only lower it. */
+export function runningEtcdHeadroomOf({ capacityBytes }: MeasuredDisk, limitBytes: number): Headroom {
+  return { bytes: Math.min(WAL.minBytes, MAX_SHARE * capacityBytes, limitBytes), purpose: 'for the WAL of a running etcd' };
+}
+
 function etcdHeadroomOf({ capacityBytes }: MeasuredDisk, databaseBytes: number): Headroom {
   const wantedBytes = Math.max(WAL.minBytes, WAL.share * capacityBytes);
   const walBytes = Math.min(wantedBytes, WAL.maxBytes, MAX_SHARE * capacityBytes);

@@ -1,6 +1,6 @@
 /**
  * Keeps writes out of the headroom: the free space that others on the same disk need. The rule applies to everything
- * that runs inside {@link withHeadroomRule}, so that no writer of a job can forget it. Restores run outside of it.
+ * that runs inside {@link withHeadroomRule}, so that no writer of a job can forget it.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { stat, statfs } from 'node:fs/promises';

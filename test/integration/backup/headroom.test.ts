@@ -163,6 +163,11 @@ describe.runIf(canMount)("on etcd's disk", () => {
       expect(code, args[0]).not.toBe(0);
     }
     expect((await warden('keys', packed, '--disk-headroom', '0')).code).toBe(0);
+
+    const restore = ['restore', packed, '--plan'];
+    leaveFree(HEADROOM_MIB - 2);
+    expect(await warden(...restore)).toMatchObject({ code: 1, stderr: expect.stringContaining('for the WAL of a running etcd') });
+    expect((await warden(...restore, '--disk-headroom', '0')).code).toBe(0);
   });
 
   test('the spool of a killed pod is named while it may be in use, and removed once it is idle', async () => {

@@ -60,7 +60,7 @@ export const definition = defineCommand({
   describes: NAMES_CLUSTER,
   hasSideEffects: true,
   // Each job has its own rule, and a sidecar restores.
-  ignoresHeadroom: () => true,
+  mayRestore: () => true,
   changesEtcd: () => true,
   createsStores: () => true,
   outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),

@@ -33,7 +33,7 @@ export const definition = defineCommand({
   // A recovery finds the connection itself, for the member that it works on.
   findsLocalEtcd: (_, { plan, statefulset }) => plan === true && statefulset === undefined,
   hasSideEffects: true,
-  ignoresHeadroom: () => true,
+  mayRestore: () => true,
   changesEtcd: (_, { plan, statefulset }) => plan !== true && statefulset === undefined,
   createsStores: (_, { plan }) => plan !== true,
   ignoresFlags: (_, { plan }) => (plan === true ? { flags: NOT_FOR_PLAN, when: 'with --plan' } : undefined),

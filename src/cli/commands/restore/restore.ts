@@ -53,7 +53,7 @@ export const definition = defineCommand({
   hasSideEffects: true,
   outputs: (_, { dataDir, walDir, check, plan, preview }) => ((check ?? plan ?? preview) ? {} : { directories: [dataDir, walDir] }),
   stopsOnHangup: true,
-  ignoresHeadroom: (_, { preview }) => preview !== true,
+  mayRestore: (_, { preview }) => preview !== true,
   ignoresFlags: (_, { check }) => (check === undefined ? undefined : { flags: NOT_FOR_CHECK, when: 'with --check' }),
   habitWarning([source = ''], options) {
     const namesTarget = firstGiven(options, ['dataDir', 'check', 'plan', 'preview']) !== undefined;
