@@ -30,7 +30,7 @@ import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/serv
 import { checkLogin } from './login.ts';
 import { checkQuota } from './quota.ts';
 import { chooseRevisions, type Revisions } from './revisions.ts';
-import { checkDiskSpace } from './room.ts';
+import { checkDiskSpace, fullDatabaseWarning } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
 import { chooseSource, type ChosenSource, newestBackupIn, type SourceRequest } from './source.ts';
 import type { LocalMember } from './host/types.ts';
@@ -274,8 +274,8 @@ async function readDataWarnings(
 export async function findLaterObstacles(
   member: LocalMember,
   clusters: readonly OldCluster[],
-  bytes: number,
-  signal: AbortSignal,
+  { databaseBytes, revisions }: Proposal,
+  { cluster, signal }: RecoverContext,
 ): Promise<string[]> {
   const launch = await serviceOf(member).readLaunch(signal);
   const isLocal = (url: string): boolean => !/^https?:/.test(url) || isLoopback(parseEndpoint(url, false));
@@ -283,8 +283,8 @@ export async function findLaterObstacles(
   const closed = `${member.label} listens for clients only on this host, so no other host can join it`;
   if (cutOff.some(isRunning))
     throw refused(closed, `add ${member.clientUrl} to listen-client-urls and advertise-client-urls on every host`);
-  const full = 'the database fills the quota, so it is defragmented, and its history is compacted if that is not enough';
-  return [...(cutOff.length > 0 ? [closed] : []), ...(fillsQuota(bytes, configuredQuotaOf(launch)) ? [full] : [])];
+  const full = fullDatabaseWarning(cluster, revisions.bump !== undefined);
+  return [...(cutOff.length > 0 ? [closed] : []), ...(fillsQuota(databaseBytes, configuredQuotaOf(launch)) ? [full] : [])];
 }
 
 /** The members that the source lists are probed only if nothing else names them. */

@@ -180,7 +180,8 @@ async function check(journal: RebuildJournal, context: RecoverContext): Promise<
     if (result.outcome !== 'waiting' && result.outcome !== 'differs') {
       journal.ownKeyCount ??= await countOwnKeys(access, context);
       journal.apiServers ??= await listApiServers(access, signal);
-      freed = await makeRoom(access, { quota: configuredQuotaOf(await service.readLaunch(signal)) }, context);
+      const quota = configuredQuotaOf(await service.readLaunch(signal));
+      freed = await makeRoom(access, { quota, isBumped: journal.rebuild.bump !== undefined }, context);
       // Other hosts must recognize it as a successor from the moment that it serves clients.
       await recordSuccession(journal, access, context);
     }

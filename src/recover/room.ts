@@ -1,4 +1,5 @@
 /** Makes sure that the new member has room: on disk while it is built, and below its quota once it runs. */
+import type { ClusterConfig } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { type MemberClient, withMember } from '../etcd/client/member-client.ts';
 import type { MemberStatus } from '../etcd/types.ts';
@@ -72,12 +73,27 @@ interface RoomRequest {
   readonly quota: number;
   /** The history from this revision on stays. */
   readonly keepFrom?: bigint;
+  /** No client can read the history behind a revision bump, so nobody misses it. */
+  readonly isBumped: boolean;
+}
+
+/** As in NOSPACE recovery, `compaction: off` holds unless the operator has allowed a compaction in an emergency. */
+function mayCompact({ maintenance }: ClusterConfig, isBumped: boolean): boolean {
+  return isBumped || maintenance.compaction !== 'off' || maintenance.setBy.emergencyKeep !== undefined;
+}
+
+/** Announces what {@link makeRoom} does with a database that fills the quota. */
+export function fullDatabaseWarning(cluster: ClusterConfig, isBumped: boolean): string {
+  const otherwise = mayCompact(cluster, isBumped)
+    ? 'its history is compacted'
+    : 'the recovery stops until you raise quota-backend-bytes, because maintenance.compaction is off';
+  return `the database fills the quota, so it is defragmented. If that is not enough, ${otherwise}`;
 }
 
 /**
  * Defragments a new member that fills its quota, and compacts it only if that is not enough. Then disarms its NOSPACE.
  * @returns what was done
- * @throws WardenError `no-space` if the live data fills the quota
+ * @throws WardenError `no-space` if the live data, or a history that must stay, fills the quota
  */
 export async function makeRoom(
   access: MemberAccess,
@@ -94,19 +110,21 @@ export async function makeRoom(
       return isDisarmed ? ['disarmed NOSPACE'] : [];
     }
     progress({ step: 'check', message: 'defragmenting the database, which fills the quota' });
-    const compacts = fillsQuota(before.dbSizeInUse, quota);
+    const keepsHistory = !mayCompact(cluster, request.isBumped);
+    const compacts = !keepsHistory && fillsQuota(before.dbSizeInUse, quota);
     const { keepFrom = before.revision } = request;
     const revision = keepFrom < before.revision ? keepFrom : before.revision;
     if (compacts) await client.compact(revision, { timeoutMs: START_TIMEOUT_MS, signal });
     await withTimeout(START_TIMEOUT_MS, signal, (limited) => client.defragment({ signal: limited }));
     const after = await client.status(signal);
     const { dbSize } = after;
+    const orCompact = keepsHistory ? '. To give up the history instead, set maintenance.compaction to auto' : '';
     if (dbSize >= quota)
       throw new WardenError(
         'no-space',
         `the database has ${formatBytes(dbSize)} after its defragmentation, and the quota is ${formatBytes(quota)}`,
         {
-          hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again`,
+          hint: `etcd rejects writes until you set quota-backend-bytes to ${sufficientQuotaOf(dbSize)} in its settings, and run the same command again${orCompact}`,
         },
       );
     await disarmOwnAlarm(client, after, signal);

@@ -68,7 +68,7 @@ export async function prepareRebuild(
   const { clusters, running, undeclared } = decision;
   const member = planned?.member ?? host.member;
 
-  const obstacles = planned === undefined ? await findLaterObstacles(member, clusters, proposal.databaseBytes, context.signal) : [];
+  const obstacles = planned === undefined ? await findLaterObstacles(member, clusters, proposal, context) : [];
   const unstopped = unstoppedWarnings([...clusters, { clusterId: undefined, members: situation.unlisted }]);
   const proposed = { ...proposal.rebuild, clusters, running, survivors: command.survivors, hadQuorum: decision.quorum === 'yes' };
   const declared = namesOf([...undeclared, ...resolveLost(command.lost, clusters)]);

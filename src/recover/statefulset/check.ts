@@ -104,7 +104,7 @@ async function makeRoomInMembers(
 ): Promise<StepNote[]> {
   // The history that clients have written stays. A bump marks the restored revision as compacted, so only a later one frees space.
   const isMarkedCompacted = record.compactRevision === record.revision;
-  const request = { quota, keepFrom: BigInt(record.revision) + (isMarkedCompacted ? 1n : 0n) };
+  const request = { quota, isBumped: isMarkedCompacted, keepFrom: BigInt(record.revision) + (isMarkedCompacted ? 1n : 0n) };
   const followers = statuses.filter(({ memberId, leader }) => memberId !== leader);
   const notes: StepNote[] = [];
   for (const { endpoint } of new Set([...followers, ...statuses]))

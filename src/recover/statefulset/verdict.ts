@@ -24,6 +24,7 @@ import { readRebuildHistories } from '../loss.ts';
 import { planRun } from '../plan.ts';
 import type { Situation } from '../situation.ts';
 import type { Rebuild } from '../types.ts';
+import { fullDatabaseWarning } from '../room.ts';
 import { fillsQuota } from '../../platform/quota-setting.ts';
 import { setRemovalLogAside } from './hold.ts';
 import { readQuota, type RebuildTexts, type TaskContext } from './task-context.ts';
@@ -31,8 +32,6 @@ import { VolumeReady } from './volume-service.ts';
 
 export const FINGERPRINT_SALT = 'pods';
 const START_TITLE = 'write the new member ID to its volume, and start its pod';
-const FULL_WARNING =
-  'the database fills the quota, so it is written without free pages, and its history is compacted if that is not enough';
 
 /** The advice for a host does not work in these cases. */
 const POD_HINTS: Partial<Record<Rule, string>> = {
@@ -242,7 +241,11 @@ async function describeRebuild(planned: PlannedRebuild, found: Found, input: Ver
     hasStores: context.hasStores,
     databaseBytes,
     texts,
-    warnings: [...found.warnings, ...texts.warnings, ...(isFull ? [FULL_WARNING] : [])],
+    warnings: [
+      ...found.warnings,
+      ...texts.warnings,
+      ...(isFull ? [fullDatabaseWarning(context.cluster, proposal.revisions.bump !== undefined)] : []),
+    ],
   };
 }
 

@@ -44,7 +44,9 @@ async function rebuilt(share: number, onTestFinished = afterTest) {
   const config = clusterConfig({ endpoints: cluster.endpoints, dialTimeoutMs: 10_000, requestTimeoutMs: 10_000 });
   const check = (onProgress: (message: string) => void = () => {}, lateMs?: number) =>
     checkMembers(built, { cluster: config, signal, progress: ({ message = '' }) => onProgress(message) }, lateMs);
-  return { cluster, leader, follower: (await cluster.followers())[1]!, check };
+  const checkWith = (maintenance: Partial<typeof config.maintenance>) =>
+    checkMembers(built, { cluster: { ...config, maintenance: { ...config.maintenance, ...maintenance } }, signal, progress() {} });
+  return { cluster, leader, follower: (await cluster.followers())[1]!, check, checkWith };
 }
 
 async function raiseNoSpace(cluster: Cluster, member: Member): Promise<void> {
@@ -85,6 +87,14 @@ test('NOSPACE that a client has raised before the check is disarmed, and the his
   const readAt = (revision: bigint) => cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(revision)]);
   expect(await readAt(restored)).toContain('/churn/0');
   await expect(readAt(restored - 1n)).rejects.toThrow('required revision has been compacted');
+});
+
+test('with compaction off, the restored history stays', async () => {
+  const { cluster, checkWith } = await rebuilt(0.85);
+  const restored = await cluster.revision();
+  await checkWith({ compaction: 'off' });
+  expect(await cluster.etcdctl(['get', '/churn/0', '--keys-only', '--rev', String(restored - 1n)])).toContain('/churn/0');
+  expect(await acceptsPuts(cluster.members[0]!)).toBe(true);
 });
 
 test('NOSPACE is disarmed if the database fits the quota by now', async () => {
