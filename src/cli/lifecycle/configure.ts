@@ -43,10 +43,12 @@ export async function loadCommandConfig(given: CommandRequest): Promise<CommandC
   const { name } = request.definition;
   const takesBackups = request.isDaemon || name === 'backup';
   const restoresAndBacksUp = hasTask(traitsOf(name), 'restore') && leadsToBackup(name, callOf(request));
-  const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input, restoresAndBacksUp);
+  const readsBackups = traitsOf(name).stores === 'from';
+  const use = { areRecipientsForNewBackup: restoresAndBacksUp, isToASource: readsBackups };
+  const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input, use);
   const storesBackups = traitsOf(name).writesBackups === true || name === 'copy';
   const inherited = storesBackups ? await withHostProtection(name, onHost, input) : onHost;
-  const trusting = traitsOf(name).stores === 'from' ? withHostTrust(inherited, input) : inherited;
+  const trusting = readsBackups ? withHostTrust(inherited, input) : inherited;
   const loaded = await followService(trusting, input, request);
   // A reload and the suggested commands must use the file too, whatever their directory and environment.
   const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };

@@ -2,7 +2,7 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { expect, test } from 'vitest';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { Flags } from './given-values.ts';
-import { withHostIdentity, withSecondNameWarning } from './host-config.ts';
+import { type StoreUse, withHostIdentity, withSecondNameWarning } from './host-config.ts';
 import { loadConfig, type LoadInput } from './load.ts';
 
 const [IDENTITY, OTHER] = [await generateIdentity(), await generateIdentity()];
@@ -20,13 +20,18 @@ function inputOf(flags: Flags, host: Readonly<Record<string, string>> = HOST): L
   };
 }
 
-function identityOf(input: LoadInput, areRecipientsForNewBackup?: boolean): string | undefined {
-  const { clusters } = withHostIdentity(loadConfig(input), input, areRecipientsForNewBackup).config;
+function identityOf(input: LoadInput, use?: StoreUse): string | undefined {
+  const { clusters } = withHostIdentity(loadConfig(input), input, use).config;
   return Object.values(clusters)[0]!.encryption.identity?.read();
 }
 
 test.each(['/srv/backups', './backups/', 's3://backups/etcd/'])('--from %s gets the identity of the service that stores there', (from) => {
   expect(identityOf(inputOf({ from }))).toBe(IDENTITY);
+});
+
+test('--to gets the identity only where it means --from', () => {
+  expect(identityOf(inputOf({ to: '/mnt' }), { isToASource: true })).toBe(IDENTITY);
+  expect(identityOf(inputOf({ to: '/mnt' }))).toBeUndefined();
 });
 
 test('--identity-file wins, and other stores and clusters may use the identity too', () => {
@@ -43,7 +48,7 @@ test('--from another store may use the identities of all clusters of the host', 
 test('--recipients hides the identity, unless they are only for the backup after a restore', async () => {
   const input = inputOf({ from: '/srv/backups', recipients: await identityToRecipient(OTHER) });
   expect(identityOf(input)).toBeUndefined();
-  expect(identityOf(input, true)).toBe(IDENTITY);
+  expect(identityOf(input, { areRecipientsForNewBackup: true })).toBe(IDENTITY);
 });
 
 test('--from works with an invalid file, and for a user who cannot read the identity', () => {

@@ -7,14 +7,22 @@ import { realFiles } from './file-access.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from './load.ts';
 import { ConfigError } from './problems.ts';
 
+export interface StoreUse {
+  /** The command restores a backup, and needs `--recipients` only for the next one. */
+  readonly areRecipientsForNewBackup?: boolean;
+  /** The command reads from its store, so `--to` means the same as `--from`. */
+  readonly isToASource?: boolean;
+}
+
 /**
  * Lets `--from` decrypt what this host has stored, also with `--to`. The identity is sent to no server. Passwords and
  * store keys would be, and flags can name any address, so those are never taken from the file.
- * @param areRecipientsForNewBackup the command restores a backup, and needs `--recipients` only for the next one
  */
-export function withHostIdentity(loaded: LoadedConfig, input: LoadInput, areRecipientsForNewBackup = false): LoadedConfig {
+export function withHostIdentity(loaded: LoadedConfig, input: LoadInput, use: StoreUse = {}): LoadedConfig {
+  const { areRecipientsForNewBackup = false, isToASource = false } = use;
+  const source = input.flags?.['from'] ?? (isToASource ? input.flags?.['to'] : undefined);
   const [cluster] = Object.values(loaded.config.clusters);
-  if (cluster === undefined || input.flags?.['from'] === undefined) return loaded;
+  if (cluster === undefined || source === undefined) return loaded;
   const { encryption } = cluster;
   const hasOwnKeys = encryption.identity !== undefined || (encryption.recipients.length > 0 && !areRecipientsForNewBackup);
   if (hasOwnKeys) return loaded;
