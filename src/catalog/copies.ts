@@ -1,4 +1,4 @@
-import type { Backup, Copy } from './types.ts';
+import type { Backup, Catalog, Copy } from './types.ts';
 
 /** Whether the store has both the manifest and the data of the backup. */
 export function hasCompleteCopy({ copies }: Backup, store: string): boolean {
@@ -34,4 +34,10 @@ export function isIntendedFor({ manifest, renamedStores = [] }: Backup, store: s
 
 export function missingCopy(store: string): Copy {
   return { store, manifest: 'missing', data: 'missing', check: undefined, intactMs: {}, verified: false };
+}
+
+/** Whether the backup is known to be partial or damaged. A store that cannot be listed may have its copy. */
+export function isFaulty({ state, incompleteOn = [] }: Backup, unreachable: Catalog['unreachable']): boolean {
+  const isUnknown = incompleteOn.length > 0 && incompleteOn.every((name) => unreachable.some(({ store }) => store === name));
+  return state !== 'complete' && !isUnknown;
 }

@@ -71,5 +71,6 @@ export function isDataUnclear({ backups, generations }: Catalog): boolean {
 /** Converts one copy to the form that src/retention uses. */
 export function retentionBackup({ id, asOfMs, doubt, undated = false, generationId, suspect, manifest }: Backup, verified: boolean) {
   const shortfall = manifest.warnings.some(isShortfall) && { hasShortfall: true };
-  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated, ...shortfall };
+  const retry = manifest.afterPartial !== undefined && { afterPartial: manifest.afterPartial };
+  return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated, ...shortfall, ...retry };
 }

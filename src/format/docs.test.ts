@@ -17,6 +17,7 @@ const fullManifest: Required<Manifest> = {
   label: 'x',
   host: 'db1',
   failedStores: ['local'],
+  afterPartial: '20261122T090000000Z-aaaaaa',
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 1,

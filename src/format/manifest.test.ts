@@ -12,6 +12,7 @@ const full = sampleManifest({
   label: 'before upgrade',
   host: 'db1',
   failedStores: ['local'],
+  afterPartial: '20261122T090000000Z-aaaaaa',
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
   keyCount: 3,

@@ -129,6 +129,7 @@ export const MANIFEST_FIELDS: Fields<Manifest> = {
   timings: record<Manifest['timings']>({ streamMs: integer, totalMs: integer }),
   stores: list(name, MAX_STORES),
   failedStores: optional(list(name, MAX_STORES)),
+  afterPartial: optional(id),
   warnings: list(record<Manifest['warnings'][number]>({ code: text, message: text }), MAX_WARNINGS),
   imported: optional(
     record<NonNullable<Manifest['imported']>>({ name: text, sha256, modified: time, members: integer, undated: optional(onlyTrue) }),

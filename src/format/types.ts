@@ -112,6 +112,8 @@ export interface Manifest {
   readonly stores: readonly string[];
   /** The intended stores that had failed when the manifest was built. They may get a copy later. */
   readonly failedStores?: readonly string[];
+  /** The previous backup, if some stores lacked it and no daemon's schedule started this one. A Job may have retried it. */
+  readonly afterPartial?: string;
   readonly warnings: readonly { readonly code: string; readonly message: string }[];
   /** The snapshot file, written by another tool, from which the backup was imported. */
   readonly imported?: {

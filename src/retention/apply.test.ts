@@ -167,6 +167,13 @@ describe('backups with a shortfall', () => {
     expect(kept).toEqual(['2026-11-19', '2026-11-20', '2026-11-21T06:01:00Z', '2026-11-21T06:03:00Z', '2026-11-21T06:12:00Z']);
   });
 
+  test('so do the retries of a partial backup, which each name the attempt before them', () => {
+    const attempts = ['06:00', '06:01', '06:03', '06:12'].map((time) => backup(`2026-11-21T${time}:00Z`));
+    const retries = attempts.slice(1).map((retry, index) => ({ ...retry, afterPartial: attempts[index]!.id }));
+    const { kept } = decide([...sixDays, attempts[0]!, ...retries], { keepLast: 3 });
+    expect(kept).toEqual(['2026-11-19', '2026-11-20', ...retries.map(({ id }) => id)]);
+  });
+
   test('count once their runs are apart, so that a lasting shortfall keeps no more than the rule says', () => {
     const runs = short(['06:00', '07:00', '08:00', '09:00']);
     expect(decide([...sixDays, ...runs], { keepLast: 3 }).kept).toEqual(runs.slice(1).map(({ id }) => id));

@@ -90,7 +90,7 @@ export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: R
     }
   }
   for (const { id } of displacedByRetries(newestFirst, policy.keepLast))
-    reasons.get(id)!.push(`last ${policy.keepLast}, without the retries of a backup with a shortfall`);
+    reasons.get(id)!.push(`last ${policy.keepLast}, without retries`);
   // Backups that are newer than the newest verified backup have a negative age.
   const young = policy.keepWithinMs > 0 ? agesOf(newestFirst, policy) : [];
   for (const { backup, ageMs } of young) if (ageMs < policy.keepWithinMs) reasons.get(backup.id)!.push('within keepWithin');
@@ -98,19 +98,21 @@ export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: R
 }
 
 /**
- * A Job retries on exit code 3, and each attempt stores another backup with the same shortfall. Returns the backups
- * without a shortfall that `keepLast` would keep if those attempts counted as one.
+ * A Job retries on exit code 3, and each attempt stores another backup that is partial or has a shortfall. Returns the
+ * backups without a shortfall that `keepLast` would keep if those attempts counted as one.
  *
  * With `keepLast: 3`, the good backups g1, g2 and g3, and then the attempts a1, a2 and a3, the rule keeps only the
  * attempts. This adds g2 and g3. Later runs count, so a lasting shortfall does not keep them for ever.
  */
 function displacedByRetries(newestFirst: readonly RetentionBackup[], keepLast: number): RetentionBackup[] {
   const good = newestFirst.filter(isGood);
+  const partialIds = new Set(newestFirst.map(({ afterPartial }) => afterPartial));
   const runs: RetentionBackup[] = [];
   for (const backup of good) {
     if (runs.length >= keepLast) break;
     const next = runs.at(-1);
-    const wasRetried = backup.hasShortfall === true && next !== undefined && next.timeMs - backup.timeMs < RETRY_PERIOD_MS;
+    const hasFailedJob = backup.hasShortfall === true || partialIds.has(backup.id);
+    const wasRetried = hasFailedJob && next !== undefined && next.timeMs - backup.timeMs < RETRY_PERIOD_MS;
     if (!wasRetried) runs.push(backup);
   }
   const kept = new Set(good.slice(0, keepLast));

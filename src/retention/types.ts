@@ -37,6 +37,8 @@ export interface RetentionBackup {
   readonly suspect: boolean;
   /** The backup lacks something that was configured, so a Job may have retried it. */
   readonly hasShortfall?: boolean;
+  /** The ID of a partial backup, of which this one may be a Job's retry. */
+  readonly afterPartial?: string;
   /** Set if the timestamp contradicts other backups. The data is from between these times. */
   readonly doubt?: { readonly afterMs: number | undefined; readonly beforeMs: number | undefined } | undefined;
   /** True for an imported snapshot with an unknown time, whose `timeMs` is meaningless. */

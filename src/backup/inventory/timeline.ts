@@ -1,5 +1,6 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
-import { type Backup, type Catalog, isProved } from '../../catalog/types.ts';
+import { isFaulty } from '../../catalog/copies.ts';
+import { type Catalog, isProved } from '../../catalog/types.ts';
 import { DAY_MS } from '../../util/units.ts';
 
 /** One day in UTC. The inventory omits days without a backup or drill. */
@@ -50,10 +51,4 @@ export function timelineOf(
         drill: drills.get(startMs),
       };
     });
-}
-
-/** A store that cannot be listed may have its copy. */
-function isFaulty({ state, incompleteOn = [] }: Backup, unreachable: Catalog['unreachable']): boolean {
-  const isUnknown = incompleteOn.length > 0 && incompleteOn.every((name) => unreachable.some(({ store }) => store === name));
-  return state !== 'complete' && !isUnknown;
 }

@@ -53,6 +53,7 @@ export interface CheckedSnapshot {
 }
 
 export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' | 'failedStores' | 'warnings'> {
+  readonly afterPartial?: string | undefined;
   /** Undefined if no member returned the member list. */
   readonly voters?: number | undefined;
   readonly retention: string;
@@ -69,7 +70,7 @@ export function composeManifest(
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
   const { status } = candidate;
   const { encoded, head, scanResult, storageVersion } = attempt;
-  const { id, cluster, startedAt, label, host, stores, failedStores = [], warnings, totalMs, voters, retention } = facts;
+  const { id, cluster, startedAt, label, host, stores, failedStores = [], afterPartial, warnings, totalMs, voters, retention } = facts;
   // A CORRUPT alarm may name the wrong member. Data that matches a majority of the voters is correct.
   const suspect = verdict.matchesMajority === true ? undefined : (suspectReasonOf(candidate, attempt) ?? verdict.suspect);
   return {
@@ -100,6 +101,7 @@ export function composeManifest(
     retention,
     stores,
     ...(failedStores.length === 0 ? {} : { failedStores }),
+    ...(afterPartial === undefined ? {} : { afterPartial }),
     warnings,
     ...(files === undefined ? {} : { files }),
     ...(kubernetes === undefined ? {} : { kubernetes }),

@@ -1,6 +1,8 @@
 /** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
 import { hostname } from 'node:os';
 import { randomBytes } from 'node:crypto';
+import { newestFor } from '../../catalog/choice/selectors.ts';
+import { isFaulty } from '../../catalog/copies.ts';
 import type { NewFact } from '../../catalog/generations/facts.ts';
 import { factsOfBackup } from '../../catalog/generations/assignment.ts';
 import { writeGenerationFact } from '../../catalog/facts.ts';
@@ -58,12 +60,21 @@ export function buildManifest(run: SnapshotRun, id: string, snapshot: CheckedSna
     totalMs: performance.now() - run.startedMs,
     stores: targetStoresOf(cluster),
     failedStores: run.destinations.failed,
+    afterPartial: precedingPartialOf(run),
     retention: rulesDigestOf(cluster.retention, cluster.changes.keepMs),
     warnings: run.warnings,
     voters: view.listed === undefined ? undefined : view.voters,
   });
   if (manifest.suspect !== undefined) logger.error({ id, reason: manifest.suspect }, 'the backup is suspect');
   return manifest;
+}
+
+/** Later, a listing cannot tell that the backup was partial: it may have been copied, or pruned from some stores. */
+function precedingPartialOf({ request, catalog }: SnapshotRun): string | undefined {
+  const previous = newestFor('own', catalog.backups);
+  if (previous === undefined || request.slot !== undefined) return undefined;
+  const wasPartial = previous.manifest.failedStores !== undefined || isFaulty(previous, catalog.unreachable);
+  return wasPartial ? previous.id : undefined;
 }
 
 function warnOfUnclearIdentity(run: SnapshotRun, { streamed, assignment }: CheckedSnapshot): void {

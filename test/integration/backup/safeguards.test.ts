@@ -1,6 +1,6 @@
 // @programs age etcd-3.6
 /** Settings get lost. Without its encryption, a backup is refused. Otherwise it goes on, with a word, and the last complete one stays. */
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -225,4 +225,24 @@ test('the manifest names a store that has failed, for hosts that cannot list it'
   const { id } = await product({ directory: join(directory, 'failed-store'), cluster, options: { stores } }).backup();
   const name = readdirSync(join(working, 'main')).find((each) => each.startsWith(id) && each.endsWith('.json'))!;
   expect(JSON.parse(readFileSync(join(working, 'main', name), 'utf8'))).toMatchObject({ failedStores: ['broken'] });
+});
+
+test('the retries of a partial backup displace one good backup, also once the store works again', async () => {
+  const [working, flaky] = [join(directory, 'steady'), join(directory, 'flaky')];
+  const flags = ['--to', working, '--to', flaky, '--state-dir', join(directory, 'retries')];
+  const backUp = async (code: number): Promise<string> => {
+    const result = await runInProcess(['backup', '--json', '--prune', '--keep-last', '2', '--endpoints', cluster.endpoints[0]!, ...flags]);
+    expect(result.code, result.stdout).toBe(code);
+    return result.json<BackupResult>().id;
+  };
+  const good = await backUp(0);
+  renameSync(flaky, `${flaky}.away`);
+  writeFileSync(flaky, '');
+  await backUp(3);
+  const lastPartial = await backUp(3);
+  rmSync(flaky);
+  renameSync(`${flaky}.away`, flaky);
+  const complete = await backUp(0);
+  const { backups } = (await runInProcess(['list', '--json', '--from', working])).json<{ backups: { id: string }[] }>();
+  expect(backups.map(({ id }) => id)).toEqual([good, lastPartial, complete]);
 });
