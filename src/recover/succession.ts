@@ -3,6 +3,7 @@ import { backUpTo } from '../backup/without-daemon.ts';
 import { openGate } from '../catalog/encryption/gate.ts';
 import { successionsOf } from '../catalog/generations/successions.ts';
 import { asError, explained } from '../errors.ts';
+import { shortfallsOf } from '../format/backup-warnings.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import type { StepNote } from '../member/procedure.ts';
@@ -142,7 +143,8 @@ export async function backUpSuccessor(journal: BuiltCluster, endpoints: readonly
   const { id, outcome, suspect } = taken.result;
   if (suspect !== undefined) return fail(`${id} is suspect: ${suspect}`);
   if (outcome !== 'complete') journal.owesStores = true;
-  return [outcome === 'complete' ? `took backup ${id}` : { warning: `backup ${id} is not on every store` }];
+  const stored = outcome === 'complete' ? `took backup ${id}` : { warning: `backup ${id} is not on every store` };
+  return [stored, ...shortfallsOf(taken.result).map((reason) => ({ warning: `backup ${id} falls short: ${reason}` }))];
 }
 
 /** @param undone the records of a recovery that is undone */

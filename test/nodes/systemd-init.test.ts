@@ -111,6 +111,14 @@ test('with only a recipient, drills are off, so that the daemon stays ready with
   expect(await host.read('/etc/etcd-warden/config.yaml')).toContain('schedule: off');
 });
 
+test('a shortfall of the first backup is named, and the host is still set up', async () => {
+  const host = await addHost('shortfall');
+  await startEtcd([host]);
+  await host.sh('mkfifo /srv/pipe');
+  expect(await host.sh('etcd-warden init --yes --encrypt --backup-files /etc/hostname,/srv/pipe')).toContain('SHORTFALL: /srv/pipe');
+  expect(await host.attempt('etcd-warden backup')).toMatchObject({ code: 3 });
+});
+
 test('init --accept-cluster names the backup whose writes the rebuilt cluster lacks', async () => {
   const host = await addHost('rebuilt');
   await startEtcd([host]);

@@ -238,6 +238,17 @@ test('a refused backup does not stop a recovery, which names the way on', async 
   expect(notes).toEqual([{ warning: expect.stringMatching(/no backup yet: there is no key.*--accept-less-protection/) }]);
 });
 
+test('a shortfall leaves a recovery complete, which names it', async () => {
+  const missing = join(directory, 'missing.key');
+  const { context, cluster, stores } = await openHost(join(directory, 'shortfall'), ['disk'], {
+    file: { ...ENCRYPTING, backup: { files: [hostFile, missing] } },
+  });
+  const journal = { owesStores: false } as BuiltCluster;
+  const notes = await backUpSuccessor(journal, etcd.endpoints, { ...context, cluster, inputs: { stores } } as RecoverContext);
+  expect(notes).toEqual([expect.stringMatching(/^took backup/), { warning: expect.stringContaining(`${missing} is not stored`) }]);
+  expect(journal.owesStores).toBe(false);
+});
+
 test('a daemon that gets a bucket and a key takes a new base backup, and has no finding about the plain one', async () => {
   const home = join(directory, 'daemon');
   await backUp(await openHost(home, ['disk'], { file: {} }));
