@@ -7,6 +7,7 @@ import { asError } from '../errors.ts';
 import { clusterOf, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
+import { withIdentityWarnings } from './identity-check.ts';
 import type { BackupHooks, BackupRequest, TakenBackup } from './take/backup-run.ts';
 import { takeBackup } from './take/take-backup.ts';
 import type { BackupResult } from './take/manifest.ts';
@@ -29,7 +30,7 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
   const cluster = clusterOf(config, request.cluster);
   return withStores(config, cluster.backup.stores, logger, async (stores) => {
     const { result } = await backUpEachCluster({ freeUpSpace: true, ...request }, stores, context);
-    return result;
+    return withIdentityWarnings(result, cluster);
   });
 }
 

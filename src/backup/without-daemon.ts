@@ -12,7 +12,7 @@ import { sweepListed } from './cleanup/sweep.ts';
 import type { BackupHooks, BackupRequest } from './take/backup-run.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
 import { recordAttempt } from './failed-attempts.ts';
-import { findIdentityWarnings } from './identity-check.ts';
+import { withIdentityWarnings } from './identity-check.ts';
 import { checkForOtherNames } from './second-name.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';
 
@@ -35,8 +35,7 @@ export async function backUpWithoutDaemon(
       backUpTo(stores, request, { prune }, context),
     );
     await recordIfScheduled(request, undefined, context);
-    const warnings = [...taken.result.warnings, ...(await findIdentityWarnings(cluster))];
-    return { ...taken, result: { ...taken.result, warnings } };
+    return { ...taken, result: await withIdentityWarnings(taken.result, cluster) };
   } catch (error) {
     if (!context.signal.aborted) await recordIfScheduled(request, asError(error), context);
     throw error;

@@ -17,7 +17,7 @@ export const BACKUP_WARNINGS = {
   'signer-untrusted': { isShortfall: true },
   'signing-stopped': { isShortfall: true },
   'encryption-stopped': { isShortfall: true },
-  // Only the result of the command has this one, because another host may have the key.
+  // No manifest has this one, because another host may have the key.
   'identity-mismatch': { isShortfall: true },
 
   // Host files. Only a path that the user listed counts, and the keys that a preset stands for.

@@ -89,8 +89,7 @@ export function reasonsByRule(newestFirst: readonly RetentionBackup[], policy: R
       }
     }
   }
-  for (const { id } of displacedByRetries(newestFirst, policy.keepLast))
-    reasons.get(id)!.push(`last ${policy.keepLast}, without retries`);
+  for (const { id } of displacedByRetries(newestFirst, policy.keepLast)) reasons.get(id)!.push(`last ${policy.keepLast}, without retries`);
   // Backups that are newer than the newest verified backup have a negative age.
   const young = policy.keepWithinMs > 0 ? agesOf(newestFirst, policy) : [];
   for (const { backup, ageMs } of young) if (ageMs < policy.keepWithinMs) reasons.get(backup.id)!.push('within keepWithin');

@@ -160,12 +160,18 @@ test('after half a key rotation, backups go on and fail, and the last one that t
   const readable = await configure('rotation', { encryption: { ...encryption, identityFile } }).backUp();
   const next = await generateIdentity();
   const recipients = [await identityToRecipient(next)];
-  const { warden, findings, listed } = configure('rotation', { encryption: { recipients, identityFile } });
+  const monitor = await startReceiver();
+  onTestFinished(() => monitor.close());
+  const { warden, findings, listed } = configure('rotation', {
+    encryption: { recipients, identityFile },
+    backup: { heartbeatUrl: monitor.url },
+  });
   expect(await warden('config', 'check')).toMatchObject({ code: 2, stderr: expect.stringContaining('recipients') });
   const backup = await warden('backup', '--prune', '--json');
   expect(backup.code).toBe(3);
   expect(backup.json<BackupResult>().warnings).toContainEqual(expect.objectContaining({ code: 'identity-mismatch' }));
-  expect(await runWarden(['run', '--once', '--config', join(directory, 'rotation/config.yaml')])).toMatchObject({ code: 17 });
+  expect(await runWarden(['run', '--once', '--config', join(directory, 'rotation/config.yaml')])).toMatchObject({ code: 3 });
+  expect(monitor.heard).toEqual([]);
   expect(await listed()).toEqual([readable.id, expect.any(String)]);
   expect(await warden('status')).toMatchObject({ code: 1, stdout: expect.stringContaining(identityFile) });
   expect(await findings()).toContain('identity-mismatch');
