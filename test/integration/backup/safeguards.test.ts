@@ -1,6 +1,6 @@
 // @programs age etcd-3.6
 /** Settings get lost. Without its encryption, a backup is refused. Otherwise it goes on, with a word, and the last complete one stays. */
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -84,6 +84,16 @@ test('an empty --recipients needs the flag, also in a new store', async () => {
   expect(await runInProcess([...args, '--accept-less-protection'])).toMatchObject({ code: 0 });
 });
 
+test('an empty --recipients is refused beside a key too, but a trailing comma is not', async () => {
+  const [key] = encryption.recipients;
+  const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(directory, 'one-empty'), '--recipients'];
+  const withEmpty = [...args, key!, '--recipients', ''];
+  expect(await runInProcess(withEmpty)).toMatchObject({ code: 14, stderr: expect.stringContaining('--recipients is empty') });
+  expect(await runInProcess([...withEmpty, '--accept-less-protection'])).toMatchObject({ code: 0 });
+  expect(await runInProcess([...args, `${key},`])).toMatchObject({ code: 0 });
+  expect(readdirSync(join(directory, 'one-empty', 'default')).filter((name) => name.endsWith('.db.zst'))).toEqual([]);
+});
+
 test('a host without the configuration adds no plain backup of the same etcd under another name', async () => {
   await configure('named', { encryption }).backUp();
   const args = ['backup', '--endpoints', cluster.endpoints[0]!, '--to', join(directory, 'named', 'backups')];
@@ -150,12 +160,18 @@ test('after half a key rotation, backups go on and fail, and the last one that t
   const readable = await configure('rotation', { encryption: { ...encryption, identityFile } }).backUp();
   const next = await generateIdentity();
   const recipients = [await identityToRecipient(next)];
-  const { warden, findings, listed } = configure('rotation', { encryption: { recipients, identityFile } });
+  const monitor = await startReceiver();
+  onTestFinished(() => monitor.close());
+  const { warden, findings, listed } = configure('rotation', {
+    encryption: { recipients, identityFile },
+    backup: { heartbeatUrl: monitor.url },
+  });
   expect(await warden('config', 'check')).toMatchObject({ code: 2, stderr: expect.stringContaining('recipients') });
   const backup = await warden('backup', '--prune', '--json');
   expect(backup.code).toBe(3);
   expect(backup.json<BackupResult>().warnings).toContainEqual(expect.objectContaining({ code: 'identity-mismatch' }));
-  expect(await runWarden(['run', '--once', '--config', join(directory, 'rotation/config.yaml')])).toMatchObject({ code: 17 });
+  expect(await runWarden(['run', '--once', '--config', join(directory, 'rotation/config.yaml')])).toMatchObject({ code: 3 });
+  expect(monitor.heard).toEqual([]);
   expect(await listed()).toEqual([readable.id, expect.any(String)]);
   expect(await warden('status')).toMatchObject({ code: 1, stdout: expect.stringContaining(identityFile) });
   expect(await findings()).toContain('identity-mismatch');
@@ -215,4 +231,24 @@ test('the manifest names a store that has failed, for hosts that cannot list it'
   const { id } = await product({ directory: join(directory, 'failed-store'), cluster, options: { stores } }).backup();
   const name = readdirSync(join(working, 'main')).find((each) => each.startsWith(id) && each.endsWith('.json'))!;
   expect(JSON.parse(readFileSync(join(working, 'main', name), 'utf8'))).toMatchObject({ failedStores: ['broken'] });
+});
+
+test('the retries of a partial backup displace one good backup, also once the store works again', async () => {
+  const [working, flaky] = [join(directory, 'steady'), join(directory, 'flaky')];
+  const flags = ['--to', working, '--to', flaky, '--state-dir', join(directory, 'retries')];
+  const backUp = async (code: number): Promise<string> => {
+    const result = await runInProcess(['backup', '--json', '--prune', '--keep-last', '2', '--endpoints', cluster.endpoints[0]!, ...flags]);
+    expect(result.code, result.stdout).toBe(code);
+    return result.json<BackupResult>().id;
+  };
+  const good = await backUp(0);
+  renameSync(flaky, `${flaky}.away`);
+  writeFileSync(flaky, '');
+  await backUp(3);
+  const lastPartial = await backUp(3);
+  rmSync(flaky);
+  renameSync(`${flaky}.away`, flaky);
+  const complete = await backUp(0);
+  const { backups } = (await runInProcess(['list', '--json', '--from', working])).json<{ backups: { id: string }[] }>();
+  expect(backups.map(({ id }) => id)).toEqual([good, lastPartial, complete]);
 });
