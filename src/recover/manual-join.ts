@@ -1,6 +1,7 @@
 /** Finds the manual steps that do the work of `recover --join`, on any platform. */
 import { resolve } from 'node:path';
 import { listInstances } from '../platform/instances/list.ts';
+import { moveCopiesStep } from '../platform/instances/manifest-copies.ts';
 import { PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { Step } from '../step.ts';
 import { command, optionalFlag } from '../util/quote.ts';
@@ -36,7 +37,10 @@ export async function findJoinSteps(request: JoinRequest, signal: AbortSignal): 
   const addresses = ['--endpoints', clientUrlAt(request.host, ownUrl), '--peer-urls', peerUrls.join(',') || 'PEER_URL'];
   const directories = ['--data-dir', dataDir ?? 'DATA_DIR', ...optionalFlag('--wal-dir', request.walDir ?? launch?.walDir)];
   const isKnown = name !== undefined && dataDir !== undefined && peerUrls.length > 0;
+  const { manifest, manifestCopies: copies } = instance ?? {};
+  const hasCopies = manifest !== undefined && copies !== undefined;
   return [
+    ...(hasCopies ? [{ ...moveCopiesStep({ manifest, copies }), where: 'this host' }] : []),
     {
       title: 'stop the old member, and keep it stopped',
       why: 'old members can form a second cluster next to the new one, and clients would write to it',

@@ -1,11 +1,9 @@
 /** Warns of settings that do no harm until etcd restarts. Pure. */
-import { dirname } from 'node:path';
-import { describeCopies } from '../../platform/instances/manifest-copies.ts';
+import { describeCopies, moveCopiesStep } from '../../platform/instances/manifest-copies.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { configFileOf, isSet } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
-import { command } from '../../util/quote.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
 
@@ -30,14 +28,7 @@ export function withPrecautions(steps: readonly Step[], hazards: readonly Findin
 
 function copyFindings(name: string, { manifest, manifestCopies }: EtcdInstance): Finding[] {
   if (manifest === undefined || manifestCopies === undefined) return [];
-  const directory = dirname(manifest);
-  const step = {
-    title: `check that ${manifest} has the right settings, and move its copy out of ${directory}`,
-    where: name,
-    commands: [command('mv', '--backup=numbered', ...manifestCopies, `${dirname(directory)}/`)],
-    notes: ['the kubelet may then restart etcd once'],
-    decision: true,
-  };
+  const step = { ...moveCopiesStep({ manifest, copies: manifestCopies }), where: name };
   return [{ code: 'manifest-copy', subject: name, measured: describeCopies(manifest, manifestCopies), steps: [step] }];
 }
 

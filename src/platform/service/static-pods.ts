@@ -10,9 +10,9 @@ import { exists, findWriteObstacle, moveFile } from '../../data-dir/files.ts';
 import { syncDirectory } from '../../store/local/directories.ts';
 import { wait } from '../../util/waiting.ts';
 import { isInOwnNetwork } from '../instances/endpoints.ts';
-import { isSameFile, readText } from '../instances/files.ts';
+import { isSameFile } from '../instances/files.ts';
 import { listRunningInstances } from '../instances/list.ts';
-import { describeCopies, findManifestCopies } from '../instances/manifest-copies.ts';
+import { describeCopies, findCopiedManifests } from '../instances/manifest-copies.ts';
 import { commandOf, parsePod, readManifestDirectory, readPodLaunches } from '../instances/pods.ts';
 import { listProcesses } from '../instances/processes.ts';
 import type { EtcdInstance, Launch } from '../instances/types.ts';
@@ -58,8 +58,8 @@ async function readManifest(pod: string): Promise<{ readonly path: string; reado
 
 async function findMoveObstacle(pod: string): Promise<string | undefined> {
   const [manifest, held] = [manifestPathOf(pod), heldPathOf(pod)];
-  const copies = await findManifestCopies(manifest, (await readText(manifest)) ?? (await readText(held)) ?? '');
-  if (copies.length > 0) return `${describeCopies(manifest, copies)}: move it out of ${dirname(manifest)}`;
+  const [copied] = await findCopiedManifests([pod]);
+  if (copied !== undefined) return `${describeCopies(manifest, copied.copies)}: move it out of ${dirname(manifest)}`;
   if (!(await exists(manifest))) return undefined;
   if (await exists(held)) return `both ${manifest} and ${held} exist: compare them, and remove the wrong one`;
   for (const directory of [dirname(manifest), dirname(held)]) {

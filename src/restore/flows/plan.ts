@@ -5,9 +5,11 @@ import type { JobContext } from '../../context.ts';
 import type { DataDirOptions } from '../from-member/data-dir-source.ts';
 import type { Survivor } from '../from-member/survivor.ts';
 import { ACCEPT_MISSING_WRITES } from '../from-member/way-on.ts';
+import { findCopiedManifests } from '../../platform/instances/manifest-copies.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
+import { CONTROL_PLANE } from '../../platform/static-pods.ts';
 import { type PlannedSurvivor, withSurvivor } from '../plan/survivor.ts';
 import { absentMemberWarnings } from './absent-members.ts';
 import { besideOriginal, formerMemberWarnings, omittedMemberWarnings } from '../plan/old-members.ts';
@@ -148,9 +150,15 @@ function absentMembersOf(
   });
 }
 
-/** Adds what only this host knows about Rancher, and puts the given warnings first. */
+/** Adds what only this host knows about Rancher and its static pods, and puts the given warnings first. */
 export async function completePlan(input: PlanInput, warnings: readonly string[]): Promise<RestorePlan> {
   const { rancher } = PLATFORM_TABLE[input.platform];
-  const plan = planRestore({ ...input, rancherNode: rancher && (await readRancherNode(rancher)) });
+  const rancherNode = rancher && (await readRancherNode(rancher));
+  const plan = planRestore({ ...input, rancherNode, copiedManifests: await findCopiedManifests(staticPodsOf(input)) });
   return { ...plan, warnings: [...warnings, ...plan.warnings] };
+}
+
+/** Returns the static pods of this host that belong to the restored cluster. */
+function staticPodsOf({ platform, units = [], apiServer }: PlanInput): string[] {
+  return [...(apiServer?.usesThisEtcd === true ? CONTROL_PLANE : []), ...(platform === 'kubeadm' ? units : [])];
 }

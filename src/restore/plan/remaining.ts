@@ -61,6 +61,7 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
     },
   };
   const beforeClients = [
+    ...moveCopies(remaining),
     ...stop(remaining),
     ...settingsToChange(input, remaining.restored),
     ...restoreOthers(remaining),
@@ -79,6 +80,11 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
 /** The commands for static pods only make sense together, so they are pasted as one. */
 function asOne(purpose: string, commands: readonly Command[]): Command[] {
   return commands.length === 0 ? [] : [described(purpose, sequence(commands))];
+}
+
+function moveCopies({ planned }: Remaining): Step[] {
+  const commands = planned('move-copies')?.commands;
+  return commands === undefined ? [] : [{ title: 'Move each copy of a manifest away, because the kubelet may run it', commands }];
 }
 
 function stop({ input, planned }: Remaining): Step[] {

@@ -1,6 +1,7 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
 import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
+import { describeCopies, moveCopiesStep } from '../../platform/instances/manifest-copies.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/plural.ts';
@@ -26,8 +27,8 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
     ...fetchSteps(input, members),
     ...proveReading(input, members),
     ...(input.host === undefined
-      ? [stopOwnClients(input), stopMembers(input), ...restoreSteps(input, members)]
-      : [...restoreSteps(input, members), ...remainingStops(input, input.host)]),
+      ? [...moveCopies(input), stopOwnClients(input), stopMembers(input), ...restoreSteps(input, members)]
+      : [...restoreSteps(input, members), ...moveCopies(input), ...remainingStops(input, input.host)]),
     ...configureSteps(input, members),
     ...startMembers(input, members),
     check(input, members),
@@ -74,6 +75,15 @@ function forOwnKubernetes({ apiServer }: PlanInput, planned: PlanStep): PlanStep
   if (apiServer?.usesThisEtcd !== false) return planned;
   const note = `do this only in the Kubernetes cluster that keeps its data in this etcd. The API server on this host uses ${apiServer.uses}: leave it alone, unless that leads to this etcd`;
   return { ...planned, commands: [], answer: undefined, notes: [note] };
+}
+
+/** Moving a manifest away does not stop a pod that a copy defines too. */
+function moveCopies({ copiedManifests = [] }: PlanInput): PlanStep[] {
+  return copiedManifests.map((copied) => {
+    const { notes = [], ...move } = moveCopiesStep(copied);
+    const why = describeCopies(copied.manifest, copied.copies);
+    return step({ ...move, name: 'move-copies', why, where: THIS_HOST, notes: [...notes, 'look for such copies on the other hosts too'] });
+  });
 }
 
 function stopOwnClients(input: PlanInput): PlanStep {

@@ -2,6 +2,7 @@
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import type { LocalApiServer } from '../../platform/instances/api-server.ts';
+import type { CopiedManifest } from '../../platform/instances/manifest-copies.ts';
 import type { ContainerNetwork, Directories } from '../../platform/instances/types.ts';
 import type { Setting, UsedSettings } from '../../platform/settings.ts';
 import type { Platform } from '../../platform/platform-table.ts';
@@ -124,6 +125,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly units?: readonly string[] | undefined;
   /** Undefined if this host shows no Kubernetes API server. */
   readonly apiServer?: LocalApiServer | undefined;
+  /** The static pods on this host that the plan stops, and that a second file defines. */
+  readonly copiedManifests?: readonly CopiedManifest[];
   readonly targets: readonly PlanTarget[];
   /** The members in the restored data. */
   readonly oldMembers?: readonly StoredMember[] | undefined;
@@ -186,7 +189,7 @@ export interface HostNeeds {
 export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
-  | ('start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
+  | ('move-copies' | 'start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
 type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')

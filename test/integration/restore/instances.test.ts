@@ -62,6 +62,12 @@ const SCRIPT = `
   run stopped recover --plan --json --from ./kubernetes
   run beside restore --latest --plan --json --from ./kubernetes --data-dir /var/lib/other
 
+  for pod in etcd kube-apiserver; do cp /etc/kubernetes/manifests/$pod.yaml /etc/kubernetes/manifests/$pod.yaml.bak; done
+  run copied restore --latest --plan --json --from ./kubernetes
+  run copied-newest recover --plan --json --from ./kubernetes
+  run copied-join recover --plan --json --join 127.0.0.2 --member cp1
+  rm /etc/kubernetes/manifests/*.bak
+
   kill $gw; wait $gw || true
   rm /etc/kubernetes/manifests/etcd.yaml; mount --bind /var/lib/moved /var/lib/etcd
   run traceless restore --latest --plan --json --from ./kubernetes`;
@@ -79,10 +85,11 @@ describe.runIf(canMount)('on a control plane node', () => {
     const manifest = JSON.parse(podOf(CONTROL_PLANE, '/var/lib/moved'));
     manifest.spec.containers[0].volumeMounts.push({ name: 'certs', mountPath: PKI });
     manifest.spec.volumes.push({ name: 'certs', hostPath: { path: PKI } });
+    const apiServer = JSON.parse(podOf(['kube-apiserver', '--etcd-servers=https://127.0.0.1:2379']));
     const files = {
       '/etc/hosts': '127.0.0.1 localhost\n',
-      '/etc/kubernetes/manifests/etcd.yaml': JSON.stringify(manifest),
-      '/etc/kubernetes/manifests/kube-apiserver.yaml': podOf(['kube-apiserver', '--etcd-servers=https://127.0.0.1:2379']),
+      '/etc/kubernetes/manifests/etcd.yaml': JSON.stringify({ ...manifest, metadata: { name: 'etcd' } }),
+      '/etc/kubernetes/manifests/kube-apiserver.yaml': JSON.stringify({ ...apiServer, metadata: { name: 'kube-apiserver' } }),
       [`${PKI}/ca.crt`]: ca.certificate,
       [`${PKI}/server.crt`]: server.certificate,
       [`${PKI}/server.key`]: server.key,
@@ -150,6 +157,19 @@ describe.runIf(canMount)('on a control plane node', () => {
   ])('the plan %s names the writes in %s, which it does not replace', (name, dataDir) => {
     const { givenUp } = JSON.parse(read(`${name}.out`)).loss as LossAccount;
     expect(givenUp[0]).toMatchObject({ certainty: 'lost', name: dataDir, remainsIn: dataDir });
+  });
+
+  test.each([
+    ['copied', ['kube-apiserver', 'etcd']],
+    ['copied-newest', ['kube-apiserver', 'etcd']],
+    ['copied-join', ['etcd']],
+  ])('the plan %s moves the copies of manifests away before it stops a pod', (name, pods) => {
+    const moves = planOf(name)
+      .steps.filter((step) => step.name !== 'prepare-hosts')
+      .slice(0, pods.length);
+    expect(moves.flatMap(({ commands }) => commands)).toEqual(
+      pods.map((pod) => `mv --backup=numbered /etc/kubernetes/manifests/${pod}.yaml.bak /etc/kubernetes/`),
+    );
   });
 
   test('the plan for a stopped pod reads and restores its hostPath, and keeps the path in the container', () => {
