@@ -97,6 +97,14 @@ describe('the token', () => {
     expect(given({ initialCluster: parseInitialCluster('m1=http://10.0.0.1:2380') })).toBe('mine');
   });
 
+  test('of the operator differs between hosts that restore different backups, or with different bumps', () => {
+    const parts = { identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, kubernetes: true };
+    const given = (part: Partial<Parameters<typeof deriveToken>[0]>): string => extendGivenToken('mine', { ...parts, ...part }, true);
+    const bumped = (by: bigint): string => given({ content: { ...FULL_CONTENT, bump: { by } } });
+    expect(new Set(['mine', given({}), given({}), given({ identity: 'newer' }), bumped(2n), bumped(3n)]).size).toBe(5);
+    expect(given({ content: { ...FULL_CONTENT, bump: 'none' } })).toBe('mine');
+  });
+
   test('does not depend on whether the database is defragmented', () => {
     expect(tokenFor({ content: { ...FULL_CONTENT, defragmented: true } })).toBe(tokenFor());
   });

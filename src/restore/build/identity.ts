@@ -14,6 +14,8 @@ import { hasPrefixes } from './database/records.ts';
 import { DEFAULT_REVISION_BUMP } from './database/revision-bump.ts';
 import type { Content, NewCluster } from './types.ts';
 
+const SUFFIX_LENGTH = 8;
+
 /** Sorted peer URLs by member name. */
 export type InitialCluster = ReadonlyMap<string, readonly string[]>;
 
@@ -82,9 +84,15 @@ export function deriveToken({ identity, initialCluster, attempt, content, kubern
   return `restore-${createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 24)}`;
 }
 
-/** Adds a suffix to the operator's token, if another host could build different data from the same flags. */
-export function extendGivenToken(token: string, { initialCluster, content, kubernetes }: TokenParts): string {
+/**
+ * Adds a suffix to the operator's token, if another host could build different data from the same flags.
+ * @param isFromStore the source is a backup. `--latest` can select another one on each host
+ */
+export function extendGivenToken(token: string, parts: TokenParts, isFromStore = false): string {
+  const { initialCluster, content, kubernetes } = parts;
   if (initialCluster.size === 1) return token;
+  // --no-bump keeps the IDs that etcdutl and 1.10.0 compute.
+  if (isFromStore && content.bump !== 'none') return `${token}-${deriveToken(parts).slice(-SUFFIX_LENGTH)}`;
   return [token, ...defaultParts(content, kubernetes).map((part) => part.replace('=', '-'))].join('-');
 }
 

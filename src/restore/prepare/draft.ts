@@ -44,7 +44,7 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
   // Derive the IDs from the data and the members, so that every host computes the same ones.
   const bump = bumpFor(options.content, opened);
   const content: Content = { ...options.content, bump, revision: opened.revision, leaderKeys: leases.leaderKeys };
-  const token = tokenFor(options, { identity: source.identity, initialCluster, attempt, content, kubernetes: source.kubernetes });
+  const token = tokenFor(choices, { identity: source.identity, initialCluster, attempt, content, kubernetes: source.kubernetes });
   const cluster = newCluster(initialCluster, token);
 
   const old = oldClusterOf(choices, inputs);
@@ -72,10 +72,10 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
   return { ...choices, request, locations, unitNotes: unit?.notes ?? [], clusterIds: old.clusterIds, oldMembers: old.members };
 }
 
-function tokenFor({ token, purpose }: RestoreOptions, parts: TokenParts): string {
+function tokenFor({ options: { token, purpose }, opened }: RestoreChoices, parts: TokenParts): string {
   if (token === undefined) return deriveToken(parts);
   // A recovery builds the database only once, so its members cannot differ.
-  return purpose.kind === 'recovery' ? token : extendGivenToken(token, parts);
+  return purpose.kind === 'recovery' ? token : extendGivenToken(token, parts, opened.source.backup !== undefined);
 }
 
 function oldClusterOf({ options, opened }: RestoreChoices, { catalog, access, instances }: RestoreInputs): OldCluster {
