@@ -11,7 +11,7 @@ import { backupsFor, countsFor, excludingMarkOf, newestFor } from './choice/sele
 import { requireSignedMarks } from './signing/unsigned-marks.ts';
 import type { Backup, Catalog } from './types.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
-import { requireAcceptedCluster } from './generations/unaccepted.ts';
+import { acceptedAlternativeTo, unacceptedError } from './generations/unaccepted.ts';
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
 const TIME =
@@ -63,12 +63,14 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
 
 /**
  * Like {@link findBackup}, for a backup that other tools will restore.
+ * @param rerun formats the current command with another source
  * @throws WardenError also `refused` if `latest` or a time selects a cluster that nobody has accepted
  */
-export function findBackupToExport(catalog: Catalog, reference: string): Backup {
+export function findBackupToExport(catalog: Catalog, reference: string, rerun: (...source: string[]) => string): Backup {
   const backup = findBackup(catalog, reference);
   const isNamedById = backup.id.startsWith(reference);
-  if (!isNamedById) requireAcceptedCluster(catalog, backup);
+  const accepted = isNamedById ? undefined : acceptedAlternativeTo(backup, catalog);
+  if (accepted !== undefined) throw unacceptedError({ backup }, { backup: accepted }, rerun);
   return backup;
 }
 

@@ -37,7 +37,7 @@ ${PURPOSE_ROWS.join('\n')}
 
 For \`verify\`, a damaged backup counts, or a second run would verify an older one and report success. If the newest backup is lagging, it also verifies the one that a restore uses.
 
-A schedule backs up whatever runs at its endpoints, so the newest backup can be of a cluster that nobody has accepted. If \`latest\`, a time or a revision selects such a backup, \`restore\`, \`export\` and \`recover\` refuse, and name it and the newest backup of the accepted cluster. Give one of the two IDs, or run \`accept-cluster\` if the cluster was rebuilt. \`recover\` without a source, drills and \`verify\` go on.
+A schedule backs up whatever runs at its endpoints, so the newest backup can be of a cluster that nobody has accepted. If \`latest\`, a time or a revision selects such a backup, \`restore\`, \`export\` and \`recover\` refuse, and print two commands: for that backup, and for the same point in the accepted cluster. Run one of them, or \`accept-cluster\` if the cluster was rebuilt. \`recover\` without a source, drills and \`verify\` go on.
 
 If the cluster has [lost its data](backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups-reference.md#retention-rules) has its own rules.
 `;

@@ -1,6 +1,6 @@
 /** A schedule backs up whatever runs at its endpoints, so another cluster can write the newest backup under this name. Pure. */
-import { refused } from '../../errors.ts';
-import { command } from '../../util/quote.ts';
+import { refused, type WardenError } from '../../errors.ts';
+import { optionalFlag } from '../../util/quote.ts';
 import { newestAcceptedBackup } from '../eligible.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { isAccepted } from './states.ts';
@@ -14,19 +14,23 @@ export function acceptedAlternativeTo({ generationId }: Backup, catalog: Generat
   return newestAcceptedBackup(catalog);
 }
 
+/** A backup, or another revision that starts from it. */
+export interface Point {
+  readonly backup: Backup;
+  readonly revision?: bigint | undefined;
+}
+
 /**
- * Guards a backup that was chosen as `latest`, or by a time or a revision. There is no fallback to the accepted backup,
- * because the other cluster may have replaced that one.
- * @param revision the revision that was chosen, unless it is that of the backup
- * @throws WardenError `refused`
+ * Refuses a point that was chosen as `latest`, or by a time or a revision. There is no fallback to the accepted cluster,
+ * because the other one may have replaced it.
+ * @param accepted what the same request means in the accepted cluster
+ * @param rerun formats the current command with another source
  */
-export function requireAcceptedCluster(catalog: Generations, backup: Backup, revision?: string): void {
-  const accepted = acceptedAlternativeTo(backup, catalog);
-  if (accepted === undefined) return;
-  const point = command(backup.id, ...(revision === undefined ? [] : ['--revision', revision]));
-  throw refused(
-    `backup ${describe(backup)} may be of a different cluster: it does not continue backup ${describe(accepted)}, and nobody has accepted it`,
-    `rerun the command with a backup ID instead of \`latest\`, a time or a revision: ${accepted.id} for the accepted cluster, or ${point} for the other. Only if the other cluster has replaced it, run \`etcd-warden accept-cluster\``,
+export function unacceptedError(chosen: Point, accepted: Point, rerun: (...source: string[]) => string): WardenError {
+  const commandFor = ({ backup, revision }: Point): string => rerun(backup.id, ...optionalFlag('--revision', revision?.toString()));
+  return refused(
+    `backup ${describe(chosen.backup)} may be of a different cluster: it does not continue backup ${describe(accepted.backup)}, and nobody has accepted it`,
+    `for the data of the accepted cluster, run \`${commandFor(accepted)}\`. If that cluster was rebuilt or rolled back, and the other data is right, run \`${commandFor(chosen)}\`. Only then, \`etcd-warden accept-cluster\` ends this refusal`,
   );
 }
 

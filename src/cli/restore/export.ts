@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { loadIdentities } from '../../archive/age/identity.ts';
 import { type ExportResult, exportBackup, type ExportSink } from '../../restore/export/backup.ts';
 import { exportPointInTime } from '../../restore/export/point-in-time.ts';
-import { requireAcceptedCluster } from '../../catalog/generations/unaccepted.ts';
+import { requireAcceptedPoint } from '../../restore/changes/accepted-point.ts';
 import { namesBackupId } from '../../restore/choose-backup.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { asDataDir, isMemberDirectory } from '../../data-dir/member-directory.ts';
@@ -42,17 +42,17 @@ export async function exportRecoveryPoint(
     const identities = await loadIdentities(settings);
     const note = (sentence: string): void => printNote(output, sentence);
     const selector = selectorFor(reference, selection, catalog) ?? { reference, revision: selection.revision };
-    const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'export', ...args);
-    const readOptions = { identities, signal: context.signal, note };
-    const chosen = await chooseRecoveryPoint(catalog, selector, {
-      ...readOptions,
+    const choosing = {
+      identities,
+      signal: context.signal,
+      note,
       stores: changeStores,
       now: context.now(),
-      command: commandFor,
+      command: (...args: readonly string[]): string => command('etcd-warden', 'export', ...args),
       rerun: rerunWithSource(invocation),
-    });
-    if (!namesBackupId({ reference }))
-      requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());
+    };
+    const chosen = await chooseRecoveryPoint(catalog, selector, choosing);
+    if (!namesBackupId({ reference })) await requireAcceptedPoint(catalog, selector, chosen, choosing);
     for (const each of chosen.notes) note(each);
     const { backup, revision } = chosen;
     const point = chosen.recoveryPoint ?? (revision === undefined ? undefined : { backup, segments: [], revision, trust: undefined });

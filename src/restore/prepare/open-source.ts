@@ -1,5 +1,4 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
-import { requireAcceptedCluster } from '../../catalog/generations/unaccepted.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
@@ -11,8 +10,9 @@ import type { RestoreSource } from '../build/types.ts';
 import { shortList } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { factsOf } from '../candidates/collect.ts';
+import { requireAcceptedPoint } from '../changes/accepted-point.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
-import { chooseRecoveryPoint, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
+import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
 import { downloadEarly } from './early-download.ts';
 import { basesOf, openMember } from './open-member.ts';
@@ -99,7 +99,7 @@ async function openBackup(
 
   const changeStores = (inputs.changeStores ?? stores).filter(({ name }) => store === undefined || name === store);
   const candidates = store === undefined ? catalog : onStore(catalog, store);
-  const chosen = await chooseRecoveryPoint(candidates, selector, {
+  const choosing: ChooseRecoveryPointOptions = {
     stores: changeStores,
     identities,
     signal: context.signal,
@@ -108,10 +108,11 @@ async function openBackup(
     command: (...args) => command('etcd-warden', 'restore', ...args),
     rerun: inputs.rerun,
     ask: inputs.ask,
-  }).catch((error: unknown) => {
+  };
+  const chosen = await chooseRecoveryPoint(candidates, selector, choosing).catch((error: unknown) => {
     throw withUnlistedHint(withOtherStores(error, catalog, candidates, store), inputs);
   });
-  if (!namesBackupId(selector)) requireAcceptedCluster(catalog, chosen.backup, (chosen.recoveryPoint ?? chosen).revision?.toString());
+  if (!namesBackupId(selector)) await requireAcceptedPoint(catalog, selector, chosen, choosing);
   const passedOver = passedOverNotes(catalog, chosen);
   notes.push(...passedOver);
 

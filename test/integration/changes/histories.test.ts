@@ -84,6 +84,8 @@ test('after a VM rollback, new changes are never mixed with the earlier change l
 
   const from = ['--from', join(directory, 'store'), '--cluster', 'main'];
   // Nobody has accepted the rollback yet, so its backup must be named.
+  const refusal = await warden('export', 'latest', join(directory, 'now.db'), '--at', 'now', '--json', ...from);
+  expect(refusal.stdout).toMatch(/accepted cluster, run `etcd-warden export \S+ \S+ --revision 50 /);
   const { id } = JSON.parse((await warden('show', 'latest', '--json', ...from)).stdout) as { id: string };
   for (const revision of ['77', '83']) {
     const path = join(directory, `${revision}.db`);

@@ -56,6 +56,8 @@ test('a backup copied next to those of a different cluster is reported, and back
     const { code, stderr } = await warden(...args, '--from', ours);
     expect({ args, code, stderr }).toEqual({ args, code: 14, stderr: expect.stringMatching(`${third}[^]*${second}`) as string });
   }
+  const { stdout: refusal } = await warden('export', 'latest', exported, '--from', ours, '--json');
+  for (const id of [second, third]) expect(refusal).toContain(`run \`etcd-warden export ${id} ${exported} --from ${ours}`);
   expect([existsSync(site!.dataDir), existsSync(exported)]).toEqual([false, false]);
   expect(await warden('export', second, exported, '--from', ours)).toMatchObject({ code: 0 });
   const verified = await warden('verify', 'latest', '--from', ours);

@@ -16,7 +16,8 @@ import { defineCommand, type CommandResult, type Invocation } from '../../comman
 import { nullable } from '../../../util/values.ts';
 
 const STDOUT = '-';
-/** Other tools restore what this command exports, so the backup must have a trusted signature. */
+/** Other tools restore what this command exports, so the backup must have a trusted signature. */ import { rerunWithSource } from '../../rerun.ts';
+
 const CATALOG_OPTIONS = { signed: true, notesUnreachable: true };
 
 const FLAGS = [
@@ -32,6 +33,8 @@ const FLAGS = [
   SALVAGE,
   ACCEPT_MISSING_WRITES,
 ] as const;
+
+const exportCommand = (...source: string[]): string => command('etcd-warden', 'export', ...source);
 
 type ExportInvocation = Invocation<typeof FLAGS>;
 
@@ -101,7 +104,7 @@ export const definition = defineCommand({
             save(invocation, path, { bytes, suspect: undefined }, work),
           );
         }
-        const backup = findBackupToExport(catalog, reference);
+        const backup = findBackupToExport(catalog, reference, rerunWithSource(invocation) ?? exportCommand);
         const late = laterInMinuteNote(reference, backup);
         if (late !== undefined) printNote(output, late);
         const { id, suspect, manifest } = backup;
@@ -207,7 +210,7 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
   return withCatalog(
     invocation,
     async ({ stores, settings, catalog }) => {
-      const backup = findBackupToExport(catalog, reference);
+      const backup = findBackupToExport(catalog, reference, rerunWithSource(invocation) ?? exportCommand);
       const archive = await openFiles(backup, stores, await loadIdentities(settings), context);
       if (directory === STDOUT) {
         for await (const block of archive.stream()) await output.write(block);
