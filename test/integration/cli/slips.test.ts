@@ -29,7 +29,7 @@ const NO_DIRECTORIES = [
 const INPUTS = [
   /^\S+ --(?:etcd|etcdutl|from-data-dir|from-wal-dir|manifest|record|log|cri-socket|encryption-config)$/,
   /^member --(?:static-pod|environment-file|data-dir|wal-dir)$/,
-  /^recover --data-dir$/,
+  /^recover --(?:data-dir|wal-dir)$/,
   /^import <files/,
 ];
 
