@@ -66,6 +66,7 @@ export function startWarden(args: readonly string[], options: WardenOptions = {}
       STATE_DIRECTORY: stateDirectory(),
       // The only etcd on this host could be that of another test.
       ETCD_WARDEN_DETECT_ETCD: 'false',
+      AWS_EC2_METADATA_DISABLED: 'true',
       ...options.env,
     },
     stdio: ['pipe', 'pipe', 'pipe'],

@@ -1,6 +1,9 @@
 /** Runs before each unit and integration test file. One process runs many files, so each must leave its state unchanged. */
 import { afterAll, vi } from 'vitest';
 
+// A test that forgets its dummy credentials must not send the SDK to the instance metadata of this host.
+process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
+
 const environment = { ...process.env };
 
 // Vitest runs the first registered hook last. It restores spies itself.
