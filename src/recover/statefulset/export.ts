@@ -9,6 +9,7 @@ import type { PodJournal } from './journal.ts';
 import { type PodState, readPodStates } from './pod-state.ts';
 import type { BuiltDatabase } from './protocol.ts';
 import type { Session } from './session.ts';
+import type { ExportRemarks } from './set-aside.ts';
 
 /** Data on a PVC with writes that the cluster lacks, or may lack. */
 export interface AbandonedData extends DataPaths {
@@ -22,9 +23,8 @@ export interface ExportRequest extends DataPaths {
   readonly file: string;
 }
 
-export interface Exported extends BuiltDatabase {
+export interface Exported extends BuiltDatabase, ExportRemarks {
   readonly pod: PodState;
-  readonly notes: readonly string[];
 }
 
 /** It follows from the journal and the account, and not from the steps, because a resume skips those that are done. */

@@ -6,6 +6,7 @@ import { basename, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createExportFile } from '../../restore/export/file.ts';
 import { exportSource } from '../../restore/export/point-in-time.ts';
+import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import { WardenError } from '../../errors.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
@@ -17,6 +18,12 @@ import { hasWrites } from '../decide/pods/volumes.ts';
 import { listMovedData, listOldData, locateOldData, locateUndoneData, type MovedData } from '../host/old-data.ts';
 import { type BuiltDatabase, HELPER_DIRECTORY, type PodFile } from './protocol.ts';
 import type { TaskContext } from './task-context.ts';
+
+export interface ExportRemarks {
+  readonly notes: readonly string[];
+  /** The notes list keys whose values could not be checked. */
+  readonly isUnchecked: boolean;
+}
 
 const EXPORTED = `${HELPER_DIRECTORY}/exported.db`;
 
@@ -59,10 +66,10 @@ export async function locateReplacedData(_: unknown, { member, signal }: TaskCon
  * Only data that was moved aside is accepted, because this pod cannot see whether an etcd writes to another directory.
  * @throws WardenError `nothing-found`, or why the data cannot be read
  */
-export async function exportData({ dataDir, walDir }: DataPaths, context: TaskContext): Promise<PodFile & { notes: readonly string[] }> {
+export async function exportData({ dataDir, walDir }: DataPaths, context: TaskContext): Promise<PodFile & ExportRemarks> {
   const { request, inputs, signal } = context;
   if (!isExportable(dataDir) || !(await exists(dataDir))) throw await explainMissing(dataDir, context);
-  if (isOlderVersions(dataDir)) return { path: dataDir, ...(await readDigest(dataDir, signal)), notes: [] };
+  if (isOlderVersions(dataDir)) return { path: dataDir, ...(await readDigest(dataDir, signal)), notes: [], isUnchecked: false };
 
   return asDataDir(dataDir, async (path) => {
     const source = await openMember({ ...request.applier, path, walDir, planned: false, scanFirst: true }, inputs, context);
@@ -70,7 +77,7 @@ export async function exportData({ dataDir, walDir }: DataPaths, context: TaskCo
     const file = await createExportFile(EXPORTED, { force: true, expectedBytes: source.databaseBytes });
     const { bytes, sha256 } = await exportSource(source, dataDir, file, signal);
     await file.commit();
-    return { path: EXPORTED, bytes, sha256, notes: source.notes };
+    return { path: EXPORTED, bytes, sha256, notes: source.notes, isUnchecked: hasUncheckedValues(source.valueCheck) };
   });
 }
 

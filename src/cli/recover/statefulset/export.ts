@@ -1,6 +1,7 @@
 /** Implements `recover --statefulset --export`, and formats the commands that use it. */
 import { basename } from 'node:path';
 import type { DataPaths } from '../../../data-dir/data-dir.ts';
+import { ERRORS } from '../../../errors.ts';
 import { type AbandonedData, exportFromVolume, type ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { Session } from '../../../recover/statefulset/session.ts';
 import { command } from '../../../util/quote.ts';
@@ -11,9 +12,10 @@ import type { RecoverInvocation } from '../flags.ts';
 
 export async function exportSetAside(session: Session, request: ExportRequest): Promise<CommandResult> {
   const { file, dataDir } = request;
-  const { pod, bytes, sha256, notes } = await exportFromVolume(session, request);
+  const { pod, bytes, sha256, notes, isUnchecked } = await exportFromVolume(session, request);
   const source = `${pod.claim}:${dataDir}`;
   return {
+    exitCode: isUnchecked ? ERRORS.partial.exit : 0,
     json: { action: 'export', outcome: 'done', exported: { source, file, bytes, sha256 }, warnings: notes },
     text: [labelled('note', notes), `saved ${source} to ${file}: ${formatBytes(bytes)}`, `SHA-256 ${sha256}`],
   };
