@@ -21,7 +21,7 @@ async function addHost(name: string): Promise<SystemdHost> {
 async function backUpAsService(host: SystemdHost): Promise<string> {
   const { code } = await host.attempt('systemctl start etcd-warden-backup; journalctl --sync');
   const journal = await host.journal('etcd-warden-backup');
-  expect({ code, journal }).toMatchObject({ code: 0 });
+  expect(code, journal).toBe(0);
   return journal;
 }
 
@@ -85,6 +85,7 @@ test('at a terminal on a control plane, init prompts for the store, encryption a
     '600',
   );
   await host.write('/etc/kubernetes/pki/ca.key', 'the key of the CA', '600');
+  for (const name of ['ca.crt', 'sa.key']) await host.write(`/etc/kubernetes/pki/${name}`, name, '600');
   await host.sh('rm /lib/systemd/system/etcd.service; systemctl daemon-reload');
   await host.start(command, '/var/log/etcd.log');
   const dialog = await host.sh(
