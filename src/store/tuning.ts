@@ -28,8 +28,13 @@ export const TUNING: Tuning = {
   cleanupTimeoutMs: 10_000,
 };
 
+/** Scaleway allows only 1000 parts. Parts grow to stay within that, but only as far as memory and proxies allow. */
+const PREFERRED_PARTS = 900;
+const MAX_PREFERRED_PART_BYTES = 8 << 20;
+
 /** Part size for a file of at most `maxLength` bytes, a multiple of 1 MiB. */
 export function partSizeFor(maxLength: number, tuning: Tuning): number {
-  const even = Math.ceil(maxLength / tuning.maxParts);
+  const preferred = Math.min(maxLength / PREFERRED_PARTS, MAX_PREFERRED_PART_BYTES);
+  const even = Math.max(preferred, maxLength / tuning.maxParts);
   return even <= tuning.partBytes ? tuning.partBytes : Math.ceil(even / (1 << 20)) * (1 << 20);
 }

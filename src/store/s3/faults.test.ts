@@ -165,9 +165,12 @@ describe('the hint', () => {
   });
 });
 
-test('parts are 5 MiB for files up to 43 GiB, and larger above that', () => {
+test('parts grow from 5 to 8 MiB for services that allow only 1000 parts, and further for the limit of S3', () => {
   const MiB = 1 << 20;
   expect(partSizeFor(0, TUNING)).toBe(5 * MiB);
-  expect(partSizeFor(43 * 1024 * MiB, TUNING)).toBe(5 * MiB);
+  expect(partSizeFor(4 * 1024 * MiB, TUNING)).toBe(5 * MiB);
+  expect(partSizeFor(5 * 1024 * MiB, TUNING)).toBe(6 * MiB);
+  expect(partSizeFor(8000 * MiB, TUNING)).toBe(8 * MiB);
+  expect(partSizeFor(70 * 1024 * MiB, TUNING)).toBe(8 * MiB);
   expect(partSizeFor(100 * 1024 * MiB, TUNING)).toBe(12 * MiB);
 });
