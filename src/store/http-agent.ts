@@ -12,8 +12,8 @@ import { permissionHintFor } from '../util/permission.ts';
 import { readBudget } from './read/budget.ts';
 import { isProxyBorrowed, networkEnvironment } from '../util/net/environment.ts';
 
-/** Reads must leave connections for the other calls, whose timeout runs while they wait for one. */
-const SOCKETS_BESIDE_READS = 8;
+/** Reads and the ten parts of an upload must leave connections for the other calls, whose timeout runs while they wait for one. */
+const SOCKETS_BESIDE_READS = 16;
 
 /**
  * A proxy in the environment is no error on an old Node: it may be meant for other tools.
