@@ -20,7 +20,7 @@ export async function uploadFile(bucket: Bucket, key: string, source: GrowingFil
     tuning: bucket.tuning,
     requestTimeoutMs: bucket.requestTimeoutMs,
     refuseExisting: () => refuseExisting(bucket, key, options),
-    putWhole: (body) => putObject(bucket, key, body, !alwaysReadable, { signal }),
+    putWhole: (body) => putObject(bucket, key, body, !alwaysReadable, { signal, mayExist: true }),
     async putParts(sendAll, spool) {
       const upload = await create(bucket, key, !alwaysReadable, signal);
       crashPoint('after-create');

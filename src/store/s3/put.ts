@@ -11,11 +11,16 @@ import { deleteQuietly } from './delete.ts';
 import { confirmObject, findObject, toBase64, type SentObject } from './head.ts';
 import { rejectsOverwrites, type Service } from './service-features.ts';
 
+interface PutOptions extends CallOptions {
+  /** The caller relies on `object-exists`, so only AWS is trusted with the condition alone. */
+  readonly mayExist?: boolean;
+}
+
 /**
  * Writes a small object, unless the key already exists. The body is a Buffer, because the SDK sends a stream in chunks
  * with trailers, and some servers store those as part of the object.
  */
-export async function putObject(bucket: Bucket, key: string, body: Buffer, isData: boolean, options: CallOptions): Promise<StoredObject> {
+export async function putObject(bucket: Bucket, key: string, body: Buffer, isData: boolean, options: PutOptions): Promise<StoredObject> {
   const { location } = bucket;
   const sent = { key, size: body.length, crc32: crcHex(crc32(body)) };
   const input = { ...bucket.toCreate(key, isData), Body: body, ContentLength: body.length };
@@ -28,7 +33,8 @@ export async function putObject(bucket: Bucket, key: string, body: Buffer, isDat
       bucket.call(
         `PUT of ${key}`,
         async (send, service, signal) => {
-          if (await isDone(signal, rejectsOverwrites(service))) return;
+          const looksFirst = options.mayExist === true && service.hasCustomEndpoint === true;
+          if (await isDone(signal, rejectsOverwrites(service) && !looksFirst)) return;
           const condition = service.conditional ? { IfNoneMatch: '*' } : {};
           const response = await send(new PutObjectCommand({ ...input, ...checksumOf(body, service), ...condition }));
           hasReceipt = isReceiptFor(body, response, service);

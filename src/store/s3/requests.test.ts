@@ -143,6 +143,17 @@ describe('an upload on the wire', () => {
     }
   });
 
+  test('a small file does not overwrite an object on a server that ignores If-None-Match', async () => {
+    done = true;
+    override = (_, response) => {
+      response.setHeader('x-amz-request-id', '1');
+      return false;
+    };
+    const spool = completeSpool(join(scratch, 'small'), Buffer.from('small'));
+    await expect(open().upload('k', spool, { signal })).rejects.toMatchObject({ code: 'object-exists' });
+    expect(seen.map(({ call }) => call)).toEqual(['Head']);
+  });
+
   test('a new object that is briefly not found counts as stored, and is never deleted', async () => {
     let hidden = 2;
     override = ({ method }, response) => {

@@ -17,6 +17,8 @@ export interface Service {
    * a request ID.
    */
   mayIgnoreCondition?: boolean;
+  /** Not AWS. Old versions of some servers send a request ID, and still ignore `If-None-Match`. */
+  readonly hasCustomEndpoint?: boolean;
   /** How the service checks a received body. */
   readonly checksum: 'crc32' | 'md5';
   /**
@@ -72,6 +74,7 @@ export function serviceOf({ checksum, pathStyle, storageClass }: S3StoreConfig, 
   const service: Service = {
     // `none` is for servers that fail on new headers.
     conditional: checksum !== 'none',
+    hasCustomEndpoint: endpoint !== undefined,
     checksum: checksum === 'none' ? 'md5' : 'crc32',
     // Such a server gets the stricter check, unless the storage class may forbid or bill the read.
     receipt: checksum === 'none' && storageClass === undefined ? 'nothing' : 'etag',
