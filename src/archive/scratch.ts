@@ -8,6 +8,7 @@ import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import { inItsDirectory } from '../store/local/small-file.ts';
+import { findSpareBytes } from '../util/container.ts';
 import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
@@ -90,7 +91,8 @@ export class OpenScratch implements ScratchFile {
   async readFreeBytes(): Promise<number> {
     const disk = await withDiskTimeout(this.#path, () => statfs(dirname(this.#path))).catch(() => undefined);
     if (disk === undefined) return 0;
-    return Math.min(disk.bavail * disk.bsize, disk.type === TMPFS_MAGIC ? process.availableMemory() : Infinity);
+    const memoryBytes = disk.type === TMPFS_MAGIC ? process.availableMemory() : Infinity;
+    return Math.min(disk.bavail * disk.bsize, memoryBytes, await findSpareBytes(dirname(this.#path)));
   }
 
   async close(): Promise<void> {

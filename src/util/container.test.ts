@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
-import { isOnEmptyDir, isOnNoVolume } from './container.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { findSpareBytes, isOnEmptyDir, isOnNoVolume } from './container.ts';
 import { parseMounts } from './mounts.ts';
 import { howToMakePrivate, permissionHint } from './permission.ts';
 
@@ -37,6 +37,14 @@ test.each([
   ['a host that is itself a pod', '/usr/backups', { KUBERNETES_SERVICE_HOST: '10.96.0.1' }, false],
 ])('it is known whether a directory in %s disappears with the pod', async (_, path, env, disappears) => {
   expect(await isOnEmptyDir(path, env, MOUNTS)).toBe(disappears);
+});
+
+test('optional files stay below the limits that the chart sets for emptyDirs', async () => {
+  vi.stubEnv('TMPDIR', '/etc');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await findSpareBytes('/etc', POD, MOUNTS)).toBe(32 * 2 ** 20);
+  expect(await findSpareBytes('/usr/scratch', POD, MOUNTS)).toBe(2 ** 30);
+  expect(await findSpareBytes('/backups', POD, MOUNTS)).toBe(Infinity);
 });
 
 test('a restore into an emptyDir is on a volume, which etcd in the same pod can use', async () => {

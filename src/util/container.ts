@@ -1,6 +1,7 @@
 /** Says whether this process runs in our container image, and which of its files disappear with the container. */
+import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
-import { type Mount, mountOf, readMounts } from './mounts.ts';
+import { isWithin, type Mount, mountOf, readMounts } from './mounts.ts';
 import { tracePath } from './path-trace.ts';
 
 export const COMPOSE_TUTORIAL = 'docs/tutorial-compose.md';
@@ -48,6 +49,20 @@ export async function isOnNoVolume(directory: string, env = process.env, mounts?
 /** Whether the files in a directory disappear with the pod. Its parameters are those of {@link isOnNoVolume}. */
 export async function isOnEmptyDir(directory: string, env = process.env, mounts?: readonly Mount[]): Promise<boolean> {
   return isImageInPod(env) && isOnMount(directory, isEmptyDir, mounts);
+}
+
+/** The chart's `sizeLimit` for /tmp, its smallest. A container cannot see the limit of a volume. */
+export const SMALLEST_EMPTY_DIR_BYTES = 64 * 2 ** 20;
+/** The chart gives the state directory 8 GiB, which backups need too. */
+const SPARE_EMPTY_DIR_BYTES = 2 ** 30;
+
+/**
+ * The bytes that optional files may take in a directory. An emptyDir shows the free space of the node, but the kubelet
+ * evicts the pod at its `sizeLimit`. Its parameters are those of {@link isOnNoVolume}.
+ */
+export async function findSpareBytes(directory: string, env = process.env, mounts?: readonly Mount[]): Promise<number> {
+  if (!(await isOnEmptyDir(directory, env, mounts))) return Infinity;
+  return isWithin(resolve(directory), tmpdir()) ? SMALLEST_EMPTY_DIR_BYTES / 2 : SPARE_EMPTY_DIR_BYTES;
 }
 
 async function isOnMount(directory: string, matches: (mount: Mount | undefined) => boolean, mounts?: readonly Mount[]): Promise<boolean> {
