@@ -49,6 +49,11 @@ export class ImportBatch {
     this.#imported.set(manifest.plain.databaseSha256, { manifest, stores });
   }
 
+  /** Known before the file is read, unlike the hash that {@link importedBefore} needs. */
+  hasRevision({ backups }: Catalog, revision: string): boolean {
+    return [...backups, ...this.#imported.values()].some(({ manifest }) => manifest.revision === revision);
+  }
+
   /**
    * Users import the same directory again to pick up only the new files.
    * @param hasTime the user now specifies the time, so an undated import does not count

@@ -177,7 +177,7 @@ async function spoolAndPublish(snapshot: OpenedSnapshot, job: ImportJob, context
   const uploads = new SpoolUploads(writer.spool, { key, logger, progress, signal: AbortSignal.any([signal, stopUploads.signal]) });
   const startUploads = (): Promise<UploadResult>[] => destinations.ready.map((store) => uploads.start(store));
   // Users import the same directory again, and a file that is already stored must not use the link.
-  const mayBeStored = catalog.backups.some(({ manifest }) => manifest.revision === revision);
+  const mayBeStored = request.batch.hasRevision(catalog, revision);
   const earlyUploads = mayBeStored ? undefined : startUploads();
   let opened: OpenArchive | undefined;
   try {

@@ -113,6 +113,14 @@ describe('the requests to a bucket, each of which is a round trip if it is far a
     expect(verbs).not.toContain('Create');
   });
 
+  test('import uploads only one of two equal files', async () => {
+    const copy = join(directory, 'equal.db');
+    writeFileSync(copy, readFileSync(snapshot()));
+    const { code, verbs } = await requestsOf('equal', ['import', snapshot(), copy]);
+    expect(code).toBe(0);
+    expect(verbs.filter((verb) => verb === 'Create')).toHaveLength(1);
+  });
+
   test('import of a file whose end is damaged completes no upload, and aborts what it has started', async () => {
     const bytes = readFileSync(snapshot());
     bytes[bytes.length - 1]! ^= 1;
