@@ -2,9 +2,10 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { orUndefined } from '../../src/util/fallback.ts';
 import { freePorts, until } from '../../test/support/processes.ts';
 import { type Daemon, startDaemon } from '../../test/support/run-warden.ts';
-import { processUsage, readCpuTimes } from '../measure.ts';
+import { listChildren, processUsage, readCpuTimes } from '../measure.ts';
 import { CLUSTER, type Installation } from './installation.ts';
 import type { Cost } from './report.ts';
 import type { Row } from './rows.ts';
@@ -38,7 +39,7 @@ export async function startMeasuredDaemon(installation: Installation, row: Row):
   await untilListed(daemon, installation.clusters.length);
   const readPeakMiB = (): number => processUsage(daemon.pid)!.peakRssMiB;
   const start = {
-    cpuSeconds: readRunSeconds(daemon.pid) + readCpuTimes(daemon.pid).reaped,
+    cpuSeconds: readFamilySeconds(daemon.pid),
     peakRssMiB: readPeakMiB(),
     requests: proxy.requests.length - requestsBefore,
   };
@@ -83,6 +84,12 @@ async function untilListed(daemon: Daemon, clusters: number): Promise<void> {
     () => `the daemon does not list all backups:\n${daemon.output().slice(-5000)}`,
     { timeoutMs: START_TIMEOUT_MS, everyMs: 1_000 },
   );
+}
+
+/** Includes the children. The one that has listed the backups may still be running. */
+function readFamilySeconds(pid: number): number {
+  const { own, reaped } = readCpuTimes(pid);
+  return listChildren(pid).reduce((sum, child) => sum + (orUndefined(() => readFamilySeconds(child)) ?? 0), own + reaped);
 }
 
 /** Returns the CPU time of all threads. Unlike the ticks in `stat`, the scheduler's nanoseconds resolve a few requests. */

@@ -204,18 +204,24 @@ async function advanceEtcd({ etcd }: Installation, backups: number): Promise<str
   return hex((await etcd.members[0]!.status()).clusterId);
 }
 
+/** Each snapshot differs, because `import` stores equal files only once. */
 async function buildSnapshotFiles(installation: Installation, files: number): Promise<void> {
-  await installation.etcd.etcdctl(['put', KEY, 'first']);
-  const snapshot = await saveSnapshot(installation);
-  const days = range(files).map((index) => new Date(Date.now() - (index + 1) * 24 * HOUR_MS).toISOString().slice(0, 10));
-  const link = (name: string): string => {
+  const link = (snapshot: string, name: string): string => {
     const path = join(installation.directory, name);
     mkdirSync(dirname(path), { recursive: true });
     linkSync(snapshot, path);
     return path;
   };
-  installation.values['DATED_NAMES'] = days.map((day) => link(`flat/etcd-${day}.db`));
-  installation.values['DATED_DIRECTORIES'] = days.map((day) => link(`dated/${day}/snapshot.db`));
+  const flat: string[] = [];
+  const dated: string[] = [];
+  for (const index of range(files)) {
+    await putKeys(installation, [0], String(index));
+    const snapshot = await saveSnapshot(installation);
+    const day = new Date(Date.now() - (files - index) * 24 * HOUR_MS).toISOString().slice(0, 10);
+    flat.push(link(snapshot, `flat/etcd-${day}.db`));
+    dated.push(link(snapshot, `dated/${day}/snapshot.db`));
+  }
+  Object.assign(installation.values, { DATED_NAMES: flat, DATED_DIRECTORIES: dated });
 }
 
 async function buildHostFiles(installation: Installation, files: number): Promise<void> {

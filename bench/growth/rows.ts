@@ -64,7 +64,7 @@ export const ROWS: readonly Row[] = [
   ...inDirectory('keys', [
     'drill',
     'restore latest --data-dir OUT --only /app/',
-    'export --from-data-dir DATA_DIR OUT',
+    'export DATA_DIR OUT',
     'keys latest --summary',
     'keys SNAPSHOT',
     'get FIRST -n shop --yaml',
@@ -86,7 +86,7 @@ export const ROWS: readonly Row[] = [
     'show latest',
     'verify --all',
     'history latest KEY --all',
-    { call: 'prune --yes', options: { retention: { keepLast: 5 } } },
+    { call: 'prune --yes', options: { retention: { keepLast: 5, maxRemovals: 100_000 } } },
     copying('copy --missing --to second'),
     { call: 'sign --yes', options: { signing: { keyFile: 'SIGNING_KEY' } } },
     assessing('status'),
@@ -126,7 +126,7 @@ export const ROWS: readonly Row[] = [
   ...inDirectory('snapshot files', ['import DATED_DIRECTORIES']),
   ...inBothStores('host files', ['backup', 'export latest --files OUT']),
   ...inDirectory('host files', ['verify latest', 'show latest']),
-  ...inDirectory('log lines', [assessing('doctor --log LOG')]),
+  ...inDirectory('log lines', [{ call: 'doctor --log LOG', exitCodes: [15] }]),
   ...inDirectory('config keys', [{ call: 'config check --config UNKNOWN_KEYS', exitCodes: [2] }]),
 
   ...inBothStores('clusters', ['list --cluster default', { ...assessing('status --watched'), watches: true }]),
