@@ -68,7 +68,7 @@ function printedValue(entry: Entry): unknown {
       origin.kind === 'file' || origin.kind === 'credential' ? /^(env|file|credential):.+$/s.test(value as string) : false;
     return isReference ? value : MASK;
   }
-  // Printing one reading would decide the question for whoever copies the output.
+  // Printing one reading would decide the question for a user who copies the output.
   if (entry.ambiguity !== undefined) return entry.given;
   const printed = FORMATS[option.format].print?.(value) ?? value;
   return typeof printed === 'string' ? maskText(printed) : printed;

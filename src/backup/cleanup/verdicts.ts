@@ -53,7 +53,7 @@ export async function previewVerdicts(
   const verdicts: (RetentionVerdict & { readonly store: string })[] = [];
   for (const { name: store } of search.stores) {
     const input = retentionInputOn(search.catalog, store, policy, now, changes);
-    // Whoever lists the backups need not be able to read the identity.
+    // A user who lists the backups need not be able to read the identity.
     const pinned = await pinReadable(input, store).catch(() => input);
     search.signal.throwIfAborted();
     pushAll(

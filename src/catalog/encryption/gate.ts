@@ -1,6 +1,6 @@
 /**
  * The gate through which data enters a store. Every writer asks it for the recipients of new objects, and passes it with
- * each plain object. Recipients never come from a store, because whoever writes there could choose them.
+ * each plain object. Recipients never come from a store, because its writer could choose them.
  */
 import { loadIdentities } from '../../archive/age/identity.ts';
 import type { JobContext } from '../../context.ts';

@@ -6,7 +6,7 @@ import type { BackupFacts } from './facts.ts';
 
 const UNTRUSTED = 'it has no signature from a key in signing.trusted, so restores ignore it';
 
-/** Any newer backup without a shortfall ends the finding, whoever takes it. */
+/** Any newer backup without a shortfall ends the finding, from any host. */
 export function evaluateShortfall({ newest, lastShortfall, inventory }: BackupFacts, nowMs: number): Finding[] {
   // The listing leaves out a backup without a trusted signature. One that is dated in the future would hide all others.
   const untrusted = inventory?.unsigned?.findLast((id) => (timeOfId(id) ?? Infinity) <= nowMs);

@@ -76,7 +76,7 @@ export function emergencyCompaction(view: View): Decision | undefined {
   return binding.emergencyKeep ? undefined : fullCompaction(view);
 }
 
-/** Whoever sets `emergencyKeep` beside `compaction: off` has said how much history the recovery may remove. */
+/** An operator who sets `emergencyKeep` beside `compaction: off` has said how much history the recovery may remove. */
 function keepsAllHistory({ compaction, binding }: Policy): boolean {
   return compaction === 'off' && binding.compaction && !binding.emergencyKeep;
 }
