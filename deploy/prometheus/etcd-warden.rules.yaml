@@ -975,15 +975,6 @@ groups:
           summary: 'Cluster {{ $labels.cluster }}: backups are in plain text, although earlier ones were encrypted'
           description: Backups are in plain text, although earlier ones were encrypted. Anyone who can read the store can read all data in them, including Secrets.
           runbook: docs/findings.md#encryption-stopped
-      - alert: EtcdDoctorIdentityMismatch
-        expr: max by (cluster) (etcd_warden_finding{code="identity-mismatch"} and on (cluster, instance) etcd_warden_leader == 1) == 1
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: 'Cluster {{ $labels.cluster }}: the age identity of this host cannot decrypt the newest backup'
-          description: The age identity of this host cannot decrypt the newest backup. Unless the matching identity exists elsewhere, nobody can restore it. Retention keeps the last backup that this host can decrypt, but that one becomes outdated.
-          runbook: docs/findings.md#identity-mismatch
       - alert: EtcdDoctorSigningStopped
         expr: max by (cluster) (etcd_warden_finding{code="signing-stopped"} and on (cluster, instance) etcd_warden_leader == 1) == 1
         for: 1h

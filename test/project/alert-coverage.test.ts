@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { isShortfall } from '../../src/format/backup-warnings.ts';
 import { hasAlert } from '../../src/telemetry/findings/behavior.ts';
 import { codesWhere, FINDINGS } from '../../src/telemetry/findings/findings.ts';
 import { UPGRADE_FINDINGS } from '../../src/telemetry/findings/upgrade.ts';
@@ -87,6 +88,10 @@ describe('a finding', () => {
     const excused = codesWhere(({ alert }) => alert === 'none-command-only').filter((code) => FINDINGS[code].verdict === 'bad');
     // `doctor --upgrade` shares its files with the scheduled check.
     expect(excused.filter((code) => !(code in UPGRADE_FINDINGS) && isFoundByDaemon(code))).toEqual([]);
+  });
+
+  test('leaves the alert to that for failed backups only if it is a shortfall', () => {
+    expect(codesWhere(({ alert }) => alert === 'none-shortfall-alerts').filter((code) => !isShortfall({ code }))).toEqual([]);
   });
 
   test('leaves the alert to its symptom only if it is a cause on a host', () => {

@@ -213,7 +213,7 @@ export const BACKUP_FINDINGS = {
     title: 'the age identity of this host cannot decrypt the newest backup',
     why: 'Unless the matching identity exists elsewhere, nobody can restore it. Retention keeps the last backup that this host can decrypt, but that one becomes outdated.',
     act: 'Add the new identity to the identity file. Or add the public key of this identity to `encryption.recipients` wherever backups are taken, and take a backup. If only other hosts should decrypt, remove the identity from this host.',
-    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'soon', alert: 'active-daemon' },
+    behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'soon', alert: 'none-shortfall-alerts' },
   },
   'signing-stopped': {
     verdict: 'warn',

@@ -86,6 +86,8 @@ type AlertSource =
   | 'any-daemon'
   /** It explains a missing member or an outage, which has the alert. */
   | 'none-symptom-alerts'
+  /** It gives the daemon's next backup a shortfall, which fires the alert for failed backups. */
+  | 'none-shortfall-alerts'
   /** Only a command reports it, such as a manual `doctor`. */
   | 'none-command-only'
   /** It lasts only while the daemon exits. */
