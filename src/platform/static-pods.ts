@@ -105,7 +105,7 @@ export function putManifestBack(movedTo: string, manifest: string): Command {
 }
 
 export function stopApiServers(): Command[] {
-  return stopPods(...CONTROL_PLANE);
+  return killPods(CONTROL_PLANE);
 }
 
 /** Starts the API server first, because the other two need it for leader election. Without the wait, they retry. */
