@@ -146,7 +146,9 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
   test('beside a copy of the manifest, a backup works, doctor names the copy, and nothing stops etcd', async () => {
     const node = cluster.nodes[1];
     const copy = '/etc/kubernetes/manifests/etcd.yaml.bak';
-    await node.sh(`cp /etc/kubernetes/manifests/etcd.yaml ${copy}; etcd-warden backup --to /var/tmp/beside-copy`);
+    // The kubelet restarts etcd from the other file, at the latest with its next poll.
+    const awaitRestart = 'sleep 30; until etcd-warden member list --exit-code; do sleep 1; done';
+    await node.sh(`cp /etc/kubernetes/manifests/etcd.yaml ${copy}; ${awaitRestart}; etcd-warden backup --to /var/tmp/beside-copy`);
     const named = expect.stringContaining(copy);
     expect(await warden(node, ['doctor'])).toMatchObject({ output: named });
     expect(await warden(node, ['member', 'restart', '--set', 'snapshot-count=5000'])).toMatchObject({ code: 14, output: named });
@@ -154,7 +156,7 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
       code: 14,
       output: named,
     });
-    await node.sh(`rm ${copy}`);
+    await node.sh(`rm ${copy}; ${awaitRestart}`);
   });
 
   test('restart a member with a new setting, and take back one with which its pod crashes', async () => {
