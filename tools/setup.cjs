@@ -1,7 +1,7 @@
 'use strict';
 // Prepares a checkout: npm packages, the pinned Node, and the real binaries that the demo, tests and benchmarks run
 // against. It depends only on Node (18 or newer), because it runs before anything is installed. See
-// docs/development.md.
+// docs/contributing/development.md.
 
 var major = Number(process.versions.node.split('.')[0]);
 if (major < 18) {

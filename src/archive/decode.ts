@@ -76,7 +76,7 @@ export function hashPlain(store: Store, key: string, options: ContentOptions): P
 
 /**
  * Hashes only the stored bytes, and passes the plain bytes to `onPlain`. There are fewer stored bytes, which saves a
- * sixth of the CPU time of a restore (docs/decisions/restore-and-members.md).
+ * sixth of the CPU time of a restore (docs/contributing/decisions/restore-and-members.md).
  * @throws WardenError `key-missing`, `verification-failed`
  */
 export async function hashStoredAndDecode(store: Store, key: string, options: ContentOptions): Promise<DecodedSummary> {

@@ -118,7 +118,7 @@ async function readContent(
   taps: Pick<Parameters<typeof hashContent>[2], 'readRecord' | 'onPlain'> = {},
 ): Promise<void> {
   const { manifest } = backup;
-  // For a 2 GiB backup, hashing the content is half of the work (docs/decisions/backups-and-proof.md).
+  // For a 2 GiB backup, hashing the content is half of the work (docs/contributing/decisions/backups-and-proof.md).
   if (hadVerifiedContent(backup)) compareDecoded(key, manifest, await hashStoredAndDecode(store, key, { ...options, ...taps }));
   else compareContent(key, manifest, await hashContent(store, key, { ...options, ...taps }));
 }

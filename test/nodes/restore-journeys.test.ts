@@ -1,5 +1,5 @@
 // @programs debian-root etcd-3.6 ip versitygw
-/** Chains of restores, plans, recoveries, interruptions and rollbacks. docs/development.md says how to run other seeds. */
+/** Chains of restores, plans, recoveries, interruptions and rollbacks. docs/contributing/development.md says how to run other seeds. */
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, test, vi } from 'vitest';

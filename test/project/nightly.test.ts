@@ -50,7 +50,7 @@ function readSoakCommands(path: string): string[] {
 test('a release runs the simulation only on the fixed range of seeds that the release steps name', () => {
   const flags = readSoakCommands('.github/workflows/release.yml').map((command) => command.split('soak/main.ts ')[1]);
   expect(flags).toEqual([expect.stringMatching(/^--recover --seed \d+ --stories \d+$/)]);
-  expect(read('docs/development.md')).toContain(`npm run soak -- ${flags[0]}`);
+  expect(read('docs/contributing/development.md')).toContain(`npm run soak -- ${flags[0]}`);
 });
 
 test('new seeds run every night, in a workflow that no other can wait for', () => {

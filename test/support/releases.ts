@@ -16,7 +16,7 @@ export const RELEASE_1_6 = '7df86024';
 export const RELEASE_1_8 = '9f2aa246';
 /** Its `init` tied the services to the mount of each store. */
 export const RELEASE_1_9 = '34fc6d1b';
-/** 1.10.0. Today's code keeps its promises, and opens what it has stored. docs/development.md says when it changes. */
+/** 1.10.0. Today's code keeps its promises, and opens what it has stored. docs/contributing/development.md says when it changes. */
 export const LAST_RELEASE = '1093f625';
 
 /** @param path relative to the root of the repository */

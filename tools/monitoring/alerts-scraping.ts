@@ -1,4 +1,4 @@
-/** Defines the alerts on daemons from which Prometheus receives no metrics. docs/decisions/alerts.md has the reasons. */
+/** Defines the alerts on daemons from which Prometheus receives no metrics. docs/contributing/decisions/alerts.md has the reasons. */
 import { firedLately } from './alert-state.ts';
 import type { Alert } from './types.ts';
 

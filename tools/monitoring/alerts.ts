@@ -66,7 +66,7 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. Nothing links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](decisions/alerts.md)).
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. Nothing links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](contributing/decisions/alerts.md)).
 
 **Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](reconfigure.md#rename-a-cluster).
 

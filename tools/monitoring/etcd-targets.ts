@@ -1,4 +1,7 @@
-/** Builds the queries that say which targets are etcd members, and whether etcd or only its scraping is down. docs/decisions/alerts.md has the reasons. */
+/**
+ * Builds the queries that say which targets are etcd members, and whether etcd or only its scraping is down.
+ * docs/contributing/decisions/alerts.md has the reasons.
+ */
 import { firedLately, previousAlerts } from './alert-state.ts';
 
 export const JOB = 'job=~".*etcd.*",job!~".*warden.*"';

@@ -20,7 +20,7 @@ export const MAX_FRAME_LENGTH = 128 * 2 ** 20;
 
 /**
  * On etcd's data, level 1 compresses as well as level 3 at 1.8 times the speed
- * (docs/decisions/formats-and-stores.md).
+ * (docs/contributing/decisions/formats-and-stores.md).
  */
 const LEVEL = 1;
 

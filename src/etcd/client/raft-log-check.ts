@@ -1,7 +1,7 @@
 /**
  * Checks whether an address leads to a member of the cluster, without sending a secret. IDs and revisions cannot prove
  * that: etcd reveals them to any client, and a copy of the data has them too. Only a member applies newly committed
- * entries (docs/decisions/etcd-clients.md).
+ * entries (docs/contributing/decisions/etcd-clients.md).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Codec } from '../transport/channel.ts';

@@ -1,6 +1,6 @@
 /**
  * Detects members with different data from their statuses alone. Every member applies the same raft entries, so members
- * at the same applied index have the same revision. docs/decisions/backups-and-proof.md explains the rule.
+ * at the same applied index have the same revision. docs/contributing/decisions/backups-and-proof.md explains the rule.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterView, Divergence, MemberStatus, Side } from '../types.ts';

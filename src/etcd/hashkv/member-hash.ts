@@ -13,7 +13,7 @@ import { REACH_HINT } from '../cluster/presence.ts';
 
 /**
  * The cost for a member whose data is in memory. It first lists all keys, then reads the bytes. The measurements are in
- * docs/decisions/backups-and-proof.md.
+ * docs/contributing/decisions/backups-and-proof.md.
  */
 const MS_PER_THOUSAND_KEYS = 1.1;
 const MS_PER_MEGABYTE = 0.5;

@@ -1,6 +1,6 @@
 /**
  * The Snapshot call, directly on node:http2. Other calls use grpc-js, which copies each message and passes it through
- * five layers. docs/decisions/etcd-clients.md has the cost in CPU time.
+ * five layers. docs/contributing/decisions/etcd-clients.md has the cost in CPU time.
  */
 import type { Endpoint } from './endpoint.ts';
 import { callStream, type StreamLimits } from './http2-call.ts';

@@ -6,7 +6,7 @@
  * shifting by a byte costs nothing.
  *
  * On leaves of 4 KiB this reaches 2.4 GB/s, hash-wasm only 0.9
- * (docs/decisions/backups-and-proof.md).
+ * (docs/contributing/decisions/backups-and-proof.md).
  */
 import {
   add,

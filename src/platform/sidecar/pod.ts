@@ -1,4 +1,4 @@
-/** Recognizes the etcd-warden container in a pod of the chart's `sidecar` mode. docs/decisions/sidecar.md explains the design. */
+/** Recognizes the etcd-warden container in a pod of the chart's `sidecar` mode. docs/contributing/decisions/sidecar.md explains the design. */
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import type { ClusterConfig, Config } from '../../config/types.ts';

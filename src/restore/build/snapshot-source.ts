@@ -125,7 +125,7 @@ async function readCopy(backup: Backup, store: Store, { sink, identities, signal
     },
   };
   // The members' HashKV or an earlier verification proves the content, so only the stored bytes are hashed
-  // (docs/decisions/restore-and-members.md).
+  // (docs/contributing/decisions/restore-and-members.md).
   if (isProvable(backup) || hadVerifiedContent(backup)) compareDecoded(key, manifest, await hashStoredAndDecode(store, key, options));
   else comparePlain(key, manifest, await hashPlain(store, key, options));
   return { databaseBytes, databaseSha256: manifest.plain.databaseSha256, compared: true, store: store.name };

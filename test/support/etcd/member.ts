@@ -77,7 +77,7 @@ export const NO_RECONFIG_CHECK = '--strict-reconfig-check=false';
 /** In tests, many members share two cores. Spinning Go threads would use a third of an idle member's CPU time. */
 const ONE_THREAD = IN_TEST ? { GOMAXPROCS: '1' } : {};
 
-/** With this, any test that kills a member meets a host that drops packets (docs/development.md). */
+/** With this, any test that kills a member meets a host that drops packets (docs/contributing/development.md). */
 const KILL_POWERS_OFF = env['ETCD_WARDEN_POWER_OFF'] === '1';
 
 /** Starts the process and returns immediately. */
