@@ -114,7 +114,7 @@ spec:
               operator: Exists
           containers:
             - name: backup
-              image: etcd-warden:1.10.0
+              image: etcd-warden:2.0.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

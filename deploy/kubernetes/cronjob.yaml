@@ -104,7 +104,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: etcd-warden:1.10.0
+              image: etcd-warden:2.0.0
               imagePullPolicy: IfNotPresent
               args:
                 - run

@@ -88,7 +88,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: maintenance
-              image: etcd-warden:1.10.0
+              image: etcd-warden:2.0.0
               imagePullPolicy: IfNotPresent
               args:
                 - maintain
