@@ -1,7 +1,7 @@
 /** Turns file system errors into errors that name the path and what to do. */
 import { dirname } from 'node:path';
 import { asError, WardenError } from '../errors.ts';
-import { readFreeBytes } from '../store/local/free-space.ts';
+import { readFreeBytes } from '../disk/free-space.ts';
 import { errnoOf } from '../util/errno.ts';
 import { permissionHintFor } from '../util/permission.ts';
 import { isImageInPod } from '../util/container.ts';

@@ -2,7 +2,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
-import { closeOnDisk, withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { closeOnDisk, withDiskTimeout } from '../disk/disk-timeout.ts';
 import { diskError } from './disk-errors.ts';
 
 export interface OpenFile extends RandomAccess {

@@ -4,7 +4,7 @@
  */
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { WardenError } from '../errors.ts';
-import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
 import type { Store } from '../store/types.ts';
 import { type AgeKey, MAX_HEADER_LENGTH, openHeader } from './age/age.ts';
 import { CHUNK_LENGTH, openChunk, payloadPlainLength, SEALED_LENGTH } from './age/age-payload.ts';

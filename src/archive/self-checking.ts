@@ -6,7 +6,7 @@ import { createHash, createHmac } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { WardenError } from '../errors.ts';
-import { SYNC_TIMEOUT_MS, withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { SYNC_TIMEOUT_MS, withDiskTimeout } from '../disk/disk-timeout.ts';
 import type { GrowingFile } from '../store/types.ts';
 import { type AgeKey, CHECKSUM_STANZA, headerEnd, isAge, MAX_HEADER_LENGTH } from './age/age.ts';
 import type { ArchiveWriter } from './archive-writer.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { asError, errorDetails } from '../errors.ts';
 import { integer, onlyTrue, optional, record, text } from '../format/json-readers.ts';
 import { sanitizeText } from '../format/manifest.ts';
-import { type StateFile, stateFile } from '../store/local/state-file.ts';
+import { type StateFile, stateFile } from '../disk/state-file.ts';
 import type { Logger } from '../telemetry/logger.ts';
 
 export interface FailedAttempts {

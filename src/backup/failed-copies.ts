@@ -7,7 +7,7 @@ import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { id, list, record, text } from '../format/json-readers.ts';
 import { sanitizeText } from '../format/manifest.ts';
-import { type StateFile, stateFile } from '../store/local/state-file.ts';
+import { type StateFile, stateFile } from '../disk/state-file.ts';
 import type { BackupResult } from './take/manifest.ts';
 
 export interface FailedCopies {

@@ -26,7 +26,7 @@ import type { Manifest } from '../format/types.ts';
 import { buildKeyIndex } from '../inspect/index/build.ts';
 import type { CollectedRecords } from '../inspect/index/collect.ts';
 import { subjectOf } from '../inspect/index/open.ts';
-import { temporaryName } from '../store/temporary-files.ts';
+import { temporaryName } from '../disk/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
 import { verifyHint } from '../catalog/verify-hint.ts';

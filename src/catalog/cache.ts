@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { constants, open, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { inItsDirectory, removeSmallFile, withIoSlot } from '../store/local/small-file.ts';
+import { inItsDirectory, removeSmallFile, withIoSlot } from '../disk/small-file.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { toolName } from '../version.ts';

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fromStoredNames, toStoredNames, type WithStoredNames } from '../format/stored-names.ts';
-import { replaceSmallFile } from '../store/local/small-file.ts';
+import { replaceSmallFile } from '../disk/small-file.ts';
 import { compareBigints } from '../util/values.ts';
 import type { BreakReason } from './recorder/recording-report.ts';
 

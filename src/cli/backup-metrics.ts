@@ -7,7 +7,7 @@ import type { JobContext } from '../context.ts';
 import { recordBackup, recordFailure } from '../daemon/cluster/job-metrics.ts';
 import { isLockTaken, problemsOfBackup, type RunProblems } from '../daemon/once/run-problems.ts';
 import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
-import { replaceFile } from '../store/local/small-file.ts';
+import { replaceFile } from '../disk/small-file.ts';
 import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
 import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
 import { version } from '../version.ts';

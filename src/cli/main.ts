@@ -1,5 +1,5 @@
 /** Entry point of the command line. */
-import { removeRemainingFiles } from '../store/local/own-files.ts';
+import { removeRemainingFiles } from '../disk/own-files.ts';
 import { extendConnectTimeout } from '../util/net/connect-timeout.ts';
 import { exitProcess } from '../util/runtime/exit.ts';
 import { enableSourceMaps } from '../util/runtime/source-maps.ts';

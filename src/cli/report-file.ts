@@ -1,6 +1,6 @@
 /** Reads and writes the small files that report on a run: its metrics and its termination message. */
 import { readFile } from 'node:fs/promises';
-import { openSpecialFile, readSpecialKind } from '../store/local/special-file.ts';
+import { openSpecialFile, readSpecialKind } from '../disk/special-file.ts';
 
 const STALLED_READER_TIMEOUT_MS = 10_000;
 

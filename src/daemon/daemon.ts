@@ -19,7 +19,7 @@ import type { Finding } from '../doctor/types.ts';
 import { detectSidecarPod, type SidecarPod } from '../platform/sidecar/pod.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { refuseUntrustedLinks } from '../util/links.ts';
-import { withDiskTimeout, registerDisk } from '../store/local/disk-timeout.ts';
+import { withDiskTimeout, registerDisk } from '../disk/disk-timeout.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
 import { BinaryReplaced, STALL_TIMEOUT_MS } from './jobs/child-process.ts';

@@ -4,7 +4,7 @@ import { withFile } from '../archive/file-access.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { readHead, releaseOf } from '../mvcc/head.ts';
 import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
-import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
 
 const DISK_TIMEOUT_MS = 4_000;
 

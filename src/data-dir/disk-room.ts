@@ -1,8 +1,8 @@
 /** Measures the space that a defragmentation can use on a member's disk. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { withDiskTimeout } from '../store/local/disk-timeout.ts';
-import { readFreeBytes } from '../store/local/free-space.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
+import { readFreeBytes } from '../disk/free-space.ts';
 import { findDiskPathIn } from './disk-path.ts';
 
 export interface DiskRoom {

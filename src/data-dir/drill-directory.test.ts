@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { until } from '../../test/support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
-import { temporaryName } from '../store/temporary-files.ts';
+import { temporaryName } from '../disk/temporary-files.ts';
 import { makeDrillDirectory, sweepDrills } from './drill-directory.ts';
 
 const MINUTE = 60_000;

@@ -6,13 +6,13 @@
 import { constants, lstat, readdir, readFile, readlink, realpath, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { WardenError } from '../errors.ts';
-import { removeTree } from '../store/local/directories.ts';
+import { removeTree } from '../disk/directories.ts';
 import { warnOfRefusedLink } from '../util/link-warnings.ts';
 import { mayFollow, refuseUntrustedLinks, STICKY } from '../util/links.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
-import { readFreeBytes } from '../store/local/free-space.ts';
-import { requireHeadroom } from '../store/local/headroom.ts';
-import { isAbandoned, temporaryName } from '../store/temporary-files.ts';
+import { readFreeBytes } from '../disk/free-space.ts';
+import { requireHeadroom } from '../disk/headroom.ts';
+import { isAbandoned, temporaryName } from '../disk/temporary-files.ts';
 import { createPrivateDirectory, type PrivateDirectory } from './private-directory.ts';
 
 /** The subdirectory of the configured directory. */

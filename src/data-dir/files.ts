@@ -2,8 +2,8 @@
 import { access, constants, copyFile, lstat, open, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { asError } from '../errors.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
-import { copySelinuxLabel } from '../store/local/selinux-label.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
+import { copySelinuxLabel } from '../disk/selinux-label.ts';
 import { errnoOf, ignoreErrno, isErrno } from '../util/errno.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 

@@ -17,8 +17,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { removeTree } from '../store/local/directories.ts';
-import { readSmallFile, removeSmallFile, replaceSmallFile } from '../store/local/small-file.ts';
+import { removeTree } from '../disk/directories.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from '../disk/small-file.ts';
 import { withLinkWarnings } from '../util/link-warnings.ts';
 import { isRoot } from '../util/links.ts';
 import { findFreshStartObstacle, moveData } from './data-dir.ts';

@@ -2,8 +2,8 @@
 import { mkdir, open, readdir, rmdir, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { concurrentChangeError } from './renames.ts';
-import { removeTree } from '../store/local/directories.ts';
-import { inItsDirectory } from '../store/local/small-file.ts';
+import { removeTree } from '../disk/directories.ts';
+import { inItsDirectory } from '../disk/small-file.ts';
 import { ignoreErrno } from '../util/errno.ts';
 import { type HeldDirectory, holdDirectory } from '../util/held-directory.ts';
 import { isRoot } from '../util/links.ts';

@@ -7,7 +7,7 @@ import { link, lstat, mkdir, rename, rmdir, stat, unlink } from 'node:fs/promise
 import { basename, dirname, join } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
 import { asError, refused, WardenError } from '../errors.ts';
-import { syncDirectory } from '../store/local/directories.ts';
+import { syncDirectory } from '../disk/directories.ts';
 import { findUnusedName } from './files.ts';
 import { changeOwner, replacementOwner } from './owner.ts';
 

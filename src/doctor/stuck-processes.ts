@@ -1,7 +1,7 @@
 /** Reports hung disks and the processes that are blocked on them. Pure. */
 import { clusterText } from '../util/names.ts';
 import { formatDurationShort } from '../util/units.ts';
-import type { StuckProcess } from '../store/local/stuck-processes.ts';
+import type { StuckProcess } from '../disk/stuck-processes.ts';
 import type { Finding } from './types.ts';
 
 /** @param processes the result of `readStuckProcesses`; a `probe` is blocked for as long as its disk hangs */

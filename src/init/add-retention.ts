@@ -6,7 +6,7 @@ import type { StoreConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import type { KeepRules } from '../retention/types.ts';
-import { readNearestFreeBytes } from '../store/local/errors.ts';
+import { readNearestFreeBytes } from '../disk/free-space.ts';
 import type { Draft } from './draft.ts';
 import type { EarlierChoices } from './earlier-choices.ts';
 import { CHOICES, type RetentionChoice, retentionFor } from './retention.ts';

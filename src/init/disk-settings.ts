@@ -5,7 +5,7 @@ import { drillBytesOf } from '../data-dir/drill-directory.ts';
 import { refused } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { findDataDirOnSameDevice } from '../platform/shared-device.ts';
-import { readNearestFreeBytes } from '../store/local/errors.ts';
+import { readNearestFreeBytes } from '../disk/free-space.ts';
 import { maximum, pushAll } from '../util/arrays.ts';
 import { addRetention } from './add-retention.ts';
 import { resolveLinks } from './directories.ts';

@@ -28,7 +28,7 @@ import { isExample } from './packaged-files.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
-import { refuseSpecialFile } from '../store/local/special-file.ts';
+import { refuseSpecialFile } from '../disk/special-file.ts';
 import { refuseReadableStores } from './readable-stores.ts';
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';

@@ -1,6 +1,6 @@
 /** Finds out before `init` writes anything that a store would refuse the plain backups. */
 import type { Config } from '../config/types.ts';
-import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
 import { probeIsExposedBeforeUse, readableShareError } from '../store/local/network-share.ts';
 
 /** @throws WardenError `refused` if other users could read the backups in a directory */

@@ -8,7 +8,7 @@ import { refused, type WardenError } from '../errors.ts';
 import { keysCredentialOf } from '../platform/encryption-credential.ts';
 import { isTemporary } from '../platform/sandbox.ts';
 import { runHostCommand } from '../platform/service/run-command.ts';
-import { hasSelinux } from '../store/local/selinux-label.ts';
+import { hasSelinux } from '../disk/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { addApiServerKeys, keysUnitsOf } from './api-server-keys.ts';
 import { checkMounts, isStateDirectory, readUsedPath, requireUsableDirectory, resolveLinks } from './directories.ts';

@@ -6,8 +6,8 @@ import { lstat, rename, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
 import { changeOwner, type Owner } from '../data-dir/owner.ts';
-import { makeDirectory } from '../store/local/atomic-write.ts';
-import { syncDirectory } from '../store/local/directories.ts';
+import { makeDirectory } from '../disk/atomic-write.ts';
+import { syncDirectory } from '../disk/directories.ts';
 
 const PARENT = '/var/lib';
 const NAMES = ['etcd-warden', 'etcd-warden-changes'];

@@ -10,7 +10,7 @@ import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
 import { serviceDirectives } from '../platform/instances/unit-syntax.ts';
 import { type Properties, runTool, showUnits } from '../platform/start/tools.ts';
-import { writeWithMode } from '../store/local/atomic-write.ts';
+import { writeWithMode } from '../disk/atomic-write.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { runBinary } from '../util/run-binary.ts';
 import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';

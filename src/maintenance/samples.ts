@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { decimal, hexId, integer, list, oneOf, record, text } from '../format/json-readers.ts';
-import { stateFile } from '../store/local/state-file.ts';
+import { stateFile } from '../disk/state-file.ts';
 import type { RevisionMark } from './planner/types.ts';
 import type { Samples } from './types.ts';
 

@@ -5,7 +5,7 @@ import { basename, isAbsolute, join } from 'node:path';
 import type { ClusterConfig } from '../config/types.ts';
 import type { KubernetesNeeds } from '../format/types.ts';
 import { type EncryptionConfiguration, parseConfiguration } from '../kubernetes/encryption/configuration.ts';
-import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
 import { withoutBrackets } from '../util/net/host.ts';
 import { readOwnAddresses } from '../util/own-addresses.ts';
 import { readKeysCredential, withKeysAdvice } from './encryption-credential.ts';

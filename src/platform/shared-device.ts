@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { withDiskTimeout } from '../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
 import { deviceOf, isShare, mountOf, readMounts } from '../util/mounts.ts';
 import { tracePath } from '../util/path-trace.ts';
 import { abortAfter } from '../util/timeouts.ts';

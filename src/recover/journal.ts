@@ -12,7 +12,7 @@ import { stampOf } from '../data-dir/moved-away.ts';
 import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
 import { JOURNAL_DIRECTORY, journalPathOf, readJournalFile, RETIRED_JOURNAL } from '../platform/attempts/journals.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../store/local/atomic-write.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
 import { isErrno } from '../util/errno.ts';
 import { othersOf } from './decide/members.ts';
 import { WAITING_STEP } from './decide/progress.ts';

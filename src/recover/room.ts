@@ -10,7 +10,7 @@ import { WAL_FILE_BYTES } from '../data-dir/wal.ts';
 import { openMetrics } from '../maintenance/observe/metrics.ts';
 import { fetchQuota } from '../restore/check/quota.ts';
 import { fillsQuota, sufficientQuotaOf } from '../platform/quota-setting.ts';
-import { readFreeBytes } from '../store/local/free-space.ts';
+import { readFreeBytes } from '../disk/free-space.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatBytes } from '../util/units.ts';
 import type { MemberAccess, RecoverContext } from './context.ts';

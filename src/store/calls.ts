@@ -1,5 +1,5 @@
 /** Calls an object store with a deadline for each attempt, and retries after transient failures. */
-import { awaitStore } from './awaited-stores.ts';
+import { awaitStore } from '../disk/awaited-stores.ts';
 import type { UnexpandedValue } from '../config/load/unexpanded.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Logger } from '../telemetry/logger.ts';

@@ -10,7 +10,7 @@ import { isErrno } from '../util/errno.ts';
 import { mayFollow } from '../util/links.ts';
 import { compareKeys } from './keys.ts';
 import { statObject, walk } from './local/list.ts';
-import { readSmallFile, removeSmallFile, replaceSmallFile } from './local/small-file.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from '../disk/small-file.ts';
 import type { RemoteStore } from './request-size.ts';
 import type { ObjectInfo } from './types.ts';
 

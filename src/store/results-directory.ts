@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import { storeIdOf } from '../config/store-locations.ts';
 import type { Config } from '../config/types.ts';
-import { readSmallFile, replaceSmallFile } from './local/small-file.ts';
+import { readSmallFile, replaceSmallFile } from '../disk/small-file.ts';
 
 const DIRECTORY_NAME = /^[a-z0-9][a-z0-9.-]*$/;
 

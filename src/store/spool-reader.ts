@@ -3,7 +3,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { asError, WardenError } from '../errors.ts';
 import type { GrowingFile, UploadOptions } from './types.ts';
-import { closeOnDisk, withDiskTimeout } from './local/disk-timeout.ts';
+import { closeOnDisk, withDiskTimeout } from '../disk/disk-timeout.ts';
 import { orAbort } from '../util/waiting.ts';
 
 /** Reads a spool file from the start while it is still growing. */

@@ -2,6 +2,8 @@
  * A store keeps objects under keys, and knows nothing about backups. Directories, S3 buckets and Azure containers pass
  * the same tests: test/integration/store/conformance.ts.
  */
+import type { DiskSpace } from '../disk/free-space.ts';
+import type { SweepOptions, SweepReport } from '../disk/temporary-files.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';
 
 export interface ObjectInfo {
@@ -100,16 +102,6 @@ export interface SampleObject {
   readonly size?: number;
 }
 
-export interface SweepOptions extends CallOptions {
-  /** Newer leftovers are kept, unless the process that wrote them has certainly exited. */
-  readonly olderThanMs: number;
-  readonly now: Date;
-}
-
-export interface SweepReport {
-  readonly removed: readonly { readonly what: 'temporary-file' | 'multipart-upload'; readonly name: string }[];
-}
-
 /** A note that the owner of a store should know about. Codes are stable. */
 export interface StoreNote {
   readonly code: string;
@@ -202,10 +194,4 @@ export interface DirectoryIdentity {
   readonly inode: string;
   /** The birth time in ns, if the file system reports it. */
   readonly born?: string;
-}
-
-export interface DiskSpace {
-  readonly freeBytes: number;
-  /** Used plus free bytes. As in the percentage of `df`, reserved blocks do not count. */
-  readonly totalBytes: number;
 }

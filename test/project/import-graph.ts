@@ -22,7 +22,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['catalog', 'etcd', 'data-dir'],
   ['archive'],
   ['store', 'kubernetes', 'retention'],
-  ['format', 'mvcc'],
+  ['disk', 'format', 'mvcc'],
   ['boltdb'],
 ];
 // Every directory that is not pure may import these. They import neither each other nor any other directory.

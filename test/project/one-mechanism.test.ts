@@ -28,12 +28,12 @@ const MECHANISMS = [
   { helper: 'util/errno.ts', signs: [/\(\w+ as NodeJS\.ErrnoException\)\.code [!=]== '/], exceptions: {} },
   { helper: 'util/run-binary.ts', signs: [/\bexec(?:File|Sync|FileSync)\b/], exceptions: {} },
   {
-    helper: 'store/local/state-file.ts',
+    helper: 'disk/state-file.ts',
     signs: [/replaceSmallFile\(/, /JSON\.(?:parse|stringify)\(/],
     exceptions: {
       'changes/recorder-state.ts': 'waits for a slow disk, because the file may be the only record of a rollback',
       'member/replace/record.ts': 'stores the same text in etcd',
-      'store/local/stuck-processes.ts': 'reads without an I/O slot, which a hung disk may hold',
+      'disk/stuck-processes.ts': 'reads without an I/O slot, which a hung disk may hold',
     },
   },
 ];

@@ -4,7 +4,7 @@ import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import type { RetentionVerdict } from '../../retention/types.ts';
-import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { readSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
 import type { BackupLimit } from '../inventory/limits.ts';
 
 export const DROPPED = 'backups-dropped';

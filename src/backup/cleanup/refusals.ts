@@ -4,7 +4,7 @@ import { concerns, type Refusal } from '../../catalog/generations/refusal.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { type StateFile, stateFile } from '../../store/local/state-file.ts';
+import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import { isRecord } from '../../util/values.ts';
 
 /** A name has one refusal for each set of stores. */

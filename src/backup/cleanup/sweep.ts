@@ -8,7 +8,7 @@ import { drillDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { sweepDrills } from '../../data-dir/drill-directory.ts';
-import { sweepSpools } from '../../store/temporary-files.ts';
+import { sweepSpools } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { keptByRetention, omitsStores } from '../orphan-retention.ts';
 import { pushAll } from '../../util/arrays.ts';

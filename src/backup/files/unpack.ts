@@ -12,7 +12,7 @@ import { succeeds } from '../../util/waiting.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 import { shortList } from '../../util/plural.ts';
 import { READ_LIMITS } from './read.ts';
-import { refuseSpecialFile } from '../../store/local/special-file.ts';
+import { refuseSpecialFile } from '../../disk/special-file.ts';
 
 export type FileEntry = TarEntry & { readonly content: Buffer };
 

@@ -11,7 +11,7 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { decimal, id, integer, lineage, list, oneOf, onlyTrue, optional, record, text } from '../../format/json-readers.ts';
 import { fromStoredNames, toStoredNames, type WithStoredNames } from '../../format/stored-names.ts';
-import { type StateFile, stateFile } from '../../store/local/state-file.ts';
+import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import type { StoreContents, StoreLoss } from './losses.ts';
 
 export interface LastListing {

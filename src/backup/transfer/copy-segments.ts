@@ -10,7 +10,7 @@ import { prefetchSegments, type SegmentCopy, type SegmentWithCopies } from '../.
 import { damageMarkKey, type Segment, segmentKey } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';
-import { temporaryName } from '../../store/temporary-files.ts';
+import { temporaryName } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { hasIntactBytes, readVerdict, verifySegment } from '../../verify/verify-segment.ts';
 import { prepareSpoolDirectory } from '../take/stores/spool-directory.ts';

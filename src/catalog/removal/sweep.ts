@@ -5,7 +5,8 @@
 import { parseKey } from '../../format/object-keys.ts';
 import { timeOfId } from '../../format/ids.ts';
 import { isRestorableFrom } from '../choice/selectors.ts';
-import type { Store, SweepReport } from '../../store/types.ts';
+import type { Store } from '../../store/types.ts';
+import type { SweepReport } from '../../disk/temporary-files.ts';
 import { sourcesOf } from '../copies.ts';
 import { pushAll } from '../../util/arrays.ts';
 import type { Clearance } from './clearance.ts';

@@ -7,7 +7,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { type GrowthGuard, guardGrowth } from '../../store/local/headroom.ts';
+import { type GrowthGuard, guardGrowth } from '../../disk/headroom.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
 import { encodeHeader, encodeTime, type SegmentHeader } from '../segments/frames.ts';
 

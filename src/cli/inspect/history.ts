@@ -8,7 +8,7 @@ import { previewValue } from '../../inspect/display/value.ts';
 import { bracketText, type HistoryLine, type KnownChanges, mergeHistory } from '../../inspect/history.ts';
 import type { RevisionMark } from '../../format/types.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
-import { Semaphore } from '../../store/semaphore.ts';
+import { Semaphore } from '../../util/semaphore.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import type { CommandResult } from '../command.ts';

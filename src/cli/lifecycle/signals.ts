@@ -1,5 +1,5 @@
 import { WardenError } from '../../errors.ts';
-import { abandonBlockedStores } from '../../store/local/disk-timeout.ts';
+import { abandonBlockedStores } from '../../disk/disk-timeout.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';
 
 const BLOCKED_STORE_POLL_MS = 500;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { recordedOutput } from '../../../test/support/recorded-output.ts';
-import { awaitStore } from '../../store/awaited-stores.ts';
+import { awaitStore } from '../../disk/awaited-stores.ts';
 import { describeProgress, progressLine } from './progress.ts';
 
 const MIB = 2 ** 20;

@@ -1,7 +1,7 @@
 /** Reports progress: on one live line in a terminal, and every ten seconds in a log file. */
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { ProgressEvent } from '../../context.ts';
-import { listAwaitedStores } from '../../store/awaited-stores.ts';
+import { listAwaitedStores } from '../../disk/awaited-stores.ts';
 import { storesText } from '../../util/names.ts';
 import type { Output } from './terminal.ts';
 import { truncateTo, printable } from './text.ts';

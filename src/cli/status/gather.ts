@@ -26,7 +26,7 @@ import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { probeWrites } from '../../etcd/cluster/write-probe.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { type MaintenanceReport, type QuotaForecast, quotaForecastOf, reportMaintenance } from '../../maintenance/status.ts';
-import { readStuckProcesses } from '../../store/local/stuck-processes.ts';
+import { readStuckProcesses } from '../../disk/stuck-processes.ts';
 import { withStores } from '../../store/stores.ts';
 import { assessStored } from '../../backup/succession/with-catalog.ts';
 import { findHidden } from '../hidden-backups.ts';

@@ -14,7 +14,7 @@ import type { Submitted } from '../jobs/queue.ts';
 import { isActive } from './leader-election.ts';
 import { recordBackup, recordFailure } from './job-metrics.ts';
 import { clockIsSet, decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type Decision, type SlotState, type Slots } from './slots.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import { isShortfall, shortfallsOf } from '../../format/backup-warnings.ts';
 
 export interface ScheduleContext extends ClusterContext {

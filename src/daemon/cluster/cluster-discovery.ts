@@ -11,7 +11,7 @@ import type { ClusterStatus } from './controller.ts';
 import { DiscoveredCluster } from './discovered-cluster.ts';
 import { NO_CLUSTER } from '../jobs/registry.ts';
 import { knownClustersFile } from './known-clusters.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 
 const INTERVAL_MS = 60 * 60_000;
 const WATCH_INTERVAL_MS = 15 * 60_000;

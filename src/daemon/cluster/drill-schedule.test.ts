@@ -4,7 +4,7 @@ import { WardenError } from '../../errors.ts';
 import { failedDrill, type DrillSummary, type DrillRecord } from '../../verify/drill-summary.ts';
 import { overdueMs } from '../../verify/drill-summary.ts';
 import { DrillSchedule, mergeDrillHistories, withKnownDrills } from './drill-schedule.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import type { DrillState } from './state-files.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 

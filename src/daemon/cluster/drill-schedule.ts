@@ -6,7 +6,7 @@ import { failedDrill, isArchivedResult, overdueMs, type DrillSummary, type Drill
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { ScheduledTask } from './scheduled-task.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import type { DrillState } from './state-files.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { NO_CLUSTER } from '../jobs/registry.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import { clusterStateFile } from './state-files.ts';
 
 /** Persists the names of the watched clusters. Otherwise a restarted daemon would not notice a cluster that has lost all its backups. */

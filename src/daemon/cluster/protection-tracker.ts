@@ -8,7 +8,7 @@ import { assessCluster } from '../../doctor/assessment/assess.ts';
 import { asError } from '../../errors.ts';
 import { backupFactsOf, type BackupStatus } from './backup-facts.ts';
 import type { ClusterContext } from './context.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import { isTime, clusterStateFile, type StoreIds } from './state-files.ts';
 
 export interface ProtectionState {

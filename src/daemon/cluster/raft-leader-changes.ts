@@ -14,7 +14,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { DAY_MS, HOUR_MS } from '../../util/units.ts';
 import { isRecord } from '../../util/values.ts';
 import type { ClusterContext } from './context.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import { isTime, clusterStateFile } from './state-files.ts';
 
 export interface LeaderChange {

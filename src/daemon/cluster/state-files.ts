@@ -3,7 +3,7 @@
  * missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
  */
 import { join } from 'node:path';
-import { type StateFile, stateFile } from '../../store/local/state-file.ts';
+import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';

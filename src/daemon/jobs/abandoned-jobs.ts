@@ -7,8 +7,8 @@ import {
   recordStuckProcess,
   readStuckProcesses,
   narrowToHungStores,
-} from '../../store/local/stuck-processes.ts';
-import { isAbandoned, nameOfProcess } from '../../store/temporary-files.ts';
+} from '../../disk/stuck-processes.ts';
+import { isAbandoned, nameOfProcess } from '../../disk/temporary-files.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
 import type { Clock } from '../clock.ts';

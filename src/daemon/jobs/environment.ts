@@ -5,7 +5,7 @@
  */
 import { resolve } from 'node:path';
 import type { Config, StoreConfig } from '../../config/types.ts';
-import { type StuckProcess, stuckProcessText, hungText } from '../../store/local/stuck-processes.ts';
+import { type StuckProcess, stuckProcessText, hungText } from '../../disk/stuck-processes.ts';
 import type { HungDisk } from './disk-monitor.ts';
 import { NO_CLUSTER, type JobKind } from './registry.ts';
 

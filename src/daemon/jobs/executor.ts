@@ -27,7 +27,7 @@ export interface HangTrackers {
 const STOP_SHARE = 0.3;
 /** The share of the grace period to wait after SIGKILL. The whole period has elapsed when the last job is abandoned. */
 const KILL_TIMEOUT_SHARE = 0.05;
-/** The stall timeout for a job that uses a hung disk. It is longer than the timeout of a disk operation (store/local/disk-timeout.ts). */
+/** The stall timeout for a job that uses a hung disk. It is longer than the timeout of a disk operation (disk/disk-timeout.ts). */
 const HUNG_DISK_STALL_TIMEOUT_MS = 3 * 60_000;
 /** Recorder jobs report every few seconds. */
 const RECORDER_STALL_TIMEOUT_MS = 5 * 60_000;

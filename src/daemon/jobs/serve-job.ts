@@ -3,7 +3,7 @@ import { constants, setPriority } from 'node:os';
 import { unpackConfig } from '../../config/pack.ts';
 import type { JobContext, ProgressEvent } from '../../context.ts';
 import { WardenError, asError } from '../../errors.ts';
-import { markDisksHung, registerDisk } from '../../store/local/disk-timeout.ts';
+import { markDisksHung, registerDisk } from '../../disk/disk-timeout.ts';
 import { fieldsForLog, serializeError } from '../../telemetry/fields.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';

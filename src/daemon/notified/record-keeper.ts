@@ -8,7 +8,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clock } from '../clock.ts';
-import type { StateFile } from '../../store/local/state-file.ts';
+import type { StateFile } from '../../disk/state-file.ts';
 import { clusterStateFile } from '../cluster/state-files.ts';
 import { type Change, DAEMON_SUFFIX, type Entry, isSameEntry, withChanges } from './records.ts';
 

@@ -11,8 +11,8 @@ import { fetchVolumes, readVolume, volumeFile } from '../../platform/sidecar/vol
 import { syncTree, writeNew } from '../../restore/build/directory/durable.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/directory/wal.ts';
 import { newCluster, parseInitialCluster } from '../../restore/build/identity.ts';
-import { writeAtomically } from '../../store/local/atomic-write.ts';
-import { syncDirectory } from '../../store/local/directories.ts';
+import { writeAtomically } from '../../disk/atomic-write.ts';
+import { syncDirectory } from '../../disk/directories.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { command } from '../../util/quote.ts';

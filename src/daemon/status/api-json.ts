@@ -7,7 +7,7 @@ import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import { absentOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ReadyReport } from '../../http/types.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
-import type { StuckProcess } from '../../store/local/stuck-processes.ts';
+import type { StuckProcess } from '../../disk/stuck-processes.ts';
 import type { DrillRecord } from '../../verify/drill-summary.ts';
 import type { JobFailure } from '../cluster/context.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';

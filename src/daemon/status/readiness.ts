@@ -10,7 +10,7 @@ import { evaluateStuckProcesses } from '../../doctor/stuck-processes.ts';
 import type { Finding } from '../../doctor/types.ts';
 import type { ReadyReport, Reason } from '../../http/types.ts';
 import { stepJson } from '../../step.ts';
-import type { StuckProcess } from '../../store/local/stuck-processes.ts';
+import type { StuckProcess } from '../../disk/stuck-processes.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { assessStatus } from './cluster-findings.ts';

@@ -1,7 +1,7 @@
 /** Writes a small object to each store and deletes it. Only a manual `doctor` run does this. */
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails } from '../../errors.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { findMixedOwners } from '../../store/local/owners.ts';
 import { STEPS, testStores } from '../../store/connection-test.ts';
 import type { Store } from '../../store/types.ts';

@@ -13,7 +13,7 @@ import { findLocalMembers } from '../../maintenance/observe/local-members.ts';
 import { findDiskPaths } from '../../platform/record/observe.ts';
 import { sidecarPodOf } from '../../platform/sidecar/pod.ts';
 import { walRetentionOf } from '../../platform/wal-retention.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';
 import { failedDiskGapOf, hiddenDiskGapOf, settingsGapsOf, unidentifiedGapOf } from './gaps.ts';
 import type { MemberDisk, MemberDisks } from './types.ts';

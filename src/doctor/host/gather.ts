@@ -21,7 +21,7 @@ import { readJournal } from '../../platform/service/systemd.ts';
 import { readStartFacts } from '../../platform/start/facts.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';
 import { runTool } from '../../platform/start/tools.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { orAbort, wait } from '../../util/waiting.ts';
 import { isErrno } from '../../util/errno.ts';

@@ -3,7 +3,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { findV2Leftovers, type V2Leftovers } from '../../data-dir/v2-data.ts';
 import type { Step } from '../../step.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
 import { releaseOf } from './releases.ts';

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { hostname, uptime } from 'node:os';
 import { join, resolve } from 'node:path';
 import { decimal, hexId, integer, list, optional, record, text } from '../../format/json-readers.ts';
-import { type StateFile, stateFile } from '../../store/local/state-file.ts';
-import { readBootIdentity } from '../../store/temporary-files.ts';
+import { type StateFile, stateFile } from '../../disk/state-file.ts';
+import { readBootIdentity } from '../../disk/temporary-files.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 

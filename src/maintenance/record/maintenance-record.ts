@@ -11,7 +11,7 @@ import { fallbackDelayMsOf } from '../../etcd/cluster/known-members-file.ts';
 import { hex } from '../../etcd/ids.ts';
 import { KeysClient, keyText } from '../../etcd/kv/keys-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { replaceSmallFile } from '../../store/local/small-file.ts';
+import { replaceSmallFile } from '../../disk/small-file.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { MaintenanceHistory } from '../planner/types.ts';

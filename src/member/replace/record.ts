@@ -10,7 +10,7 @@ import { asError } from '../../errors.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { hex } from '../../etcd/ids.ts';
-import { readSmallFile, removeSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { readSmallFile, removeSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { isRecord } from '../../util/values.ts';

@@ -2,13 +2,13 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { Config } from '../../config/types.ts';
-import { type DiskUse, findHeadroom } from '../../store/local/headroom.ts';
+import { type DiskUse, findHeadroom } from '../../disk/headroom.ts';
 import { findDiskUsers } from './disk-users.ts';
 import { withBackupHeadroom } from './rule.ts';
 import type { Kubelet } from './size.ts';
 
 vi.mock(import('./disk-users.ts'), () => ({ findDiskUsers: vi.fn<typeof findDiskUsers>() }));
-vi.mock(import('../../store/local/small-file.ts'), () => ({ replaceSmallFile: () => Promise.resolve() }));
+vi.mock(import('../../disk/small-file.ts'), () => ({ replaceSmallFile: () => Promise.resolve() }));
 
 const LAST_PERCENT = { imagefs: 10, nodefs: 10, k3s: 5 } as const;
 const MANIFEST_BYTES = 200_000;

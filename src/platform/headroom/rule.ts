@@ -1,8 +1,8 @@
 /** Applies the headroom of this host's disks to the work for one cluster. */
 import { join } from 'node:path';
 import type { Config } from '../../config/types.ts';
-import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../store/local/headroom.ts';
-import { readSmallFile, replaceSmallFile } from '../../store/local/small-file.ts';
+import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../disk/headroom.ts';
+import { readSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
 import {
   backupHeadroomOf,
   type DiskUsers,

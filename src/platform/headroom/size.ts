@@ -1,5 +1,5 @@
 /** Decides how much of a disk must stay free for etcd and the kubelet. Pure. */
-import type { DiskUse, Headroom, MeasuredDisk } from '../../store/local/headroom.ts';
+import type { DiskUse, Headroom, MeasuredDisk } from '../../disk/headroom.ts';
 
 /** Who else needs the disk. */
 export interface DiskUsers {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { toUtf8 } from '../../config/load/file-access.ts';
 import { isErrno } from '../../util/errno.ts';
 import { isWithin } from '../../util/mounts.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { FileView } from './types.ts';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { resolvesToThisHost } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { isMissing } from './files.ts';
 import type { EtcdInstance, Launch } from './types.ts';

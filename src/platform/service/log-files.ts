@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { hasKnownCause } from '../../etcd/log/exits.ts';
 import { lastRunOf } from '../../etcd/log/last-run.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import type { Definition } from '../instances/types.ts';
 
 const TAIL_BYTES = 256 * 1024;

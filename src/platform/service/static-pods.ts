@@ -7,7 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { asError, WardenError } from '../../errors.ts';
 import { exists, findWriteObstacle, moveFile } from '../../data-dir/files.ts';
-import { syncDirectory } from '../../store/local/directories.ts';
+import { syncDirectory } from '../../disk/directories.ts';
 import { wait } from '../../util/waiting.ts';
 import { isInOwnNetwork } from '../instances/endpoints.ts';
 import { isSameFile } from '../instances/files.ts';

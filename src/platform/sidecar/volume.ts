@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { hasData } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { CHANGES_PATH, POD_KINDS, type PodKind, type SidecarPod } from './pod.ts';
 import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';

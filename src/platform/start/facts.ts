@@ -1,6 +1,6 @@
 /** Gathers what etcd needs for its next start on this host. Changes nothing. */
 import { isAbsolute } from 'node:path';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { isScript } from '../instances/binary.ts';
 import { isMissing } from '../instances/files.ts';
 import type { Launch } from '../instances/types.ts';

@@ -7,8 +7,8 @@ import { copyFile, lstat, mkdir, readFile, readlink, rm, symlink } from 'node:fs
 import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { exists } from '../../platform/instances/files.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../../store/local/atomic-write.ts';
-import { syncDirectory } from '../../store/local/directories.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../../disk/atomic-write.ts';
+import { syncDirectory } from '../../disk/directories.ts';
 
 export type PlannedFile =
   | { readonly path: string; readonly content: Buffer; readonly mode: number }

@@ -12,7 +12,7 @@ import { exists, moveFile } from '../../data-dir/files.ts';
 import { databaseOf, HOLD_TARGET, isHoldLink } from '../../data-dir/hold-link.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { Renames } from '../../data-dir/renames.ts';
-import { syncDirectory } from '../../store/local/directories.ts';
+import { syncDirectory } from '../../disk/directories.ts';
 
 export async function isVolumeHeld(paths: DataPaths): Promise<boolean> {
   return (await isHoldLink(databaseOf(paths))) || isHeldByEarlierRelease(paths);

@@ -7,11 +7,11 @@ import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/prom
 import { dirname } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { refused, usageError, WardenError } from '../../errors.ts';
-import { syncDirectory } from '../../store/local/directories.ts';
-import { readFreeBytes } from '../../store/local/free-space.ts';
+import { syncDirectory } from '../../disk/directories.ts';
+import { readFreeBytes } from '../../disk/free-space.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 import type { ExportSink } from './backup.ts';
-import { openSpecialFile, type SpecialFile } from '../../store/local/special-file.ts';
+import { openSpecialFile, type SpecialFile } from '../../disk/special-file.ts';
 
 export interface ExportFile extends ExportSink {
   /** A device or a FIFO: its reader already has what was written, and no file belongs next to it. */

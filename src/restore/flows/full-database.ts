@@ -5,7 +5,7 @@
 import { findExisting } from '../../data-dir/paths.ts';
 import { WAL_FILE_BYTES } from '../../data-dir/wal.ts';
 import { DEFAULT_QUOTA, fillsQuota } from '../../platform/quota-setting.ts';
-import { readFreeBytes } from '../../store/local/free-space.ts';
+import { readFreeBytes } from '../../disk/free-space.ts';
 import type { BuildRequest } from '../build/types.ts';
 import type { PreparedRestore, RestoreOptions } from '../prepare/types.ts';
 import { expectedQuotaOf } from './quota.ts';

@@ -7,7 +7,7 @@ import { isMemberDirectory } from '../../data-dir/member-directory.ts';
 import { listSetAside } from '../../data-dir/set-aside.ts';
 import { hex } from '../../etcd/ids.ts';
 import { readStoredMembers } from '../../mvcc/members.ts';
-import { withDiskTimeout } from '../../store/local/disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import type { MemberList } from './types.ts';
 
 const DISK_TIMEOUT = { timeoutMs: 5_000 };

@@ -1,10 +1,8 @@
 /** Manages the directories below the root of a local store, where symbolic links are not allowed. */
-import { lstat, mkdir, open, rmdir, rm, unlink } from 'node:fs/promises';
+import { lstat, mkdir, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { syncDirectory } from '../../disk/directories.ts';
 import { refused } from '../../errors.ts';
-import { visitTree } from '../../util/held-directory.ts';
-import { isRoot } from '../../util/links.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
@@ -50,26 +48,6 @@ export async function resolveObjectPath(root: string, key: string): Promise<stri
   return join(directory, names.at(-1)!);
 }
 
-/** Linux returns EINVAL if the file system cannot sync directories, as on older SMB mounts. FUSE passes other codes through. */
-const UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS'];
-
-/**
- * Makes created and removed entries in the directory durable across a power loss.
- * @returns false if the file system does not support that
- */
-export async function syncDirectory(directory: string): Promise<boolean> {
-  const handle = await open(directory, 'r');
-  try {
-    await handle.sync();
-    return true;
-  } catch (error) {
-    if (isErrno(error, ...UNSUPPORTED)) return false;
-    throw error;
-  } finally {
-    await handle.close();
-  }
-}
-
 /** Accepts only a directory or a missing path. */
 export async function refuseLink(directory: string): Promise<void> {
   const found = await lstat(directory).catch(ignoreErrno('ENOENT'));
@@ -79,21 +57,4 @@ export async function refuseLink(directory: string): Promise<void> {
     `${directory} is a symbolic link; a store does not follow symbolic links below its own directory`,
     'replace the link with a bind mount, or link the directory of the whole store',
   );
-}
-
-const REMOVAL_RETRIES = 5;
-const REMOVAL_RETRY_DELAY_MS = 50;
-
-/** Removes a directory with its content. Retries, because a process that was just killed may still write there. */
-export async function removeTree(path: string): Promise<void> {
-  if (!isRoot()) return rm(path, { recursive: true, force: true, maxRetries: REMOVAL_RETRIES, retryDelay: REMOVAL_RETRY_DELAY_MS });
-  // `rm` would descend into a link that another user puts in place of a directory meanwhile.
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await visitTree(path, (each, isDirectory) => (isDirectory ? rmdir(each) : unlink(each)).catch(ignoreErrno('ENOENT')));
-    } catch (error) {
-      if (attempt > REMOVAL_RETRIES || !isErrno(error, 'ENOTEMPTY', 'EBUSY')) throw error;
-      await sleep(attempt * REMOVAL_RETRY_DELAY_MS);
-    }
-  }
 }

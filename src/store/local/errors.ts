@@ -1,9 +1,9 @@
 /** Translates operating system errors into errors that users understand. */
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
-import { StoreFull } from '../store-full.ts';
+import { StoreFull } from '../../disk/store-full.ts';
 import { errnoMessageOf, errnoOf, isErrno, isSystemError } from '../../util/errno.ts';
 import { deniedHintOf, readDenial } from './denied-hint.ts';
-import { readFreeBytes } from './free-space.ts';
+import { readNearestFreeBytes } from '../../disk/free-space.ts';
 import { isImageInPod } from '../../util/container.ts';
 import { READ_ONLY_POD_HINT } from '../../util/pod-hints.ts';
 
@@ -63,18 +63,4 @@ export function diskFull(path: string, free: number | undefined, needed: number 
     hint: 'free up space, run `etcd-warden prune`, or choose another directory',
     cause,
   });
-}
-
-/**
- * Returns the bytes that this user may still write at `path` or its nearest existing ancestor, or undefined if that
- * cannot be determined.
- */
-export async function readNearestFreeBytes(path: string): Promise<number | undefined> {
-  for (let at = path; ; at = at.slice(0, at.lastIndexOf('/')) || '/') {
-    try {
-      return await readFreeBytes(at);
-    } catch {
-      if (at === '/') return undefined;
-    }
-  }
 }

@@ -8,7 +8,7 @@ import { dirname, join, relative } from 'node:path';
 import { mountOf, readMounts } from '../../util/mounts.ts';
 import { runBinary } from '../../util/run-binary.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
-import { withIoSlot } from './small-file.ts';
+import { withIoSlot } from '../../disk/small-file.ts';
 import type { DirectoryIdentity } from '../types.ts';
 
 export interface DiskIdentity {

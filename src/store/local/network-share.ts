@@ -8,8 +8,8 @@ import { refused, type WardenError } from '../../errors.ts';
 import { isInContainer } from '../../util/container.ts';
 import { isErrno } from '../../util/errno.ts';
 import { mountOf, readMounts } from '../../util/mounts.ts';
-import { temporaryName } from '../temporary-files.ts';
-import { syncDirectory } from './directories.ts';
+import { temporaryName } from '../../disk/temporary-files.ts';
+import { syncDirectory } from '../../disk/directories.ts';
 import type { BackupWarning } from '../../format/backup-warnings.ts';
 
 const REFUSED_CHMOD = ['EPERM', 'EACCES', 'ENOTSUP', 'ENOSYS', 'EINVAL'];

@@ -12,7 +12,7 @@ import { ignoreErrno } from '../../util/errno.ts';
 import { plural } from '../../util/plural.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
-import { registerDisk, withDiskTimeout } from './disk-timeout.ts';
+import { registerDisk, withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { waitForShare } from './first-contact.ts';
 import { createIdentityReader, type IdentityReader, isSameDisk } from './identity.ts';
 import { walk } from './list.ts';

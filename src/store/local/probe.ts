@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { JobContext } from '../../context.ts';
-import { temporaryName } from '../temporary-files.ts';
+import { temporaryName } from '../../disk/temporary-files.ts';
 import { listTemporaryDirectories } from './temporary-directory.ts';
 
 /**

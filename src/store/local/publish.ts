@@ -10,7 +10,8 @@ import { dirname } from 'node:path';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { alreadyExists } from '../object-errors.ts';
 import { ignoreErrno, isErrno } from '../../util/errno.ts';
-import { createParentDirectories, resolveObjectPath, syncDirectory } from './directories.ts';
+import { createParentDirectories, resolveObjectPath } from './directories.ts';
+import { syncDirectory } from '../../disk/directories.ts';
 
 const NO_HARD_LINK_CODES = ['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK'];
 

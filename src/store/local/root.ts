@@ -5,8 +5,9 @@ import { refused, WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from '../../util/errno.ts';
-import { refuseLink, syncDirectory } from './directories.ts';
-import { registerResolvedPath } from './disk-timeout.ts';
+import { refuseLink } from './directories.ts';
+import { syncDirectory } from '../../disk/directories.ts';
+import { registerResolvedPath } from '../../disk/disk-timeout.ts';
 import { waitForShare } from './first-contact.ts';
 
 /** A store must not be inside any of these directories, except in /dev/shm. */

@@ -10,8 +10,8 @@ import { refuseUntrustedLinks, UntrustedLinkError } from '../../util/links.ts';
 import { isRecord } from '../../util/values.ts';
 import { compareKeys } from '../keys.ts';
 import type { DiskIdentity } from './identity.ts';
-import { readSmallFile, replaceSmallFile, withIoSlot } from './small-file.ts';
-import { stateFile } from './state-file.ts';
+import { readSmallFile, replaceSmallFile, withIoSlot } from '../../disk/small-file.ts';
+import { stateFile } from '../../disk/state-file.ts';
 
 const SCHEMA = 1;
 /** The newest keys of each directory are enough to recognize the directory and to name missing backups. */

@@ -770,7 +770,7 @@ describe('the sweep of temporary files', () => {
   test('only our own files whose process has exited are removed', async () => {
     await put();
     const temporary = store.spoolDirectory!;
-    const { temporaryName } = await import('../temporary-files.ts');
+    const { temporaryName } = await import('../../disk/temporary-files.ts');
     const live = temporaryName();
     const [, pid, start, pidScope] = /^warden-(\d+)-(\d+)-([0-9a-f]+)-/.exec(live)!;
     const dead = `warden-${pid}-${Number(start) - 1}-${pidScope}-000000000000`; // the PID was reused
@@ -794,7 +794,7 @@ describe('the sweep of temporary files', () => {
 
   test.runIf(process.getuid?.() === 0)('a temporary file of another user stays', async () => {
     await put();
-    const { temporaryName } = await import('../temporary-files.ts');
+    const { temporaryName } = await import('../../disk/temporary-files.ts');
     const name = temporaryName().replace(/-\d+-/, '-1-');
     const { chownSync } = await import('node:fs');
     writeFileSync(join(store.spoolDirectory!, name), 'x');

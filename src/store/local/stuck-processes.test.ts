@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeCheck } from '../../format/facts.ts';
 import { checkKey } from '../../format/object-keys.ts';
-import { nameOfProcess } from '../temporary-files.ts';
-import { recordStuckProcess, readStuckProcesses, narrowToHungStores, requireNoStuckProcess } from './stuck-processes.ts';
+import { nameOfProcess } from '../../disk/temporary-files.ts';
+import { recordStuckProcess, readStuckProcesses, narrowToHungStores, requireNoStuckProcess } from '../../disk/stuck-processes.ts';
 import { openLocalStore } from './store.ts';
 
 const { signal } = new AbortController();

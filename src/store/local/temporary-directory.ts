@@ -8,7 +8,7 @@ import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../keys.ts';
 import { isErrno } from '../../util/errno.ts';
-import { withDiskTimeout } from './disk-timeout.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 
 /** The temporary directory inside a cluster directory. No object has this name. */
 export const CLUSTER_TEMPORARY_DIRECTORY = '.etcd-warden-tmp';

@@ -8,15 +8,15 @@ import { WardenError } from '../../errors.ts';
 import { copyOwner } from '../../util/owner.ts';
 import { alreadyExists } from '../object-errors.ts';
 import { crcHex, type SpoolReader } from '../spool-reader.ts';
-import { temporaryName } from '../temporary-files.ts';
+import { temporaryName } from '../../disk/temporary-files.ts';
 import type { StoredObject, UploadOptions } from '../types.ts';
 import { orAbort, createRateLimiter } from '../../util/waiting.ts';
 import { resolveObjectPath } from './directories.ts';
-import { guardGrowth, requireHeadroom } from './headroom.ts';
-import { forgetTemporaryFile, removeTemporaryFile, trackTemporaryFile } from './own-files.ts';
+import { guardGrowth, requireHeadroom } from '../../disk/headroom.ts';
+import { forgetTemporaryFile, removeTemporaryFile, trackTemporaryFile } from '../../disk/own-files.ts';
 import { publish } from './publish.ts';
 import { makePrivate } from './network-share.ts';
-import { closeFile, syncTimeoutOf, withDiskTimeout } from './disk-timeout.ts';
+import { closeFile, syncTimeoutOf, withDiskTimeout } from '../../disk/disk-timeout.ts';
 
 const BLOCK = 1 << 20;
 /** Syncing incrementally keeps each sync short. An etcd on the same disk would have to wait for a long sync. */

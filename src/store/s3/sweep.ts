@@ -2,7 +2,7 @@
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { parseKey } from '../../format/object-keys.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import type { SweepOptions, SweepReport } from '../types.ts';
+import type { SweepOptions, SweepReport } from '../../disk/temporary-files.ts';
 import type { Bucket } from './bucket.ts';
 import { CallFault } from '../calls.ts';
 

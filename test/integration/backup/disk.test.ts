@@ -20,7 +20,7 @@ import { parse } from 'yaml';
 import { readCatalog } from '../../../src/catalog/read.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { withStores } from '../../../src/store/stores.ts';
-import { temporaryName } from '../../../src/store/temporary-files.ts';
+import { temporaryName } from '../../../src/disk/temporary-files.ts';
 import { program } from '../../../tools/programs.ts';
 import { variants } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
@@ -378,7 +378,7 @@ test('temporary files of a different version, a running process or a different u
   expect(readdirSync(join(instance.disk, '.tmp')).toSorted()).toEqual(others.toSorted());
 });
 
-const PRINT_TEMPORARY_NAME = `import { temporaryName } from ${JSON.stringify(join(import.meta.dirname, '../../../src/store/temporary-files.ts'))}; console.log(temporaryName());`;
+const PRINT_TEMPORARY_NAME = `import { temporaryName } from ${JSON.stringify(join(import.meta.dirname, '../../../src/disk/temporary-files.ts'))}; console.log(temporaryName());`;
 
 test.each(['000', '077'])('with umask %s, all files are 0600 and all directories 0700, including the state directory', async (umask) => {
   const instance = subject(small, { schedule: '*/2 * * * * *' });

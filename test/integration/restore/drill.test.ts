@@ -10,7 +10,7 @@ import type { RestoreRecord } from '../../../src/format/restore-record.ts';
 import type { KeyValue } from '../../../src/mvcc/key-value.ts';
 import { Comparison } from '../../../src/drill/compare.ts';
 import { sweepDrills } from '../../../src/data-dir/drill-directory.ts';
-import { temporaryName } from '../../../src/store/temporary-files.ts';
+import { temporaryName } from '../../../src/disk/temporary-files.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { sampleRestore } from '../../support/backups/manifests.ts';

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import type { StoreConfig } from '../../../src/config/types.ts';
 import { WardenError } from '../../../src/errors.ts';
 import { openStore } from '../../../src/store/stores.ts';
-import { temporaryName } from '../../../src/store/temporary-files.ts';
+import { temporaryName } from '../../../src/disk/temporary-files.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { seeded } from '../../support/random.ts';
 import { completeSpool } from './test-spool.ts';

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { clearanceToDelete } from '../../support/backups/clearance.ts';
 import { removeBackup } from '../../../src/catalog/removal/remove.ts';
 import { compareKeys } from '../../../src/store/keys.ts';
-import { temporaryName } from '../../../src/store/temporary-files.ts';
+import { temporaryName } from '../../../src/disk/temporary-files.ts';
 import type { ObjectInfo, Store } from '../../../src/store/types.ts';
 import { seedBackup, seedCheck } from '../../support/backups/backups.ts';
 import { seeded } from '../../support/random.ts';

@@ -2,7 +2,8 @@ import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { WardenError } from '../../../src/errors.ts';
-import type { DeleteResult, ObjectInfo, Store, StoredObject, SweepReport } from '../../../src/store/types.ts';
+import type { DeleteResult, ObjectInfo, Store, StoredObject } from '../../../src/store/types.ts';
+import type { SweepReport } from '../../../src/disk/temporary-files.ts';
 
 export type StoreOperation = 'check' | 'put' | 'upload' | 'get' | 'stream' | 'head' | 'list' | 'delete' | 'sweep';
 

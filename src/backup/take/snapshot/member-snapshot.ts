@@ -4,7 +4,7 @@ import { asError, WardenError } from '../../../errors.ts';
 import { MemberClient } from '../../../etcd/client/member-client.ts';
 import type { Candidate, ClusterAccess } from '../../../etcd/types.ts';
 import type { RevisionMark } from '../../../format/types.ts';
-import { temporaryName } from '../../../store/temporary-files.ts';
+import { temporaryName } from '../../../disk/temporary-files.ts';
 import { LOG_MESSAGES } from '../../../telemetry/log-messages.ts';
 import { receiveSnapshot, type AttemptResult, type SpooledSnapshot, type ReceiveOptions } from './attempt.ts';
 import { clusterText } from '../../../util/names.ts';

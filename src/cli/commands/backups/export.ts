@@ -125,7 +125,7 @@ export const definition = defineCommand({
 
 /** Returns `-` for every name of standard output, such as /dev/stdout. */
 async function resolveOutput(path: string): Promise<string> {
-  const { readSpecialKind } = await import('../../../store/local/special-file.ts');
+  const { readSpecialKind } = await import('../../../disk/special-file.ts');
   return (await readSpecialKind(path)) === 'standard output' ? STDOUT : path;
 }
 

@@ -13,7 +13,7 @@ import { jobInputOf, membersFor } from '../../restore/statefulset.ts';
 import { configuredStores, settingsForFile } from '../../selection.ts';
 import { asRestore, namedSourceOf, SOURCE_OPTIONS } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
-import { readSpecialKind } from '../../../store/local/special-file.ts';
+import { readSpecialKind } from '../../../disk/special-file.ts';
 
 type Option = keyof RecoverInvocation['options'];
 

@@ -7,7 +7,7 @@ import { withFile } from '../../../archive/file-access.ts';
 import { openBolt } from '../../../boltdb/bolt.ts';
 import { asError, WardenError } from '../../../errors.ts';
 import { readHead } from '../../../mvcc/head.ts';
-import { removeTree } from '../../../store/local/directories.ts';
+import { removeTree } from '../../../disk/directories.ts';
 import { abortAfter, isTimeUp } from '../../../util/timeouts.ts';
 import { measureDatabase } from '../database/measure.ts';
 import { withRepairs } from '../database/verified.ts';

@@ -15,7 +15,7 @@ import {
 import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../../test/support/watchdog.ts';
-import { copySelinuxLabel } from '../../../store/local/selinux-label.ts';
+import { copySelinuxLabel } from '../../../disk/selinux-label.ts';
 import type { BuildTarget } from '../types.ts';
 import { checkTargets } from './check.ts';
 import { findLeftovers, removeLeftovers } from './leftovers.ts';

@@ -10,7 +10,7 @@ import { findNearbyDataDirs } from '../../../data-dir/nearby.ts';
 import { findTrappedPath, type NeededPath } from '../../../data-dir/other-files.ts';
 import type { Owner } from '../../../data-dir/owner.ts';
 import { concurrentChangeError } from '../../../data-dir/renames.ts';
-import { readFreeBytes } from '../../../store/local/free-space.ts';
+import { readFreeBytes } from '../../../disk/free-space.ts';
 import { command } from '../../../util/quote.ts';
 import { abortAfter } from '../../../util/timeouts.ts';
 import type { BuildTarget } from '../types.ts';

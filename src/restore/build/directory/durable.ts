@@ -2,7 +2,7 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskError } from '../../../archive/disk-errors.ts';
-import { syncDirectory } from '../../../store/local/directories.ts';
+import { syncDirectory } from '../../../disk/directories.ts';
 import { makePrivate } from '../../../store/local/network-share.ts';
 
 /**

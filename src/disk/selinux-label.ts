@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
-import { refused } from '../../errors.ts';
-import { runBinary } from '../../util/run-binary.ts';
+import { refused } from '../errors.ts';
+import { runBinary } from '../util/run-binary.ts';
 
 const CHCON_TIMEOUT_MS = 60_000;
 const SELINUX_MOUNT = '/sys/fs/selinux';

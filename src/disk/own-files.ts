@@ -1,8 +1,8 @@
 /** Tracks the spools and other temporary files that this process writes. Each may be a copy of the database. */
 import { type FileHandle, unlink } from 'node:fs/promises';
-import { trackWrittenFile } from '../../util/runtime/share-files.ts';
-import { raceTimeout } from '../../util/timeouts.ts';
-import { succeeds } from '../../util/waiting.ts';
+import { trackWrittenFile } from '../util/runtime/share-files.ts';
+import { raceTimeout } from '../util/timeouts.ts';
+import { succeeds } from '../util/waiting.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
 /** A disk that is busy with a sync still removes a file at once. */

@@ -14,7 +14,17 @@ import { join } from 'node:path';
 import { orUndefined } from '../util/fallback.ts';
 import { ignoreErrno } from '../util/errno.ts';
 import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
-import type { SweepOptions, SweepReport } from './types.ts';
+
+export interface SweepOptions {
+  readonly signal: AbortSignal;
+  /** Newer leftovers are kept, unless the process that wrote them has certainly exited. */
+  readonly olderThanMs: number;
+  readonly now: Date;
+}
+
+export interface SweepReport {
+  readonly removed: readonly { readonly what: 'temporary-file' | 'multipart-upload'; readonly name: string }[];
+}
 
 const NAME = /^warden-(?<pid>[1-9]\d{0,9})-(?<start>\d{1,20})-(?<scope>[0-9a-f]{8})-[0-9a-f]{12}$/;
 

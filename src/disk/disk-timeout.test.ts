@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { listAwaitedStores } from '../awaited-stores.ts';
-import { withWorkingStores } from '../working-stores.ts';
+import { listAwaitedStores } from './awaited-stores.ts';
+import { withWorkingStores } from './working-stores.ts';
 import {
   closeOnDisk,
   markDisksHung,

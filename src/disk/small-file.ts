@@ -1,12 +1,12 @@
 /** Reads and replaces small files outside the stores, such as those in the state directory. Root applies the link rule. */
 import { constants, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ignoreErrno } from '../../util/errno.ts';
-import { withHeldDirectory } from '../../util/held-directory.ts';
-import { warnOfRefusedLink } from '../../util/link-warnings.ts';
-import { isRoot, resolveTrusted } from '../../util/links.ts';
-import { copyOwner, makeOwnedDirectory } from '../../util/owner.ts';
-import { Semaphore } from '../semaphore.ts';
+import { ignoreErrno } from '../util/errno.ts';
+import { withHeldDirectory } from '../util/held-directory.ts';
+import { warnOfRefusedLink } from '../util/link-warnings.ts';
+import { isRoot, resolveTrusted } from '../util/links.ts';
+import { copyOwner, makeOwnedDirectory } from '../util/owner.ts';
+import { Semaphore } from '../util/semaphore.ts';
 import { writeAtomically, writeWithMode } from './atomic-write.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 

@@ -6,13 +6,13 @@
  */
 import { lutimes, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { refused } from '../../errors.ts';
-import { clusterText } from '../../util/names.ts';
-import { wait } from '../../util/waiting.ts';
-import { isAbandoned } from '../temporary-files.ts';
-import { tryParseJson } from '../../util/fallback.ts';
-import { isRecord } from '../../util/values.ts';
-import { withHeldDirectory } from '../../util/held-directory.ts';
+import { refused } from '../errors.ts';
+import { clusterText } from '../util/names.ts';
+import { wait } from '../util/waiting.ts';
+import { isAbandoned } from './temporary-files.ts';
+import { tryParseJson } from '../util/fallback.ts';
+import { isRecord } from '../util/values.ts';
+import { withHeldDirectory } from '../util/held-directory.ts';
 import { readSmallFile, removeSmallFile, replaceSmallFile } from './small-file.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 

@@ -1,7 +1,7 @@
 /** Tracks one call to a disk, from its wait for a thread until it returns. Its caller may stop waiting long before that. */
-import { WardenError } from '../../errors.ts';
-import { formatDurationShort } from '../../util/units.ts';
-import type { Semaphore } from '../semaphore.ts';
+import { WardenError } from '../errors.ts';
+import { formatDurationShort } from '../util/units.ts';
+import type { Semaphore } from '../util/semaphore.ts';
 import type { ThreadLimit } from './thread-limit.ts';
 
 /** After an abort, a call gets this long to clean up. */

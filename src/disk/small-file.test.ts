@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, test } from 'vitest';
-import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { replaceSmallFile } from './small-file.ts';
 
 let directory: string;

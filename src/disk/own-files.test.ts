@@ -1,8 +1,8 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { createSpool } from '../../archive/spool.ts';
+import { temporaryDirectory } from '../../test/support/watchdog.ts';
+import { createSpool } from '../archive/spool.ts';
 import { markDisksHung, registerDisk } from './disk-timeout.ts';
 import { removeRemainingFiles } from './own-files.ts';
 

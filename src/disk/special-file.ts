@@ -3,12 +3,12 @@ import { constants } from 'node:fs';
 import { type FileHandle, open, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { isatty } from 'node:tty';
-import { asError, refused, WardenError } from '../../errors.ts';
-import { backoffMs } from '../../util/backoff.ts';
-import { ignoreErrno, isErrno } from '../../util/errno.ts';
-import { withTimeout } from '../../util/timeouts.ts';
-import { orAbort, wait } from '../../util/waiting.ts';
-import { formatDuration } from '../../util/units.ts';
+import { asError, refused, WardenError } from '../errors.ts';
+import { backoffMs } from '../util/backoff.ts';
+import { ignoreErrno, isErrno } from '../util/errno.ts';
+import { withTimeout } from '../util/timeouts.ts';
+import { orAbort, wait } from '../util/waiting.ts';
+import { formatDuration } from '../util/units.ts';
 
 const STANDARD_STREAMS = ['standard input', 'standard output', 'standard error'] as const;
 

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { integer, record } from '../../format/json-readers.ts';
+import { integer, record } from '../format/json-readers.ts';
 import { type StateFile, stateFile } from './state-file.ts';
 
 const readContent = record<{ schema: number; count: number }>({ schema: integer, count: integer });

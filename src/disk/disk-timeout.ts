@@ -4,9 +4,9 @@
  * compression. While one call hangs, further calls to its disk are therefore rejected.
  */
 import { dirname } from 'node:path';
-import { awaitStore } from '../awaited-stores.ts';
-import { Semaphore } from '../semaphore.ts';
-import { currentWorkingStores } from '../working-stores.ts';
+import { awaitStore } from './awaited-stores.ts';
+import { Semaphore } from '../util/semaphore.ts';
+import { currentWorkingStores } from './working-stores.ts';
 import { type CallLimit, type Closable, type Disk, DiskCall, hungDiskError, isHung } from './disk-call.ts';
 import { ThreadLimit } from './thread-limit.ts';
 

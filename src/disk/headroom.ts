@@ -4,9 +4,9 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { stat, statfs } from 'node:fs/promises';
-import { WardenError } from '../../errors.ts';
-import { formatBytes } from '../../util/units.ts';
-import { StoreFull } from '../store-full.ts';
+import { WardenError } from '../errors.ts';
+import { formatBytes } from '../util/units.ts';
+import { StoreFull } from './store-full.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
 
 /**

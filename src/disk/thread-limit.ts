@@ -1,6 +1,6 @@
 /** Limits the calls to one disk. It may hang at any moment, and must then leave a pool thread for the other stores. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Semaphore } from '../semaphore.ts';
+import { Semaphore } from '../util/semaphore.ts';
 
 /** The pool has four threads. A backup needs three calls at a time, because two of them may be long syncs. */
 const MAX_CALLS = 3;
