@@ -70,7 +70,7 @@ export async function recordAttempt({ stateDir, cluster, atMs, isService, error 
       await file.write(after);
     } else if (before !== undefined) await file.remove();
   } catch (thrown) {
-    logger.warn({ path, err: asError(thrown) }, 'cannot save the outcome of the backup for `status` and `doctor`');
+    logger.warn({ path, error: asError(thrown) }, 'cannot save the outcome of the backup for `status` and `doctor`');
   }
 }
 

@@ -38,7 +38,7 @@ export async function recordFailedCopies(result: BackupResult, { config, logger 
   try {
     await copiesFile(config.stateDir, result.cluster).write({ id: result.id, stores });
   } catch (error) {
-    logger.debug({ err: asError(error) }, 'cannot save the failed stores of the backup for `doctor`');
+    logger.debug({ error: asError(error) }, 'cannot save the failed stores of the backup for `doctor`');
   }
 }
 

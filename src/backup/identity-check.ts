@@ -77,7 +77,7 @@ export async function reviewIdentity(
     probeReadability(newest, stores, (await loadIdentities(cluster))!, signal),
   ).catch((error: unknown): Readability => {
     signal.throwIfAborted();
-    logger.debug({ err: asError(error) }, 'cannot test the age identity on the newest backup');
+    logger.debug({ error: asError(error) }, 'cannot test the age identity on the newest backup');
     return 'unknown';
   });
   if (readability === 'unknown') return findIdentityWarnings(cluster);

@@ -78,7 +78,7 @@ export async function indexPublished(
     const source = { file, records, stream: () => readInOrder(file, context.signal) };
     return await withIndex(manifest, source, { stores, recipients }, context, (index) => sendAll(manifest, index, stores, context));
   } catch (error) {
-    context.logger.warn({ id: manifest.id, err: asError(error) }, 'failed to build the key index');
+    context.logger.warn({ id: manifest.id, error: asError(error) }, 'failed to build the key index');
     return stores.map((store) => failed(manifest.id, store.name, error));
   }
 }
@@ -204,7 +204,7 @@ async function addMissing(
     for (const to of missing) {
       const line = await copyIndex(manifest, from, to, context).catch((error: unknown) => {
         context.signal.throwIfAborted();
-        context.logger.warn({ id: manifest.id, from: from.name, to: to.name, err: asError(error) }, 'failed to copy the key index');
+        context.logger.warn({ id: manifest.id, from: from.name, to: to.name, error: asError(error) }, 'failed to copy the key index');
         return undefined;
       });
       if (line !== undefined) lines.push(line);
@@ -222,7 +222,7 @@ async function addMissing(
     return [...lines, ...built];
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.warn({ id: manifest.id, store: source.name, err: asError(error) }, 'failed to build the key index');
+    context.logger.warn({ id: manifest.id, store: source.name, error: asError(error) }, 'failed to build the key index');
     return [...lines, ...missing.map((store) => failed(manifest.id, store.name, error))];
   }
 }
@@ -337,7 +337,7 @@ async function sendAll(manifest: Manifest, index: EncodedIndex, stores: readonly
       lines.push({ id, store: store.name, outcome, bytes: index.stored.bytes });
     } catch (error) {
       if (context.signal.aborted) return;
-      context.logger.warn({ id, store: store.name, err: asError(error) }, 'failed to upload the key index to the store');
+      context.logger.warn({ id, store: store.name, error: asError(error) }, 'failed to upload the key index to the store');
       lines.push(failed(id, store.name, error));
     }
   };
@@ -360,7 +360,7 @@ async function signIndex(manifest: Manifest, { stored }: EncodedIndex, stores: r
   if (facts.signer === undefined || stores.length === 0) return;
   await signObjects(stores, manifest, [stored.sha256], facts).catch((error: unknown) => {
     context.signal.throwIfAborted();
-    context.logger.warn({ id: manifest.id, err: asError(error) }, 'failed to store the signature of the key index');
+    context.logger.warn({ id: manifest.id, error: asError(error) }, 'failed to store the signature of the key index');
   });
 }
 

@@ -220,7 +220,7 @@ async function restoreTarget(
     });
     const error = isTimeUp(signal) ? timeoutError : asError(thrown);
     const { code, message, hint } = errorDetails(error);
-    context.logger.debug({ store: store.name, id: backup?.id, err: error }, 'the drill stopped with an error');
+    context.logger.debug({ store: store.name, id: backup?.id, error }, 'the drill stopped with an error');
     const overtaken = (reason: string): Attempt => ({ result: { ...named, outcome: 'inconclusive', reason }, recordedWith: undefined });
     if (backup !== undefined && (await wasRemoved(error, store, backup, context.signal)))
       return overtaken(`${backup.id} was removed while it was being read`);
@@ -315,7 +315,7 @@ async function recordResult(result: DrillResult, { id, cluster }: Backup, stores
     );
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.warn({ id, store, err: asError(error) }, 'cannot record the drill result');
+    context.logger.warn({ id, store, error: asError(error) }, 'cannot record the drill result');
   }
 }
 

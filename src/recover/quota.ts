@@ -79,7 +79,7 @@ async function measureLiveBytes(
     });
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.debug({ err: error }, 'could not measure the keys');
+    context.logger.debug({ error }, 'could not measure the keys');
     return undefined;
   }
 }

@@ -104,7 +104,7 @@ async function announce(
   for (const { store, error } of results) {
     if (error === undefined) announced.push(store);
     else {
-      logger.warn({ store, err: error }, 'could not record the restore in this store');
+      logger.warn({ store, error }, 'could not record the restore in this store');
       warnings.push(
         `cannot record this restore in store ${store}: ${error.message}. Before you back up the new cluster there, run \`etcd-warden accept-cluster\``,
       );

@@ -29,14 +29,13 @@ export function serializeError(error: Error, depth = 0): SerializedError {
 }
 
 /**
- * Ensures that a line with `error` or `err` has an `error` object with `code` and `message`, regardless of what was
- * thrown.
+ * Ensures that the field `error` is an object with `code` and `message`, regardless of what was thrown.
  * @param fields the result of {@link fieldsForLog}, possibly from a child process
  */
 export function withErrorField(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
-  const { err, error = err } = fields;
+  const { error } = fields;
   if (error === undefined) return { ...fields };
-  return { ...fields, ...(hasMessage(err) ? { err: legacyError(err) } : {}), error: normalizeError(error) };
+  return { ...fields, error: normalizeError(error) };
 }
 
 type ErrorLike = Readonly<Record<string, unknown>> & { readonly message: string };
@@ -49,11 +48,6 @@ function normalizeError(value: unknown): SerializedError {
   if (hasMessage(value)) return { ...value, code: codeOf(value) };
   if (typeof value === 'object' && value !== null) return { ...value, code: codeOf(value), message: JSON.stringify(value) };
   return { code: 'failed', message: String(value) };
-}
-
-/** Existing queries rely on this format of `err`: it has no `cause`, and its message ends with the messages of the causes. */
-function legacyError({ cause, ...error }: ErrorLike): ErrorLike {
-  return hasMessage(cause) ? { ...error, message: `${error.message}: ${legacyError(cause).message}` } : error;
 }
 
 function toPlainJson(value: unknown, depth: number): unknown {

@@ -1,4 +1,4 @@
-/** Pass an error in the field `error`: an Error, or an object with `code` and `message`. The field `err` is copied to `error`. */
+/** Pass an error in the field `error`: an Error, or an object with `code` and `message`. */
 export interface Logger {
   debug(fields: Readonly<Record<string, unknown>>, message: string): void;
   info(fields: Readonly<Record<string, unknown>>, message: string): void;

@@ -135,26 +135,18 @@ describe('errors in the log', () => {
     return rest;
   }
 
-  test('a line with err also gets error, and err has no type or stack', () => {
-    expect(logFields({ err: error })).toEqual({
-      err: { code: 'timeout', message: 'upload stalled: socket closed: reset', hint: 'check the store' },
-      error: serialized,
-    });
-  });
-
-  test('no line gets err, and a line without an error does not get error', () => {
+  test('an error is logged once, with its causes and without its stack', () => {
     expect(logFields({ error })).toEqual({ error: serialized });
-    expect(logFields({ err: undefined, error: undefined, reason: 'schedule' })).toEqual({ reason: 'schedule' });
   });
 
-  test('err does not replace error', () => {
-    expect(logFields({ err: new Error('other'), error })).toEqual({ err: { code: 'failed', message: 'other' }, error: serialized });
+  test('a line without an error has no such field', () => {
+    expect(logFields({ error: undefined, reason: 'schedule' })).toEqual({ reason: 'schedule' });
   });
 
-  test.each(['err', 'error'])('%s is logged the same way from a child process and from a child logger', (name) => {
-    const forwarded = JSON.parse(JSON.stringify(fieldsForLog({ [name]: error }))) as Record<string, unknown>;
-    expect(logFields(forwarded)).toEqual(logFields({ [name]: error }));
-    expect(logFields({}, { [name]: error })).toEqual(logFields({ [name]: error }));
+  test('an error is logged the same way from a child process and from a child logger', () => {
+    const forwarded = JSON.parse(JSON.stringify(fieldsForLog({ error }))) as Record<string, unknown>;
+    expect(logFields(forwarded)).toEqual(logFields({ error }));
+    expect(logFields({}, { error })).toEqual(logFields({ error }));
   });
 
   test.each([
@@ -165,17 +157,16 @@ describe('errors in the log', () => {
     ['an object without a message', { code: 14 }, { code: '14', message: '{"code":14}' }],
   ])('%s becomes an error with code and message', (_, value, expected) => {
     expect(logFields({ error: value })).toEqual({ error: expected });
-    expect(logFields({ err: value })).toEqual({ err: value, error: expected });
   });
 
   test.each(['json', 'text'] as const)('secrets in errors are redacted in the %s format', (format) => {
     for (const value of [error, { message: 'denied', token: 'hunter2' }, { request: { password: 'hunter2' } }])
-      expect(logLine({ err: value }, format) + logLine({ error: value }, format)).not.toContain('hunter2');
+      expect(logLine({ error: value }, format)).not.toContain('hunter2');
   });
 
   test.each([
-    [{ error }, 'error="upload stalled (timeout); check the store"'],
-    [{ err: error }, 'err="upload stalled: socket closed: reset (timeout); check the store"'],
+    [{ error: new Error('cannot read: gone', { cause: new Error('gone') }) }, 'error="cannot read: gone (failed)"'],
+    [{ error }, 'error="upload stalled: socket closed: reset (timeout); check the store"'],
     [{ reason: 'gone', error: new Error('gone') }, 'reason=gone'],
     [{ reason: 'schedule', error: new Error('gone') }, 'reason=schedule error="gone (failed)"'],
   ])('a text line shows the error once (%#)', (fields, expected) => {

@@ -3,7 +3,7 @@ import { fstatSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { pino } from 'pino';
 import { tryParseJson } from '../util/fallback.ts';
-import { fieldsForLog, withErrorField } from './fields.ts';
+import { fieldsForLog, type SerializedError, withErrorField } from './fields.ts';
 import type { Logger } from './logger.ts';
 
 export type Level = 'trace' | 'debug' | 'info' | 'warn' | 'error';
@@ -55,8 +55,6 @@ export function createLogger(options: LoggerOptions): Logger {
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
       messageKey: 'message',
-      // `err` is already serialized. The default serializer would add the type `Object` and an empty stack.
-      serializers: { err: (value: unknown) => value },
     },
     destination,
   );
@@ -116,10 +114,9 @@ function textLine(json: string, options: { color: boolean; time: boolean }): str
 }
 
 /** JSON lines duplicate the error from these fields in `error`, for queries. A text line shows it only once. */
-function isErrorRedundant({ error, err, reason, detail }: Readonly<Record<string, unknown>>): boolean {
+function isErrorRedundant({ error, reason, detail }: Readonly<Record<string, unknown>>): boolean {
   if (!isError(error)) return false;
-  if (isError(err)) return err.message.startsWith(error.message);
-  return error.hint === undefined && [err, reason, detail].includes(error.message);
+  return error.hint === undefined && [reason, detail].includes(error.message);
 }
 
 function valueText(value: unknown): string {
@@ -127,12 +124,21 @@ function valueText(value: unknown): string {
   return /^[\w.:/@+-]+$/.test(value) ? value : JSON.stringify(value);
 }
 
-function isError(value: unknown): value is { code: string; message: string; hint?: string } {
+function isError(value: unknown): value is SerializedError {
   return typeof value === 'object' && value !== null && 'code' in value && 'message' in value;
 }
 
-function errorText(error: { code: string; message: string; hint?: string }): string {
-  return `${error.message} (${error.code})${error.hint === undefined ? '' : `; ${error.hint}`}`;
+/** A message may already quote its cause. */
+function messageWithCauses(error: SerializedError): string {
+  let text = error.message;
+  for (let cause = error.cause; isError(cause); cause = cause.cause) {
+    if (!text.includes(cause.message)) text += `: ${cause.message}`;
+  }
+  return text;
+}
+
+function errorText(error: SerializedError): string {
+  return `${messageWithCauses(error)} (${error.code})${error.hint === undefined ? '' : `; ${error.hint}`}`;
 }
 
 /** Keeps a server's message from moving the cursor or faking another line. */

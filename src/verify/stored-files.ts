@@ -68,7 +68,7 @@ async function check(manifest: Manifest, files: StoredFiles, store: Store, { sig
   } catch (error) {
     signal.throwIfAborted();
     const { code, message } = errorDetails(error);
-    logger.error({ id: manifest.id, store: store.name, err: asError(error) }, 'the files stored with the backup are unusable');
+    logger.error({ id: manifest.id, store: store.name, error: asError(error) }, 'the files stored with the backup are unusable');
     return { outcome: code === 'verification-failed' ? 'failed' : code === 'object-missing' ? 'missing' : 'inconclusive', reason: message };
   }
 }

@@ -40,7 +40,7 @@ export async function verifySegment(segment: Segment, store: Store, keys: Segmen
   } catch (error) {
     // A read-only store can be verified too.
     context.signal.throwIfAborted();
-    context.logger.warn({ key: segment.key, store: store.name, err: asError(error) }, 'failed to record the verification result');
+    context.logger.warn({ key: segment.key, store: store.name, error: asError(error) }, 'failed to record the verification result');
   }
   return verdict;
 }

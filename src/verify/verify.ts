@@ -67,7 +67,7 @@ export async function verifyCopy(
     const isDamaged = provesDamage(code);
     result = { ...line, level: wanted, outcome: isDamaged ? 'failed' : 'inconclusive', reason: error.message, code };
     recordedLevel = isDamaged ? levelOfDamage(error, code, wanted) : wanted;
-    const fields = { id, store: store.name, level: wanted, err: error };
+    const fields = { id, store: store.name, level: wanted, error };
     context.logger.error(fields, isDamaged ? 'the backup is damaged' : 'the backup could not be verified');
   }
   const files = await checkStoredFiles(backup, store, context);
@@ -130,6 +130,6 @@ async function record(
   } catch (error) {
     // A read-only store can be verified too.
     signal.throwIfAborted();
-    logger.warn({ id, store: store.name, err: asError(error) }, 'failed to record the verification result');
+    logger.warn({ id, store: store.name, error: asError(error) }, 'failed to record the verification result');
   }
 }

@@ -30,7 +30,7 @@ export async function recordDropped(
   const others = [...new Set(dropped.flatMap(({ waitsFor = [] }) => waitsFor))].join(' and ');
   const message = `store ${store} ran short of space and removed ${which} while waiting for ${others}`;
   await replaceSmallFile(pathOf(config.stateDir, cluster), `${now().toISOString()}\n${message}`, { synced: false }).catch(
-    (error: unknown) => logger.warn({ err: asError(error) }, 'cannot save which backups were removed for lack of space'),
+    (error: unknown) => logger.warn({ error: asError(error) }, 'cannot save which backups were removed for lack of space'),
   );
   return message;
 }

@@ -38,7 +38,7 @@ export async function removeIdleLeftovers(
     pushAll(removed, await sweepDrills(drillDirectory(config, cluster), options));
   } catch (error) {
     signal.throwIfAborted();
-    logger.warn({ err: asError(error) }, 'failed to remove leftovers of earlier runs');
+    logger.warn({ error: asError(error) }, 'failed to remove leftovers of earlier runs');
   }
   for (const name of removed) logger.info({ name }, 'removed a leftover of an earlier run');
   return removed.length > 0;

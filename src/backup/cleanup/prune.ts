@@ -235,7 +235,7 @@ async function remove(
   } catch (thrown) {
     signal.throwIfAborted();
     const error = asError(thrown);
-    logger.error({ ...fields, err: error }, 'failed to remove the backup');
+    logger.error({ ...fields, error }, 'failed to remove the backup');
     return { ...line, outcome: 'failed', detail: removalFailureText(error) };
   }
 }

@@ -43,7 +43,7 @@ async function writeRefusals(cluster: string, refusals: Refusal[], context: Stat
     if (refusals.length === 0) await file.remove();
     else await file.write(refusals);
   } catch (error) {
-    context.logger.warn({ path, err: asError(error) }, 'cannot update the record of refused backups, which `prune` relies on');
+    context.logger.warn({ path, error: asError(error) }, 'cannot update the record of refused backups, which `prune` relies on');
   }
 }
 

@@ -62,7 +62,7 @@ export async function sweepListed(stores: readonly Store[], catalog: Catalog, co
         signal.throwIfAborted();
         const error = asError(thrown);
         failed.push({ store: store.name, message: error.message });
-        logger.warn({ store: store.name, err: error }, 'failed to sweep the store');
+        logger.warn({ store: store.name, error }, 'failed to sweep the store');
       }
     }
   }

@@ -65,7 +65,7 @@ export async function pruneFilesOnlyStores(
         }
       } catch (error) {
         signal.throwIfAborted();
-        logger.warn({ store: store.name, err: asError(error) }, 'failed to remove the files of removed backups');
+        logger.warn({ store: store.name, error: asError(error) }, 'failed to remove the files of removed backups');
       }
     }
   });

@@ -86,7 +86,7 @@ export async function saveListing(
   try {
     await listingFile(cluster, config).write(listing);
   } catch (error) {
-    logger.warn({ err: asError(error) }, 'cannot save the listing of the stores, so the next one cannot report deleted backups');
+    logger.warn({ error: asError(error) }, 'cannot save the listing of the stores, so the next one cannot report deleted backups');
   }
 }
 

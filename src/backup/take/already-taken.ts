@@ -41,7 +41,7 @@ export async function recordSlot({ request, coordination, context, callerSignal 
   try {
     await coordination?.recordSlot(request.slot, id, callerSignal);
   } catch (error) {
-    context.logger.warn({ err: asError(error) }, LOG_MESSAGES.slotNotRecorded);
+    context.logger.warn({ error: asError(error) }, LOG_MESSAGES.slotNotRecorded);
   }
 }
 

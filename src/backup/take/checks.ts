@@ -150,7 +150,7 @@ async function ensureIdentityRevision({ coordination, view, context }: SnapshotR
     return await coordination.ensureIdentityRevision(context.signal);
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.debug({ err: asError(error) }, 'failed to read the key that identifies this etcd cluster');
+    context.logger.debug({ error: asError(error) }, 'failed to read the key that identifies this etcd cluster');
     return undefined;
   }
 }

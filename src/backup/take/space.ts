@@ -153,7 +153,7 @@ export class StoreSpace {
       if (hasRemoved) this.#mayHaveRemovedBackups = true;
     } catch (error) {
       signal.throwIfAborted();
-      logger.warn({ store: store.name, err: asError(error) }, 'failed to free up space');
+      logger.warn({ store: store.name, error: asError(error) }, 'failed to free up space');
       this.#mayHaveRemovedBackups = true;
     }
   }

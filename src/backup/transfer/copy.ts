@@ -145,7 +145,7 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       await copyData(manifest, from, to, context);
       await copyFiles(backup, stores, to, context).catch((error: unknown) => {
         context.signal.throwIfAborted();
-        context.logger.warn({ ...fields, err: asError(error) }, 'failed to copy the files of the backup');
+        context.logger.warn({ ...fields, error: asError(error) }, 'failed to copy the files of the backup');
       });
       if (!(await isPublished(from, manifest.cluster, id, context.signal)))
         throw new WardenError('nothing-found', `${id} was removed from ${from.name} during the copy, so it is not published on ${to.name}`);
@@ -158,14 +158,14 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       const { copyIndex } = await import('../key-index.ts');
       await copyIndex(manifest, from, to, context).catch((error: unknown) => {
         context.signal.throwIfAborted();
-        context.logger.warn({ ...fields, err: asError(error) }, 'failed to copy the key index');
+        context.logger.warn({ ...fields, error: asError(error) }, 'failed to copy the key index');
       });
       context.logger.info(fields, 'copy completed');
       return { ...fields, outcome: 'copied', bytes: manifest.stored.bytes };
     } catch (thrown) {
       context.signal.throwIfAborted();
       lastError = asError(thrown);
-      context.logger.warn({ ...fields, err: lastError }, 'the copy failed');
+      context.logger.warn({ ...fields, error: lastError }, 'the copy failed');
     }
   }
   if (lastError instanceof WardenError) throw lastError;

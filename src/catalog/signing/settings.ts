@@ -44,7 +44,7 @@ export function loadSignerIfReadable(settings: Pick<ClusterConfig, 'signing'> | 
     return loadSigner(settings);
   } catch (error) {
     if (!(error instanceof WardenError)) throw error;
-    logger.warn({ err: error }, 'storing the object unsigned, because the signing key cannot be read');
+    logger.warn({ error }, 'storing the object unsigned, because the signing key cannot be read');
     return undefined;
   }
 }

@@ -79,7 +79,7 @@ async function loadRecords(invocation: RestoreInvocation, configured: string | u
     });
   } catch (error) {
     if (records.length === 0) throw withFileHint(error);
-    invocation.context.logger.warn({ err: asError(error) }, 'the restore record could not be read from the stores');
+    invocation.context.logger.warn({ error: asError(error) }, 'the restore record could not be read from the stores');
   }
   if (records.length > 0) return records;
   throw new WardenError('nothing-found', 'no restore record was found in the stores or next to the data directory', {

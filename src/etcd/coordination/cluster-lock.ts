@@ -237,7 +237,7 @@ export class ClusterLock {
     await this.#lock
       ?.release()
       .catch((error: unknown) =>
-        this.#options.logger.warn({ err: asError(error) }, 'cannot release the cluster lock; it will expire with its lease'),
+        this.#options.logger.warn({ error: asError(error) }, 'cannot release the cluster lock; it will expire with its lease'),
       );
   }
 

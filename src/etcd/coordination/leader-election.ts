@@ -114,7 +114,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
     if (leadership.role !== 'leader') return;
     transitionTo({ role: 'unknown', reason: 'this daemon has released its lease, so that a standby can take over' });
     const signal = abortAfter(vacancyMs, stop.signal);
-    await key.release(signal).catch((error: unknown) => logger.debug({ err: asError(error) }, 'cannot release the lease'));
+    await key.release(signal).catch((error: unknown) => logger.debug({ error: asError(error) }, 'cannot release the lease'));
     await waitForSuccessor(signal);
     stop.signal.throwIfAborted();
   }
@@ -135,7 +135,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
       await key.rewrite(abortAfter(PUBLISH_TIMEOUT_MS, stop.signal));
     } catch (error) {
       hasNewSettings = true;
-      logger.debug({ err: asError(error) }, 'cannot publish the reloaded settings');
+      logger.debug({ error: asError(error) }, 'cannot publish the reloaded settings');
     }
   }
 
@@ -155,7 +155,7 @@ export function runCampaign(key: LeasedKey, ttlSeconds: number, logger: Logger, 
 
   const running = run().catch((error: unknown) => {
     settled.resolve();
-    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped participating in leader election');
+    if (!stop.signal.aborted) logger.error({ error: asError(error) }, 'stopped participating in leader election');
   });
 
   return {

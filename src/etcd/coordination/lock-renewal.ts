@@ -66,7 +66,7 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
   }
 
   const renewing = keepRenewing().catch((error: unknown) => {
-    if (!stop.signal.aborted) logger.error({ err: asError(error) }, 'stopped renewing the cluster lock');
+    if (!stop.signal.aborted) logger.error({ error: asError(error) }, 'stopped renewing the cluster lock');
   });
 
   return {

@@ -104,7 +104,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
         'the maintenance record in the state directory belongs to a different cluster',
       );
     } catch (error) {
-      warnOnce({ err: asError(error), path }, 'cannot read the maintenance record in the state directory');
+      warnOnce({ error: asError(error), path }, 'cannot read the maintenance record in the state directory');
     }
     return EMPTY_HISTORY;
   }
@@ -113,7 +113,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
     try {
       await replaceSmallFile(path, encodeRecord(past, clusterId()), { synced: true });
     } catch (error) {
-      warnOnce({ err: asError(error), path }, 'cannot write the maintenance record in the state directory');
+      warnOnce({ error: asError(error), path }, 'cannot write the maintenance record in the state directory');
     }
   }
 
@@ -140,7 +140,7 @@ export function openRecord(options: RecordOptions): MaintenanceRecordStore {
       await work(abortAfter(ETCD_TIMEOUT_MS + fallbackDelayMsOf(options.access), signal));
     } catch (error) {
       signal.throwIfAborted();
-      const fields = { err: asError(error), key: key.toString() };
+      const fields = { error: asError(error), key: key.toString() };
       if (error instanceof WardenError && error.code === 'no-space')
         logger.debug(fields, 'the maintenance record will be written when etcd accepts writes again');
       else warnOnce(fields, `cannot ${operation} the maintenance record in etcd`);

@@ -180,7 +180,7 @@ async function confirmOnEachMember(revision: bigint, state: ClusterState, contex
           () => true,
           (error: unknown) => {
             signal.throwIfAborted();
-            events.logger.warn({ member: member.name, err: asError(error) }, 'cannot confirm that a member has finished compacting');
+            events.logger.warn({ member: member.name, error: asError(error) }, 'cannot confirm that a member has finished compacting');
             return false;
           },
         ),

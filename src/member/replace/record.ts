@@ -53,7 +53,7 @@ export function openRecordStore({
       return await work();
     } catch (error) {
       signal.throwIfAborted();
-      logger.debug({ err: asError(error) }, what);
+      logger.debug({ error: asError(error) }, what);
       return undefined;
     }
   }

@@ -69,7 +69,7 @@ export async function buildMembers(request: BuildRequest, context: RestoreContex
       // A failure here does not change the result. The next restore to the same path removes the staging directory.
       await staging.remove().catch((error: unknown) => {
         logger.warn(
-          { err: staging.explain(error), path: staging.location.data.buildDirectory },
+          { error: staging.explain(error), path: staging.location.data.buildDirectory },
           'could not remove the staging directory of the restore',
         );
       });

@@ -64,7 +64,7 @@ async function readBackup(backup: Backup, stores: readonly Store[], options: Rea
     if (failure !== undefined) {
       const message = `${failure.store.name}: ${failure.error.message}; reading ${id} from ${store.name} instead`;
       context.progress({ step: 'read', message, subject: store.name, finished: true });
-      context.logger.warn({ id, store: failure.store.name, err: failure.error }, 'cannot restore from this copy');
+      context.logger.warn({ id, store: failure.store.name, error: failure.error }, 'cannot restore from this copy');
       await sink.restart();
     }
     try {

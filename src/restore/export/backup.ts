@@ -65,7 +65,7 @@ export async function exportBackup(
       if (!(failure instanceof WardenError) || failure.code === 'key-missing') throw failure;
       const mayBeOutputError = !isReadCheck && DISK_ERROR_CODES.has(failure.code);
       if (mayBeOutputError) throw failure;
-      logger.warn({ id, store: name, err: failure }, 'failed to export this copy');
+      logger.warn({ id, store: name, error: failure }, 'failed to export this copy');
     }
   }
   if (failure !== undefined) throw failure;

@@ -25,7 +25,7 @@ export async function findLeftOutNotes(
       if (!isWanted(key, content)) leftOut.add(key);
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.debug({ err: error }, 'could not search the keys of the data');
+    context.logger.debug({ error }, 'could not search the keys of the data');
     return [];
   }
   if (leftOut.size === 0) return [];

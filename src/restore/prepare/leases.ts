@@ -39,7 +39,7 @@ export async function searchLeases(
     }
   } catch (error) {
     context.signal.throwIfAborted();
-    context.logger.debug({ err: error }, 'could not search the keys of the data');
+    context.logger.debug({ error }, 'could not search the keys of the data');
     return adviceWithoutSearch(request);
   }
   return leased.advice(request);

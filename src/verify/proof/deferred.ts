@@ -134,7 +134,7 @@ async function proveBackup(backup: Backup, run: ProveRun): Promise<ProveLine> {
   } catch (error) {
     context.signal.throwIfAborted();
     const { code, message } = errorDetails(error);
-    context.logger.error({ id, store: store.name, err: asError(error) }, 'failed to compare the backup with the cluster');
+    context.logger.error({ id, store: store.name, error: asError(error) }, 'failed to compare the backup with the cluster');
     return waiting(code, message);
   }
 }

@@ -76,7 +76,7 @@ export async function requestMemberHash(prover: Prover, revision: bigint, option
   } catch (error) {
     signal.throwIfAborted();
     const { code, message } = errorDetails(error);
-    logger.warn({ member: label, code, err: asError(error) }, 'failed to get the hash of a member');
+    logger.warn({ member: label, code, error: asError(error) }, 'failed to get the hash of a member');
     const failure = { prover, code: code === 'revision-future' ? 'lagging' : code, message };
     return { responses: [], failures: [failure], stopped: code === 'timeout' || CLUSTER_WIDE_ERROR_CODES.has(code) };
   }

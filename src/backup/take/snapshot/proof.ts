@@ -104,7 +104,7 @@ export class BackupProof {
     } catch (error) {
       context.signal.throwIfAborted();
       const { code, message } = errorDetails(error);
-      context.logger.error({ err: asError(error) }, 'failed to compare the snapshot with the cluster');
+      context.logger.error({ error: asError(error) }, 'failed to compare the snapshot with the cluster');
       return withWarning({ unproved: { code, reason: message }, warnings: [], stall });
     }
   }

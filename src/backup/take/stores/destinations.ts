@@ -233,7 +233,7 @@ export class Destinations {
   #drop(name: string, error: Error): void {
     this.#failures.set(name, error);
     this.#ready = this.#ready.filter((store) => store.name !== name);
-    this.#logger.error({ store: name, err: error }, 'the store cannot accept a backup');
+    this.#logger.error({ store: name, error }, 'the store cannot accept a backup');
   }
 
   #reinstate(name: string): void {

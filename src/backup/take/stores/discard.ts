@@ -23,7 +23,7 @@ export async function discardUploads(stores: readonly Store[], backup: FailedBac
     try {
       await raceTimeout(DISCARD_TIMEOUT_MS, undefined, (signal) => discardFrom(store, backup, signal));
     } catch (error) {
-      logger.info({ store: store.name, id: backup.id, err: asError(error) }, 'any data of the failed backup stays until a later sweep');
+      logger.info({ store: store.name, id: backup.id, error: asError(error) }, 'any data of the failed backup stays until a later sweep');
     }
   });
   await Promise.all(discarding);

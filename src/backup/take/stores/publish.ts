@@ -121,7 +121,7 @@ async function publishOne(
     const error = errorDetails(thrown);
     const isRejected = error.code === 'store-denied' || error.code === 'disk-full';
     if (isRejected) manifestSentTo?.delete(store);
-    if (!signal.aborted) logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to publish the backup');
+    if (!signal.aborted) logger.error({ store: store.name, code: error.code, error: asError(thrown) }, 'failed to publish the backup');
     return { store: result.store, outcome: 'failed', error };
   }
 }

@@ -101,7 +101,7 @@ export async function upload(
     const error = errorDetails(thrown);
     if (!options.signal.aborted) {
       currentWorkingStores()?.recordFailure(store.name);
-      logger.error({ store: store.name, code: error.code, err: asError(thrown) }, 'failed to upload the backup to the store');
+      logger.error({ store: store.name, code: error.code, error: asError(thrown) }, 'failed to upload the backup to the store');
     }
     return { store: store.name, outcome: 'failed', error };
   }
