@@ -3,7 +3,7 @@
  * voters is good. Earlier versions marked such backups as suspect, in the manifest or in a later check. Those objects
  * are not rewritten: the same rule is applied when they are read.
  */
-import { divergedWarningOf, hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/released-texts.ts';
+import { divergedWarningOf, hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/stored-texts.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 
 export interface Difference {

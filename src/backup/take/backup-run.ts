@@ -6,7 +6,7 @@ import { accessOf } from '../../etcd/client/access.ts';
 import { ClusterLock } from '../../etcd/coordination/cluster-lock.ts';
 import { type Coordination, openCoordination } from '../../etcd/coordination/coordination.ts';
 import type { ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import { backupLockPurpose } from '../../format/released-texts.ts';
+import { backupLockPurpose } from '../../format/stored-texts.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Holder } from '../../etcd/coordination/leased-key.ts';
-import { backupLockPurpose } from '../../format/released-texts.ts';
+import { backupLockPurpose } from '../../format/stored-texts.ts';
 import { firstBackupSince, workText } from './holders.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');

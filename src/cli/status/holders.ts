@@ -1,7 +1,7 @@
 /** Reports which etcd-warden processes are working on a cluster, for `status`. */
 import type { WorkReport } from '../../doctor/holders.ts';
 import { describeHolder, type Holder, isStuck } from '../../etcd/coordination/leased-key.ts';
-import { isBackupLockPurpose } from '../../format/released-texts.ts';
+import { isBackupLockPurpose } from '../../format/stored-texts.ts';
 import type { EnabledUnit } from '../../init/installed-service.ts';
 import { command } from '../../util/quote.ts';
 import type { Text } from '../output/text.ts';

@@ -4,7 +4,7 @@
  */
 import { maxOf } from '../../util/values.ts';
 import { bugAffecting } from '../known-bugs.ts';
-import { loadBalancerWarningPrefix } from '../../format/released-texts.ts';
+import { loadBalancerWarningPrefix } from '../../format/stored-texts.ts';
 import { hex } from '../ids.ts';
 import type { Candidate, ClusterView, MemberStatus } from '../types.ts';
 import { statusesOf } from './cluster-view.ts';

@@ -10,7 +10,7 @@ import { divergenceText, leadingMajority, namesIn, sideOf } from '../../../etcd/
 import { unrepaired } from '../../../etcd/hashkv/recorded-difference.ts';
 import { hex } from '../../../etcd/ids.ts';
 import type { Candidate, ClusterView, Divergence, Side } from '../../../etcd/types.ts';
-import { DIVERGED_WARNING, divergedWarningOf } from '../../../format/released-texts.ts';
+import { DIVERGED_WARNING, divergedWarningOf } from '../../../format/stored-texts.ts';
 import type { Verdict } from '../../../verify/proof/verdict.ts';
 import type { GenerationAssignment } from '../../../catalog/generations/assignment.ts';
 

@@ -5,7 +5,7 @@ import {
   isBackupLockPurpose,
   loadBalancerWarningPrefix,
   parseLegacyDisagreement,
-} from './released-texts.ts';
+} from './stored-texts.ts';
 
 // The literals in this file are what released versions store. Do not reword them.
 
