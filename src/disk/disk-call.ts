@@ -1,7 +1,6 @@
 /** Tracks one call to a disk, from its wait for a thread until it returns. Its caller may stop waiting long before that. */
 import { WardenError } from '../errors.ts';
 import { formatDurationShort } from '../util/units.ts';
-import type { Semaphore } from '../util/semaphore.ts';
 import type { ThreadLimit } from './thread-limit.ts';
 
 /** After an abort, a call gets this long to clean up. */
@@ -27,8 +26,6 @@ export interface Disk {
   notBeforeMs: number;
   /** Only stores have it. */
   threads?: ThreadLimit;
-  /** Undefined if calls to this disk are not serialized. */
-  readonly queue?: Semaphore;
 }
 
 export function isHung({ hanging, notBeforeMs }: Disk): boolean {
@@ -99,8 +96,7 @@ export class DiskCall {
     this.#abandon(hungDiskError(disk.directory, this.#timeoutMs));
     this.#stopTimeout();
     // Queued calls would otherwise wait for as long as the disk hangs.
-    const hasQueue = disk.queue !== undefined || disk.threads !== undefined;
-    if (hasQueue) for (const other of disk.awaited) other.markHung();
+    if (disk.threads !== undefined) for (const other of disk.awaited) other.markHung();
   }
 
   /** Records that the call has returned. @param result undefined if it has failed */

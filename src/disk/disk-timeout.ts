@@ -5,7 +5,6 @@
  */
 import { dirname } from 'node:path';
 import { awaitStore } from './awaited-stores.ts';
-import { Semaphore } from '../util/semaphore.ts';
 import { currentWorkingStores } from './working-stores.ts';
 import { type CallLimit, type Closable, type Disk, DiskCall, hungDiskError, isHung } from './disk-call.ts';
 import { ThreadLimit } from './thread-limit.ts';
@@ -20,6 +19,8 @@ export const SYNC_TIMEOUT_MS = 10 * 60_000;
 const SIGNAL_TIMEOUT_MS = 10_000;
 /** The delay after the daemon has reported the disk as hung. A job that runs for hours then retries the disk. */
 const HUNG_DISK_RETRY_MS = 60_000;
+/** The pool has four threads. A backup needs three calls at a time, because two of them may be long syncs. */
+const MAX_CALLS_PER_STORE = 3;
 
 /** The disks by directory. */
 const disks = new Map<string, Disk>();
@@ -30,7 +31,7 @@ interface WaitOptions {
   /** Defaults to two minutes. Use Infinity for work that may wait for something other than the disk. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal | undefined;
-  /** Set if the call is not nested in another call, so that it can wait in the queue. */
+  /** Set if the call is not nested in another call, so that it can wait for aborted calls. */
   readonly queued?: boolean;
 }
 
@@ -50,9 +51,8 @@ export function withDiskTimeout<T>(
   const { hasTimeout } = diskCall;
   const begin = (): Promise<T> => diskCall.begin(call);
   const beginWithThread = (): Promise<T> => (hasTimeout && disk.threads !== undefined ? disk.threads.run(begin) : begin());
-  const beginInTurn = (): Promise<T> => (disk.queue === undefined ? beginWithThread() : disk.queue.run(beginWithThread));
 
-  const result = queued ? afterAbortedCalls(disk, beginInTurn) : beginWithThread();
+  const result = queued ? afterAbortedCalls(disk, beginWithThread) : beginWithThread();
   result.then(
     (value) => {
       diskCall.finish(value);
@@ -135,7 +135,7 @@ export function registerDisk(directory: string, store?: string): void {
   disks.set(directory, disk);
   if (store === undefined) return;
   disk.store = store;
-  disk.threads ??= new ThreadLimit();
+  disk.threads ??= new ThreadLimit(MAX_CALLS_PER_STORE);
 }
 
 /** Makes the target of a store's symbolic links count as the store's disk. */
@@ -149,7 +149,7 @@ export function registerResolvedPath(directory: string, resolved: string): void 
  */
 export function serializeDiskCalls(directory: string, device: string): void {
   let disk = disksByDevice.get(device);
-  if (disk === undefined) disksByDevice.set(device, (disk = { ...newDisk(directory), queue: new Semaphore(1) }));
+  if (disk === undefined) disksByDevice.set(device, (disk = { ...newDisk(directory), threads: new ThreadLimit(1) }));
   disks.set(directory, disk);
 }
 

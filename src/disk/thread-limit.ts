@@ -2,9 +2,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Semaphore } from '../util/semaphore.ts';
 
-/** The pool has four threads. A backup needs three calls at a time, because two of them may be long syncs. */
-const MAX_CALLS = 3;
-
 interface Slot {
   readonly limit: ThreadLimit;
   /** Work that a call has started may outlast it. */
@@ -14,7 +11,11 @@ interface Slot {
 const currentSlot = new AsyncLocalStorage<Slot>();
 
 export class ThreadLimit {
-  readonly #semaphore = new Semaphore(MAX_CALLS);
+  readonly #semaphore: Semaphore;
+
+  constructor(maxCalls: number) {
+    this.#semaphore = new Semaphore(maxCalls);
+  }
 
   /** A nested call uses the slot of the call that waits for it. */
   run<T>(call: () => Promise<T>): Promise<T> {
