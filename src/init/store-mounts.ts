@@ -8,9 +8,8 @@ import { dirname } from 'node:path';
 import type { Owner } from '../data-dir/owner.ts';
 import { isInHome, isWholeTmp } from '../platform/sandbox.ts';
 import { showUnits } from '../platform/start/tools.ts';
-import { LOCAL_TYPES } from '../store/local/identity.ts';
 import { maximum } from '../util/arrays.ts';
-import { isWithin, type Mount } from '../util/mounts.ts';
+import { isShare, isWithin, type Mount } from '../util/mounts.ts';
 import { parseDuration } from '../util/units.ts';
 import { isWholeHome } from './host-files.ts';
 import { fileOf, word } from './units.ts';
@@ -57,7 +56,9 @@ export async function chooseOpening(
   // systemd touches a mount whose mount point is the opened directory, or is above it.
   const touched = detachable.filter((mount) => isWithin(directory, mount.path));
   const bound = touched.find((mount) => mount.path !== directory || dirname(directory) !== '/');
-  return { directory, mountPoints, isBound: bound !== undefined, warning: limitWarningOf(touched.find(isShare), bound) };
+  // An automount has a second entry with the real type.
+  const share = touched.find((mount) => mount.type !== 'autofs' && isShare(mount));
+  return { directory, mountPoints, isBound: bound !== undefined, warning: limitWarningOf(share, bound) };
 }
 
 /** Returns the parents below `/`, innermost first. */
@@ -68,11 +69,6 @@ function parentsOf(path: string): string[] {
 
 function isEssential({ path }: Mount): boolean {
   return ESSENTIAL_DIRECTORIES.some((directory) => isWithin(directory, path));
-}
-
-/** An automount has a second entry with the real type. */
-function isShare({ type }: Mount): boolean {
-  return !LOCAL_TYPES.has(type) && type !== 'autofs';
 }
 
 /** Returns the parents from which the service can reach the path, and which its sandbox need not hide. */
