@@ -142,6 +142,7 @@ describe.each([
   'README.md',
   'README.zh-CN.md',
   'docs/install.md',
+  'docs/install-reference.md',
   'docs/systemd-reference.md',
   'docs/backups.md',
   'docs/backups-reference.md',

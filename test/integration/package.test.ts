@@ -184,7 +184,7 @@ describe('a release', () => {
 
   test('is signed with an SSH key, and ssh-keygen verifies it as the manual shows', async () => {
     writeFileSync(join(packages.directory, 'signers'), `etcd-warden ${readFileSync(`${key}.pub`, 'utf8')}`);
-    const manual = readFileSync(join(ROOT, 'docs/install.md'), 'utf8');
+    const manual = readFileSync(join(ROOT, 'docs/install-reference.md'), 'utf8');
     const [command] = /^ssh-keygen -Y verify .*$/m.exec(manual.replaceAll(/^ {4}/gm, ''))!;
     expect(await run('bash', ['-ec', command], { cwd: packages.directory, env: process.env })).toContain('Good "file" signature');
     writeFileSync(join(packages.directory, 'other'), 'another text');

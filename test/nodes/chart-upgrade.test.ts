@@ -1,4 +1,4 @@
-/** Upgrades a release of the last chart and image in each mode, with the command of the changelog. */
+/** Upgrades a release of the last chart and image in each mode, with the command of docs/install.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, test } from 'vitest';
@@ -12,10 +12,9 @@ import { LAST_RELEASE } from '../support/releases.ts';
 
 type Mode = 'cronjob' | 'deployment' | 'control-plane' | 'sidecar';
 
-const CHANGELOG = readFileSync(join(import.meta.dirname, '../../CHANGELOG.md'), 'utf8');
-const HOW_TO_UPGRADE = CHANGELOG.slice(CHANGELOG.indexOf('\n## How to upgrade'));
+const MANUAL = readFileSync(join(import.meta.dirname, '../../docs/install.md'), 'utf8');
 /** The tag of the old image is a commit, so the release has pinned it. */
-const UPGRADE = `${/^ +(helm upgrade .+)$/m.exec(HOW_TO_UPGRADE)![1]} --set image.tag=`;
+const UPGRADE = `${/^ +(helm upgrade .+)$/m.exec(MANUAL)![1]} --set image.tag=`;
 const kubectl = 'kubectl -n etcd-warden';
 const PKI = '/etc/kubernetes/pki/etcd';
 const OFTEN = `'--set=clusterDefaults.backup.schedule=*/20 * * * * *'`;
