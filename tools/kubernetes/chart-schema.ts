@@ -48,6 +48,7 @@ function explained(valid: Schema, expected: string): Schema {
 
 export function chartSchema(values: readonly Value[]): Schema {
   const config = objectOf(OPTIONS.daemon.map(entryOf), {
+    clusterDefaults: { const: 'at the top level of the values, beside `config`' },
     clusters: { type: 'object', additionalProperties: { anyOf: [clusterSchema(), { type: 'null' }] } },
     stores: { type: 'object', additionalProperties: { anyOf: [storeSchema(), { type: 'null' }] } },
   });

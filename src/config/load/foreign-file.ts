@@ -3,7 +3,7 @@
 const ETCD_KEYS =
   /^(?:(?:listen|advertise|initial-advertise)-(?:client|peer|metrics)-urls|initial-cluster.*|(?:data|wal)-dir|(?:client|peer)-transport-security|quota-backend-bytes|auto-compaction-.*)$/;
 const RANCHER_KEYS = /^(?:etcd-(?:snapshot|s3|arg|expose).*|tls-san|cluster-init|write-kubeconfig-mode)$/;
-const OWN_KEYS = /^(?:clusters|stores|watch)$/;
+const OWN_KEYS = /^(?:clusters|clusterDefaults|stores|watch)$/;
 
 /**
  * @param keys the keys at the top level

@@ -7,6 +7,7 @@ import { buildDaemon } from './build-daemon.ts';
 import { addRecipientsVariable } from './build-encryption.ts';
 import { buildStore } from './build-store.ts';
 import { chooseFile, type ChosenFile } from './choose-file.ts';
+import { blameClusterDefaults, CLUSTER_DEFAULTS, INHERITABLE_OPTIONS } from './cluster-defaults.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import { checkFileAccess, checkWithFile, checkWithoutFile, warnAboutChangesDirectory, warnAboutTypos } from './cross-checks.ts';
 import { realFiles, type FileAccess } from './file-access.ts';
@@ -216,15 +217,27 @@ function crossCheck(loading: LoadContext, file: ConfigFile | undefined, config: 
     return;
   }
   checkWithFile(loading, file.content, file, config, cluster);
-  const plainSecrets = loading.entries.filter(isPlain);
+  const defaults = checkClusterDefaults(loading, file.content);
+  const ownEntries = loading.entries.filter(({ origin }) => origin.kind !== 'file' || origin.isInherited !== true);
+  const plainSecrets = [...defaults, ...ownEntries].filter(isPlain);
   if (plainSecrets.length > 0) checkFileAccess(loading, file.path, plainSecrets);
+}
+
+/** Validates the defaults by themselves, because one that every cluster overrides applies to the next new cluster. */
+function checkClusterDefaults(loading: LoadContext, { clusterDefaults, clusters }: FileContent): Entry[] {
+  if (clusterDefaults.size === 0) return [];
+  if (clusters.size === 0)
+    loading.warnings.push(`${CLUSTER_DEFAULTS}: has no effect without \`clusters\`; watched clusters take their options from \`watched\``);
+  const context = (origin: Origin): FormatContext => formatContextOf(loading, origin);
+  return [...resolveSection(INHERITABLE_OPTIONS, `${CLUSTER_DEFAULTS}.`, clusterDefaults, context, loading.problems).values()];
 }
 
 function configErrorOf(loading: LoadContext, file: ConfigFile | undefined): ConfigError {
   const { problems, env, uid } = loading;
   const customPath = file?.path === DEFAULT_FILE ? undefined : file?.path;
   const explained = withUnexpanded(withLookAlikes(problems, file), loading, file);
-  return new ConfigError(withoutDuplicates(explained), customPath, permissionHint(env, uid));
+  const located = blameClusterDefaults(explained, file?.content.clusters.size ?? 0);
+  return new ConfigError(withoutDuplicates(located), customPath, permissionHint(env, uid));
 }
 
 /** Two checks can report the same mistake. */
@@ -443,12 +456,7 @@ function openSection(
   }: { readonly use: Use; readonly fileless: boolean; readonly stores: readonly string[]; readonly prefix?: string },
 ): Section {
   const { env, files, problems, warnings, now, uses, followsSchedule } = loading;
-  const context = (origin: Origin): FormatContext => ({
-    now,
-    directory: origin.kind === 'file' ? dirname(origin.path) : loading.cwd,
-    credentialPath: (credential) => findCredentialPath(credential, env, files),
-    origin,
-  });
+  const context = (origin: Origin): FormatContext => formatContextOf(loading, origin);
   return new Section(resolveSection(OPTIONS[scope], prefix, given, context, problems), {
     env,
     files,
@@ -463,6 +471,15 @@ function openSection(
     forceTls: fileless && etcdctlForcesTls(env, loading.flags),
     fileless,
   });
+}
+
+function formatContextOf({ now, cwd, env, files }: LoadContext, origin: Origin): FormatContext {
+  return {
+    now,
+    directory: origin.kind === 'file' ? dirname(origin.path) : cwd,
+    credentialPath: (credential) => findCredentialPath(credential, env, files),
+    origin,
+  };
 }
 
 function unique(items: readonly string[]): string[] {

@@ -92,8 +92,10 @@ export function describeOrigin(origin: Origin): string {
   switch (origin.kind) {
     case 'default':
       return 'default';
-    case 'file':
-      return origin.line === 0 ? origin.path : `${origin.path}:${origin.line}${origin.column === undefined ? '' : `:${origin.column}`}`;
+    case 'file': {
+      const position = origin.line === 0 ? '' : `:${origin.line}${origin.column === undefined ? '' : `:${origin.column}`}`;
+      return `${origin.isInherited === true ? 'clusterDefaults at ' : ''}${origin.path}${position}`;
+    }
     case 'environment':
       return `environment ${origin.name}`;
     case 'credential':

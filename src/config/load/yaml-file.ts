@@ -6,9 +6,10 @@ import { LISTS, type Option, type Origin } from '../options/option.ts';
 import { OPTIONS, type Scope } from '../options/table.ts';
 import { STORE_TYPES } from '../options/store.ts';
 import type { ConfigProblem } from './problems.ts';
-import type { GivenValue } from './schema.ts';
+import type { Given, GivenValue } from './schema.ts';
 import { expectedInYaml } from '../../util/yaml-errors.ts';
 import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
+import { CLUSTER_DEFAULTS, INHERITABLE_OPTIONS, withClusterDefaults } from './cluster-defaults.ts';
 import { foreignFileOf } from './foreign-file.ts';
 import { indexYaml, type YamlIndex } from './yaml-index.ts';
 
@@ -30,6 +31,8 @@ export interface FileContent {
   /** False if the file is not valid YAML, or belongs to another program. The other fields are then meaningless. */
   readonly readable: boolean;
   readonly daemon: FileSection;
+  readonly clusterDefaults: Given;
+  /** Each includes what it inherits from `clusterDefaults`. */
   readonly clusters: ReadonlyMap<string, FileSection>;
   readonly stores: ReadonlyMap<string, FileSection>;
 }
@@ -45,7 +48,8 @@ export function readYaml(text: string, path: string, problems: ConfigProblem[]):
 
   const origin: Origin = { kind: 'file', path, line: 0 };
   problems.push({ path: '', origin, cause: `this is ${foreign}`, expected: 'a configuration file of etcd-warden', isForeignFile: true });
-  return { readable: false, daemon: { scope: 'daemon', given: new Map(), origin }, clusters: new Map(), stores: new Map() };
+  const daemon: FileSection = { scope: 'daemon', given: new Map(), origin };
+  return { readable: false, daemon, clusterDefaults: new Map(), clusters: new Map(), stores: new Map() };
 }
 
 /** Keys that contain sections instead of an option. */
@@ -76,6 +80,7 @@ class FileReader {
       this.#problems.push({ path, origin: this.#at(at), expected: expectedInYaml('DUPLICATE_KEY') });
     }
     const given = new Map<string, GivenValue>();
+    const clusterDefaults = new Map<string, GivenValue>();
     const clusters = new Map<string, FileSection>();
     const stores = new Map<string, FileSection>();
     const origin: Origin = { kind: 'file', path: this.#path, line: 0 };
@@ -84,10 +89,26 @@ class FileReader {
     const root = readable ? this.#asMap(contents, '', 'a map of options', origin) : undefined;
     if (root !== undefined)
       this.#readGroup(root, '', '', OPTIONS.daemon, given, {
+        [CLUSTER_DEFAULTS]: (node, at) => this.#readClusterDefaults(node, at, clusterDefaults),
         clusters: (node, at) => this.#readSections(node, at, 'clusters', clusters, () => 'cluster'),
         stores: (node, at) => this.#readSections(node, at, 'stores', stores, (map) => this.#storeScope(map)),
       });
-    return { readable, daemon: { scope: 'daemon', given, origin }, clusters, stores };
+    for (const [name, own] of clusters) clusters.set(name, { ...own, given: withClusterDefaults(own.given, clusterDefaults) });
+    return { readable, daemon: { scope: 'daemon', given, origin }, clusterDefaults, clusters, stores };
+  }
+
+  #readClusterDefaults(node: Node | null, origin: Origin, given: Map<string, GivenValue>): void {
+    const map = this.#asMap(node, CLUSTER_DEFAULTS, 'a map of options', origin);
+    if (map === undefined) return;
+    this.#readGroup(map, `${CLUSTER_DEFAULTS}.`, '', INHERITABLE_OPTIONS, given, {
+      endpoints: (_, at) =>
+        this.#problems.push({
+          path: `${CLUSTER_DEFAULTS}.endpoints`,
+          origin: at,
+          cause: 'each cluster needs its own endpoints',
+          expected: 'this key in clusters.NAME',
+        }),
+    });
   }
 
   /** Reads the options below `group` into `given` and reports unknown keys. */

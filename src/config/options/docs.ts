@@ -120,12 +120,40 @@ etcd-warden re-reads a secret for each use, also in running jobs, so you can rot
 | \`accountKey\`, \`sasToken\`, \`connectionString\` | \`azure-account-key\`, \`azure-sas-token\`, \`azure-connection-string\` |
 `;
 
+const CLUSTER_DEFAULTS_SECTION = `## \`clusterDefaults\`
+
+\`clusterDefaults\` takes every option of [\`clusters.NAME\`](#clustersname) except \`endpoints\`, and applies it to each cluster that does not set it. The Helm chart merges its \`clusterDefaults\` by the same rules.
+
+\`\`\`yaml
+clusterDefaults:
+  backup: { schedule: '*/30 * * * *' }
+  retention: { keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
+clusters:
+  prod:
+    endpoints: [https://10.0.0.1:2379]
+  staging:
+    endpoints: [https://10.0.1.1:2379]
+    retention: { keepMonthly: 0 } # the other three rules still apply
+stores:
+  local: { type: local, path: /var/backups/etcd }
+\`\`\`
+
+* Groups such as \`retention\` merge option by option. \`0\`, \`false\`, \`off\` and \`[]\` override a default like any other value.
+* A list replaces the default list. A cluster with its own \`encryption.recipients\` is not encrypted for the default recipients.
+* A secret \`X\` and its \`XFile\` count as one option.
+* A cluster cannot unset an option. If one cluster must do without \`user\`, for example, set it in the others.
+* [Watched clusters](#watched) inherit nothing.
+
+\`config print\` shows the merged options of each cluster, and marks an inherited value with \`clusterDefaults at FILE:LINE:COLUMN\`.
+`;
+
 export function docsMarkdown(): string {
   return [
     INTRODUCTION,
     section('Top level', rowsOf(OPTIONS.daemon.filter(({ path }) => !path.startsWith(WATCHED)))),
     watchedSection(),
     section('`clusters.NAME`', rowsOf(OPTIONS.cluster)),
+    CLUSTER_DEFAULTS_SECTION,
     ...storeSections(),
   ].join('\n');
 }

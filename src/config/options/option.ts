@@ -50,8 +50,8 @@ export type RawValue = string | number | boolean | readonly string[];
 /** Where a value comes from. */
 export type Origin =
   | { readonly kind: 'default' }
-  /** Line and column start at 1. Line 0 means the whole file. */
-  | { readonly kind: 'file'; readonly path: string; readonly line: number; readonly column?: number }
+  /** Line and column start at 1. Line 0 means the whole file. A cluster inherits a value from `clusterDefaults`. */
+  | { readonly kind: 'file'; readonly path: string; readonly line: number; readonly column?: number; readonly isInherited?: true }
   | { readonly kind: 'environment'; readonly name: string }
   /** A systemd credential. */
   | { readonly kind: 'credential'; readonly name: string }

@@ -10,12 +10,13 @@ import { temporaryDirectory } from '../../support/watchdog.ts';
 
 const [WEEKLY, DAILY] = ['0 2 * * 1', '0 3 * * *'];
 
-test('status shows the schedule of the running daemon, and warns until the edited file is reloaded', async () => {
+test('status shows the schedule of the running daemon, and warns until an edited default is reloaded', async () => {
   const directory = temporaryDirectory('unreloaded');
   const etcd = await startPlainEtcd('3.6', join(directory, 'etcd'));
   onTestFinished(() => etcd.stop());
   await using daemon = await startDaemon({
-    clusters: { main: { endpoints: [etcd.endpoint], backup: { schedule: WEEKLY } } },
+    clusterDefaults: { backup: { schedule: WEEKLY } },
+    clusters: { main: { endpoints: [etcd.endpoint] } },
     stores: { disk: { type: 'local', path: join(directory, 'store') } },
   });
   const args = ['status', '--cluster-only', '--config', daemon.configFile];

@@ -1,5 +1,7 @@
 /** Renders the chart with a few settings on top of the smallest release that works. */
 import { parse } from 'yaml';
+import type { FileAccess } from '../../../src/config/load/file-access.ts';
+import { loadConfig, type LoadedConfig } from '../../../src/config/load/load.ts';
 import { program } from '../../../tools/programs.ts';
 import { CHART, type Manifest, render } from '../../support/kubernetes/kube-chart.ts';
 import { run } from '../../support/processes.ts';
@@ -30,6 +32,12 @@ export async function install(settings: Values): Promise<{ manifests: Manifest[]
 export function readNotes(settings: Values): Promise<string> {
   const args = ['install', 'backups', CHART, '--dry-run=client', '--values=-'];
   return run(program('helm'), args, { input: JSON.stringify(valuesWith(settings)) }).then((text) => text.split('NOTES:')[1]!);
+}
+
+/** Loads a configuration file, but none of the files that it names. */
+export function loadText(text: string): LoadedConfig {
+  const files: FileAccess = { read: () => text, stat: () => ({ kind: 'file', mode: 0o600 }) };
+  return loadConfig({ flags: { config: '/etc/etcd-warden/config.yaml' }, env: {}, files, uses: [] });
 }
 
 export function ofKind(manifests: readonly Manifest[], wanted: string): Manifest | undefined {

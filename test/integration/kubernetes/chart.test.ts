@@ -324,6 +324,11 @@ describe('the chart', () => {
       { image: { tag: '0.1.0' }, clusterDefaults: backupsOff, config: { clusters } },
       'needs a newer image',
     ],
+    [
+      'the defaults of a configuration file in `config`',
+      { config: { stores, clusters, clusterDefaults: {} } },
+      'at the top level of the values',
+    ],
     ['no cluster', { config: { stores } }, 'config.clusters is empty: set the etcd endpoints'],
     ['no endpoints', { config: { stores, clusters: { main: { member: 'follower' } } } }, 'config.clusters.main.endpoints is empty'],
     [

@@ -60,6 +60,11 @@ export async function render(values: object, release = 'etcd-warden', helm: 'hel
   return { text, manifests };
 }
 
+/** Returns the configuration file that the pods get. */
+export function configFileOf(manifests: readonly Manifest[]): string {
+  return manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
+}
+
 /** Returns the pod template as Kubernetes controllers use it: the StatefulSet controller adds the PVC volumes. */
 export function podTemplateOf({ spec }: Manifest): PodTemplate | undefined {
   const job = spec?.['jobTemplate'] as { spec: { template: PodTemplate } } | undefined;

@@ -45,7 +45,7 @@
   {{- if not (or $given.endpoints $known.endpoints) -}}
   {{- fail (printf "config.clusters.%s.endpoints is empty: set the etcd client URLs, such as https://10.0.0.1:2379" $name) -}}
   {{- end -}}
-  {{- $merged := mergeOverwrite (deepCopy $general) (deepCopy $known) $given -}}
+  {{- $merged := include "etcd-warden.mergeOptions" (list (mergeOverwrite (deepCopy $general) (deepCopy $known)) $given) | fromYaml -}}
   {{- if not (include "etcd-warden.hasOwnKeepRules" (list $ $given)) -}}
     {{- $_ := set $merged "retention" (include "etcd-warden.recommendedRetention" (list $ $merged) | fromYaml) -}}
   {{- end -}}
@@ -76,6 +76,23 @@
   {{- $_ := set $defaults "daemon" (dict "grace" "20s") -}}
 {{- end -}}
 {{- mergeOverwrite $defaults $config | toYaml -}}
+{{- end -}}
+
+{{- /*
+Takes a list of the defaults and the options of a cluster, and merges them as etcd-warden merges the `clusterDefaults` of its file. An
+option replaces its default, also a list. A secret `X` and its `XFile` count as one option.
+*/ -}}
+{{- define "etcd-warden.mergeOptions" -}}
+{{- $merged := deepCopy (first .) -}}
+{{- range $key, $value := last . -}}
+  {{- if kindIs "map" $value -}}
+    {{- $value = include "etcd-warden.mergeOptions" (list (get $merged $key | default dict) $value) | fromYaml -}}
+  {{- end -}}
+  {{- $otherForm := hasSuffix "File" $key | ternary (trimSuffix "File" $key) (print $key "File") -}}
+  {{- if not (hasKey (last $) $otherForm) }}{{ $_ := unset $merged $otherForm }}{{ end -}}
+  {{- $_ := set $merged $key $value -}}
+{{- end -}}
+{{- toYaml $merged -}}
 {{- end -}}
 
 {{- /* Renders the cluster options that follow from the mode. They override `clusterDefaults`. */ -}}

@@ -86,7 +86,7 @@ serviceAccount.annotations: the chart does not modify the existing account in se
 
 {{- /* Does the same for the options below `config` and `clusterDefaults`. */ -}}
 {{- define "etcd-warden.unusedOptions" -}}
-{{- $reasons := dict -}}
+{{- $reasons := dict "clusterDefaults.endpoints" "each cluster needs its own endpoints" -}}
 {{- if eq (include "etcd-warden.mode" .) "cronjob" -}}
   {{- range (.Files.Get "files/daemon-only.json" | fromJson).global -}}
     {{- $_ := set $reasons (print "config." .) "it needs a daemon: use mode=deployment" -}}
