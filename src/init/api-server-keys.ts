@@ -7,7 +7,7 @@ import { isHiddenFromService } from '../platform/sandbox.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
-import { DAEMON_UNIT } from './installed-service.ts';
+import { DAEMON_UNIT, SERVICE_UNITS } from './installed-service.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, escaped, fileOf } from './units.ts';
 
 const WATCH_UNIT = 'etcd-warden-keys.path';
@@ -43,7 +43,7 @@ export async function addApiServerKeys(
  * systemd copies a credential only when a service starts, so a change of the file restarts the daemon.
  * @returns the contents, by path in the directory of units
  */
-export function keysUnitsOf(path: string, services: readonly string[]): Record<string, string> {
+export function keysUnitsOf(path: string): Record<string, string> {
   const name = keysCredentialOf(path);
   const credential = [
     '[Service]',
@@ -63,7 +63,7 @@ export function keysUnitsOf(path: string, services: readonly string[]): Record<s
       `Unit=${CERTIFICATES_UNIT}.service`,
     ]),
   };
-  for (const service of services) {
+  for (const service of SERVICE_UNITS) {
     const wants = service === DAEMON_UNIT ? ['[Unit]', `Wants=${WATCH_UNIT}`, ''] : [];
     // The name sorts after init.conf, which resets the credentials on systemd 247 and 248.
     units[`${service}.d/keys.conf`] = fileOf([...wants, ...credential]);

@@ -51,6 +51,27 @@ test('in a pod, the advice is not to start a second daemon', async () => {
   expect(await adviceOn({}, DEFAULT_FILE, { KUBERNETES_SERVICE_HOST: '10.96.0.1' })).toContain('pods');
 });
 
+const OWN_TIMER = { ...DEBIAN, 'etc/systemd/system/timers.target.wants/etcd-warden-nightly.timer': '' };
+
+test.each([
+  ['takes backups', 'ExecStart=etcd-warden backup --prune', DEFAULT_FILE, true],
+  ['runs once behind a wrapper', 'ExecStart=flock /run/a /opt/bin/etcd-warden run --once', DEFAULT_FILE, true],
+  ['names this file', 'ExecStart=etcd-warden backup --config=/srv/b.yaml', '/srv/b.yaml', true],
+  ['names another file in a flag', 'ExecStart=etcd-warden backup --config /srv/b.yaml', DEFAULT_FILE, false],
+  ['names another file in its environment', 'ExecStart=etcd-warden backup\nEnvironment=ETCD_WARDEN_CONFIG=/b', DEFAULT_FILE, false],
+  ['only maintains', 'ExecStart=etcd-warden maintain', DEFAULT_FILE, false],
+  ['runs another binary', 'ExecStart=docker run report', DEFAULT_FILE, false],
+  ['runs as root', 'ExecStart=etcd-warden backup\nUser=root', DEFAULT_FILE, false],
+])("an operator's timer counts only if it takes the backups of this configuration: its service %s", async (_, lines, config, counts) => {
+  const files = { ...OWN_TIMER, 'etc/systemd/system/etcd-warden-nightly.service': `[Service]\nUser=etcd-warden\n${lines}\n` };
+  const unit = await onHost(files, (root) => readEnabledUnit(config, root));
+  expect(unit).toEqual(counts ? { kind: 'timer', name: 'etcd-warden-nightly.timer' } : undefined);
+});
+
+test('a timer that is enabled, but whose units are gone, does not count', async () => {
+  expect(await onHost(OWN_TIMER, (root) => readEnabledUnit(DEFAULT_FILE, root))).toBeUndefined();
+});
+
 test('an enabled timer counts only for its configuration file, and only without an enabled service', async () => {
   const timer = { ...DEBIAN, 'etc/systemd/system/timers.target.wants/etcd-warden-once.timer': '' };
   const both = { ...timer, 'etc/systemd/system/multi-user.target.wants/etcd-warden.service': '' };

@@ -2,20 +2,21 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
+import { listOwnTimers } from '../platform/own-timers.ts';
 import { exists } from './files.ts';
 
 export const DAEMON_UNIT = 'etcd-warden.service';
 export const UNIT_DIRECTORY = '/etc/systemd/system';
-const SERVICES = [DAEMON_UNIT, 'etcd-warden-backup.service', 'etcd-warden-once.service'];
+export const TIMER_UNIT = 'etcd-warden-once.timer';
+export const SERVICE_UNITS: readonly string[] = [DAEMON_UNIT, 'etcd-warden-once.service'];
 export const APPLY_DROP_INS = 'systemctl daemon-reload && systemctl try-restart etcd-warden';
 const UNIT_PATH = [UNIT_DIRECTORY, '/usr/local/lib/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
 /** This directory exists if systemd is the init system (sd_booted). */
 const SYSTEMD_BOOTED = '/run/systemd/system';
 
 const SCHEDULING_UNITS = [
-  { kind: 'daemon', name: 'etcd-warden.service', target: 'multi-user.target' },
-  { kind: 'timer', name: 'etcd-warden-once.timer', target: 'timers.target' },
-  { kind: 'timer', name: 'etcd-warden-backup.timer', target: 'timers.target' },
+  { kind: 'daemon', name: DAEMON_UNIT, target: 'multi-user.target' },
+  { kind: 'timer', name: TIMER_UNIT, target: 'timers.target' },
 ] as const;
 
 export interface EnabledUnit {
@@ -23,9 +24,9 @@ export interface EnabledUnit {
   readonly name: string;
 }
 
-/** `init` writes each drop-in for the daemon and for the services of both timers. */
+/** `init` writes each drop-in for the daemon and for the service of the timer. */
 export function dropInPathsOf(name: string): string[] {
-  return SERVICES.map((service) => join(UNIT_DIRECTORY, `${service}.d`, name));
+  return SERVICE_UNITS.map((service) => join(UNIT_DIRECTORY, `${service}.d`, name));
 }
 
 export async function isUnitInstalled(name: string, root = '/'): Promise<boolean> {
@@ -50,13 +51,21 @@ export async function readEnabledUnit(file: string | undefined, root = '/'): Pro
 
 /** Like {@link readEnabledUnit}, but returns all of them. */
 export async function listEnabledUnitsFor(file: string | undefined, root = '/'): Promise<EnabledUnit[]> {
-  if (file === undefined || !(await runsAsService(file, root))) return [];
-  return listEnabledUnits(root);
+  if (file === undefined || !(await exists(join(root, SYSTEMD_BOOTED)))) return [];
+  const shipped = (await runsAsService(file, root)) ? await listEnabledUnits(root) : [];
+  const own = (await listOwnTimers(root)).filter(({ configFile }) => configFile === file);
+  return [...shipped, ...own.map(({ timer }): EnabledUnit => ({ kind: 'timer', name: timer }))];
 }
 
 /** Returns the services that start at boot, or whose timer does. */
 export async function listEnabledServices(): Promise<string[]> {
-  return (await listEnabledUnits('/')).map(({ name }) => name.replace(/timer$/, 'service'));
+  const shipped = (await listEnabledUnits('/')).map(({ name }) => name.replace(/timer$/, 'service'));
+  return [...shipped, ...(await listOwnTimers()).map(({ service }) => service)];
+}
+
+/** Returns the shipped services, the daemon first, and those of the operator's timers. */
+export async function listServices(): Promise<string[]> {
+  return [...new Set([...SERVICE_UNITS, ...(await listEnabledServices())])];
 }
 
 async function listEnabledUnits(root: string): Promise<EnabledUnit[]> {

@@ -17,7 +17,7 @@ import { planDropIns } from './drop-ins.ts';
 import { findExposedHomes } from './exposed-homes.ts';
 import type { NewFile } from './files.ts';
 import { listHostFileMounts, listHostFiles } from './host-files.ts';
-import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
+import { DAEMON_UNIT, SERVICE_UNITS, TIMER_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import type { ServiceAccess } from './network.ts';
 import { findBinaryWarnings, readMissingUnits } from './packaged-files.ts';
 import { renewalUnitsOf } from './renewal-units.ts';
@@ -26,8 +26,6 @@ import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, environmentFileOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
-const TIMERS = ['etcd-warden-backup', 'etcd-warden-once'];
-const UNITS = [DAEMON_UNIT, ...TIMERS.flatMap((name) => [`${name}.service`, `${name}.timer`])];
 const FIRST_WITH_CREDENTIALS = 247;
 const FIRST_WITH_CREDSTORE = 251;
 const SYSTEMCTL_TIMEOUT_MS = 10_000;
@@ -92,7 +90,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   };
 
   const keysFile = systemd.supportsCredentials ? await addApiServerKeys(draft, cluster, readsAllFiles, signal) : undefined;
-  const missingUnits = await readMissingUnits(UNITS);
+  const missingUnits = await readMissingUnits([...SERVICE_UNITS, TIMER_UNIT]);
   const hasSeveralStores = Object.keys(config.stores).length > 1;
   const dropIns = await planDropIns(
     {
@@ -223,8 +221,7 @@ function watchUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, keysF
   const renewable = new Map(watchesCertificates(draft, systemd) ? draft.files : []);
   if (keysFile !== undefined) {
     renewable.set(keysCredentialOf(keysFile), keysFile);
-    const services = UNITS.filter((name) => name.endsWith('.service'));
-    for (const [name, content] of Object.entries(keysUnitsOf(keysFile, services))) contents.set(name, content);
+    for (const [name, content] of Object.entries(keysUnitsOf(keysFile))) contents.set(name, content);
   }
   if (renewable.size > 0) {
     for (const [name, content] of Object.entries(renewalUnitsOf(renewable, needs.optionalCredentials))) contents.set(name, content);

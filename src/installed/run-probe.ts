@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { asError, type ErrorDetails } from '../errors.ts';
+import { listServices } from '../init/installed-service.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
 import { serviceDirectives } from '../platform/instances/unit-syntax.ts';
@@ -16,7 +17,7 @@ import { runBinary } from '../util/run-binary.ts';
 import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';
 import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';
 import { startFailureOf } from './start-failure.ts';
-import { type InstalledUnit, isRunning, SERVICE_UNITS } from './units.ts';
+import { type InstalledUnit, isRunning } from './units.ts';
 
 export const RUNTIME_UNITS = '/run/systemd/system';
 /** systemd ends the probe first, unless it still waits for a mount. */
@@ -62,7 +63,7 @@ function withoutFalseFailure(result: ProbeResult, { name, texts }: InstalledUnit
 }
 
 async function startProbe({ name, outputFile }: ProbeRequest, signal: AbortSignal): Promise<ProbeResult> {
-  const [probe, ...services] = await showUnits([name, ...SERVICE_UNITS], signal);
+  const [probe, ...services] = await showUnits([name, ...(await listServices())], signal);
   if (probe === undefined) return { kind: 'unchecked', reason: 'systemd does not respond' };
   const other = services.find((service) => isRunning(service) && userOf(service) !== userOf(probe));
   if (other !== undefined)

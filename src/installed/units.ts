@@ -1,11 +1,9 @@
 /** Finds the installed systemd services that work with a configuration file. */
-import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { DAEMON_UNIT, type EnabledUnit, listEnabledServices, listEnabledUnitsFor } from '../init/installed-service.ts';
+import { type EnabledUnit, listEnabledServices, listEnabledUnitsFor, listServices } from '../init/installed-service.ts';
 import { readUnitEnvironment, type UnitEnvironment } from '../init/unit-environment.ts';
 import { readUnitFiles } from '../platform/instances/unit-files.ts';
+import { configFileOf } from '../platform/own-timers.ts';
 import { type Properties, showUnits } from '../platform/start/tools.ts';
-
-export const SERVICE_UNITS: readonly string[] = [DAEMON_UNIT, 'etcd-warden-once.service', 'etcd-warden-backup.service'];
 
 export interface InstalledUnit {
   readonly name: string;
@@ -27,14 +25,14 @@ export async function readInstalledUnits(file: string): Promise<InstalledUnit[]>
   if (!isRootCommand()) return [];
   const enabled = await listEnabledServices();
   const units: InstalledUnit[] = [];
-  for (const name of SERVICE_UNITS) {
+  for (const name of await listServices()) {
     const found = await readUnitFiles(name, '/');
     if (found === undefined) continue;
     const texts = found.files.map(({ text }) => text);
     const environment = await readUnitEnvironment(name, texts);
     units.push({ name, texts, argv: found.service.argv, environment, isEnabled: enabled.includes(name) });
   }
-  return units.filter((unit) => configFileOf(unit) === file);
+  return units.filter(({ argv, environment }) => configFileOf(argv, environment.outside['ETCD_WARDEN_CONFIG']) === file);
 }
 
 /** Returns the services that are enabled or running, or whose timer is. */
@@ -47,7 +45,7 @@ export async function listUnitsInUse(file: string, signal: AbortSignal): Promise
   return inUse;
 }
 
-/** Returns the enabled unit that takes the backups. Of two timers, a running one takes precedence. */
+/** Returns the enabled unit that takes the backups. Of several timers, a running one takes precedence. */
 export async function readSchedulingUnit(
   file: string | undefined,
   signal: AbortSignal,
@@ -65,10 +63,4 @@ export async function readSchedulingUnit(
 
 export function isRunning(unit: Properties): boolean {
   return !['inactive', 'failed'].includes(unit('ActiveState')[0] ?? 'inactive');
-}
-
-function configFileOf({ argv, environment }: InstalledUnit): string {
-  const words = argv.flatMap((word) => word.split(/(?<=^--config)=/));
-  const byFlag = words.includes('--config') ? words[words.indexOf('--config') + 1] : undefined;
-  return byFlag ?? (environment.outside['ETCD_WARDEN_CONFIG'] || DEFAULT_FILE);
 }

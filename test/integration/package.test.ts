@@ -292,7 +292,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
     }
     await root.dpkg('--remove', 'etcd-warden');
     expect(root.systemdCalls()[0]).toBe(
-      'deb-systemd-invoke stop etcd-warden-backup.timer etcd-warden-backup.service etcd-warden-once.timer etcd-warden-once.service etcd-warden.service',
+      'deb-systemd-invoke stop etcd-warden-once.timer etcd-warden-once.service etcd-warden.service',
     );
     expect([CONFIGURATION, '/usr/bin/etcd-warden'].map((path) => existsSync(root.path(path)))).toEqual([true, false]);
     expect(await root.dpkg('--purge', 'etcd-warden')).toContain('/var/lib/private/etcd-warden stays');

@@ -32,10 +32,10 @@ async function addHost(name: string, command = BINARY): Promise<SystemdHost> {
 /** @returns the log of the backup, and the paths of its files */
 async function backUpAsService(host: SystemdHost): Promise<{ log: string; files: string }> {
   await host.sh(
-    'etcd-warden init --yes --encrypt --to /var/store; systemctl daemon-reload; systemctl start etcd-warden-backup; journalctl --sync',
+    'etcd-warden init --yes --encrypt --to /var/store; systemctl daemon-reload; systemctl start etcd-warden-once; journalctl --sync',
   );
   const { stdout: files } = await host.attempt('etcd-warden export latest --files - | tar -t');
-  return { log: await host.journal('etcd-warden-backup'), files };
+  return { log: await host.journal('etcd-warden-once'), files };
 }
 
 test('kubeasz: the key of the CA counts as the service account key, and drills start the binary of the unit', async () => {
@@ -52,13 +52,13 @@ test('kubeasz: the key of the CA counts as the service account key, and drills s
 
   // The configuration of an earlier release does not name the binary. This unit has the sandbox of the daemon.
   await host.write(
-    '/etc/systemd/system/etcd-warden-backup.service.d/z.conf',
+    '/etc/systemd/system/etcd-warden-once.service.d/z.conf',
     '[Service]\nExecStart=\nExecStart=etcd-warden drill --json\n',
   );
   await host.sh(
-    `sed -i '\\|${BINARY}|d' ${CONFIG}; systemctl daemon-reload; systemctl start etcd-warden-backup || true; journalctl --sync`,
+    `sed -i '\\|${BINARY}|d' ${CONFIG}; systemctl daemon-reload; systemctl start etcd-warden-once || true; journalctl --sync`,
   );
-  expect(await host.journal('etcd-warden-backup')).toMatch(/"outcome": ?"ok",\s*"level": ?"started"/);
+  expect(await host.journal('etcd-warden-once')).toMatch(/"outcome": ?"ok",\s*"level": ?"started"/);
 });
 
 test('kubespray: the backups have the certificates of the etcd unit, and the key of their CA', async () => {

@@ -116,7 +116,7 @@ test('the restore and its printed steps bring deleted keys back, at the same add
   expect(untyped).toEqual([]);
   expect(await followSteps(screen)).toContain('restored: the member');
   expect(await readKeys()).toBe(KEYS);
-  await host.sh('systemctl start etcd-warden-backup');
+  await host.sh('systemctl start etcd-warden-once');
 });
 
 test("the parent of Debian's data directory is refused, and the hint names the right one", async () => {

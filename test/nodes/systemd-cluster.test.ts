@@ -74,7 +74,7 @@ test('the commands of a restore plan bring back the cluster, and backups continu
   }
   for (const host of hosts) expect(await etcd.etcdctl(host, 'get', 'key')).toBe('key\nbefore\n');
   // The daemon also backs up and prunes after a restore, so the two can overlap.
-  const { code } = await b.attempt('systemctl start etcd-warden-backup');
+  const { code } = await b.attempt('systemctl start etcd-warden-once');
   if (code !== 0) throw new Error(`the backup failed:\n${await b.journal('etcd-warden*')}`);
   await untilSucceeds(a, 'etcd-warden status');
 });

@@ -78,7 +78,7 @@ test('a host of 1.6.0 keeps working, and the fixes that doctor prints remove its
   for (const path of ['/home/ops/a', '/home/ops/pki/b', '/home/ops/c', '/home/ops/.ssh/key']) await host.write(path, 'text', '600');
   const init = 'init --yes --encrypt --to /home/ops/backups --backup-files /home/ops/a,/home/ops/pki/b,/home/ops/c';
   await host.sh(`chmod 700 /home/ops; http_proxy=http://user:secret@127.0.0.1:7890 ${OLD} ${init}`);
-  await host.sh(`${START} etcd-warden-backup; ${SEES_DISK}`);
+  await host.sh(`${START} etcd-warden-once; ${SEES_DISK}`);
   const [ofInit, ofDoctor] = [await readWarnings(host, `${init} --dry-run`), await readWarnings(host, 'doctor')];
   expect(ofInit.join()).toMatch(/proxy of an earlier init.*read all of \/home\/ops/);
   expect([ofInit, ofDoctor].join()).not.toContain('secret');
@@ -105,7 +105,7 @@ test('init installs the units of a tarball in /opt, with the path of its binary'
     mkdir -p /opt/lib/systemd; tar -c -C ${SHARED}/etcd-warden --exclude=./node . | tar -x -C /opt; mv /opt/systemd /opt/lib/systemd/system`);
   const init = '/opt/bin/etcd-warden init --yes';
   expect(await host.sh(`${init}; ${init}`)).not.toMatch(/not installed|will not|not probed/);
-  await host.sh(`${START} etcd-warden-backup`);
+  await host.sh(`${START} etcd-warden-once`);
 });
 
 test('a first secret gets the warning to restart, also without the empty credentials directory that systemd 254 omits', async () => {

@@ -19,8 +19,8 @@ async function addHost(name: string): Promise<SystemdHost> {
 
 /** The one-shot unit has the same hardening and drop-in as the daemon. */
 async function backUpAsService(host: SystemdHost): Promise<string> {
-  const { code } = await host.attempt('systemctl start etcd-warden-backup; journalctl --sync');
-  const journal = await host.journal('etcd-warden-backup');
+  const { code } = await host.attempt('systemctl start etcd-warden-once; journalctl --sync');
+  const journal = await host.journal('etcd-warden-once');
   expect(code, journal).toBe(0);
   return journal;
 }

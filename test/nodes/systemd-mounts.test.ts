@@ -49,9 +49,9 @@ async function untilNewBackup(host: SystemdHost, directory: string): Promise<voi
   await untilSucceeds(host, `find ${directory} -name '*.r[0-9]*.json' -newer /run/mark | grep .`);
 }
 
-/** Runs the service of a timer, and returns the directories that got its backup. */
-async function listStoresServed(host: SystemdHost, unit = 'etcd-warden-backup'): Promise<string[]> {
-  await host.sh(`touch /run/mark; systemctl start ${unit} || true`, { timeoutMs: 120_000 });
+/** Runs the service of the timer, and returns the directories that got its backup. */
+async function listStoresServed(host: SystemdHost): Promise<string[]> {
+  await host.sh(`touch /run/mark; systemctl start etcd-warden-once || true`, { timeoutMs: 120_000 });
   const manifests = await host.sh(`find ${DISK} ${EXPORT} -name '*.r[0-9]*.json' -newer /run/mark`);
   return [DISK, EXPORT].filter((directory) => manifests.includes(directory));
 }
@@ -90,7 +90,7 @@ test("a timer's service mounts the share, and starts without a mount that fails,
   expect(await listStoresServed(host)).toEqual([DISK]);
 
   await host.sh('systemctl unmask --runtime srv-nas.mount; echo down >/var/server');
-  expect(await listStoresServed(host, 'etcd-warden-once')).toEqual([DISK]);
+  expect(await listStoresServed(host)).toEqual([DISK]);
   const refused = await host.attempt(['etcd-warden', 'init', '--yes', ...flags]);
   expect(refused).toMatchObject({ code: 14, stderr: expect.stringContaining('systemctl start /srv/nas') });
   expect(await host.sh('ls -A /srv/nas')).toBe('');

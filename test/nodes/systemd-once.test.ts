@@ -1,35 +1,32 @@
 // @programs debian-root ip
-import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import { listBackups, untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { startSite, type Site } from '../support/nodes/systemd/site.ts';
 
-const DROP_INS = '/etc/systemd/system/etcd-warden-once.service.d';
+const CONFIG = '/etc/etcd-warden/config.yaml';
 
 let site: Site;
 beforeAll(async () => void (site = await startSite()));
 afterAll(() => site.stop());
 
-test('a host that switches timers as CHANGELOG.md says gets backups, and only then maintenance', async () => {
+test('the timer takes backups, and maintains etcd unless the configuration turns that off', async () => {
   const host = await site.addHost('timer');
   await site.installProduct(host);
   const etcd = await startEtcd([host], { tls: true });
   await etcd.etcdctl(host, 'put', 'key', 'value');
   await host.sh('etcd-warden init --yes');
-  // Earlier releases wrote no drop-in for this unit.
-  await host.sh(`rm ${DROP_INS}/init.conf; rmdir ${DROP_INS}`);
   await host.write('/run/systemd/system/etcd-warden-once.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
   const readMaintenanceRecord = (): Promise<string> => etcd.etcdctl(host, 'get', '/etcd-warden/maintenance/main');
 
-  await host.sh('systemctl daemon-reload; systemctl start etcd-warden-backup');
+  await host.sh(`cp ${CONFIG} /run/config.yaml; sed -i 's|^  main:|&\\n    maintenance: { enabled: false }|' ${CONFIG}`);
+  await host.sh('systemctl daemon-reload; systemctl start etcd-warden-once');
   expect(await readMaintenanceRecord()).toBe('');
   const before = await listBackups(host);
 
-  const manual = readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8');
-  await host.sh(/^ {4}cp .*\n(?: {4}.*\n)+/m.exec(manual)![0]);
-  await untilSucceeds(host, "journalctl -u etcd-warden-once | grep -E 'Finished|Failed'");
-  expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*verification:? +done.*Finished/s);
+  await host.sh(`cp /run/config.yaml ${CONFIG}; systemctl enable --now etcd-warden-once.timer`);
+  await untilSucceeds(host, "journalctl -u etcd-warden-once | grep -cE 'Finished|Failed' | grep -x 2");
+  expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*verification:? +done.*Finished.*backup:? +done.*Finished/s);
   expect((await listBackups(host)).filter((id) => !before.includes(id))).toHaveLength(1);
   expect(await readMaintenanceRecord()).not.toBe('');
 

@@ -134,9 +134,9 @@ test('the service stops cleanly, and commands of root still have its certificate
 
 test('the timer takes a backup', async () => {
   const before = await listBackups(host);
-  await host.write('/run/systemd/system/etcd-warden-backup.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
-  await host.sh('systemctl daemon-reload; systemctl disable etcd-warden; systemctl enable --now etcd-warden-backup.timer');
-  await untilSucceeds(host, 'journalctl -u etcd-warden-backup | grep Finished');
+  await host.write('/run/systemd/system/etcd-warden-once.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
+  await host.sh('systemctl daemon-reload; systemctl disable etcd-warden; systemctl enable --now etcd-warden-once.timer');
+  await untilSucceeds(host, 'journalctl -u etcd-warden-once | grep Finished');
   expect((await listBackups(host)).filter((id) => !before.includes(id))).not.toEqual([]);
 });
 
@@ -144,7 +144,7 @@ test('after a removal and a new installation, status says that the timer is stop
   // Until its lease expires, status shows the daemon that the power cut has ended.
   await untilSucceeds(host, "etcd-warden status | grep 'this host uses a timer instead'");
   await host.sh(`dpkg --remove etcd-warden; dpkg --install ${PACKAGE}`);
-  expect(await host.property('etcd-warden-backup.timer', 'ActiveState')).toBe('inactive');
+  expect(await host.property('etcd-warden-once.timer', 'ActiveState')).toBe('inactive');
   const status = await host.sh('etcd-warden status');
   expect(status).toContain('THE TIMER IS STOPPED');
   await host.sh(/systemctl start [\w.-]+/.exec(status)![0]);
@@ -186,7 +186,7 @@ test('the RPM installs a working service, restarts it when it is replaced, and k
   await untilRestarted(pid);
   expect(await host.property(UNIT, 'UnitFileState')).toBe('enabled');
 
-  await host.sh(`systemctl enable --now etcd-warden-backup.timer; ${rpm} --erase etcd-warden`);
+  await host.sh(`systemctl enable --now etcd-warden-once.timer; ${rpm} --erase etcd-warden`);
   expect(await host.sh('systemctl list-units --plain --no-legend --state=active "etcd-warden*"')).toBe('');
   expect(await host.sh('find /usr /etc/systemd/system/*.wants -name "*etcd-warden*"')).toBe('');
   expect(await host.read(CONFIG)).toBe(config);

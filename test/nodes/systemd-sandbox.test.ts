@@ -51,18 +51,18 @@ function loseKey(host: SystemdHost): Promise<void> {
 }
 
 /** @returns the log of this run, also if it has failed */
-async function runUnit(host: SystemdHost, unit = 'etcd-warden-backup'): Promise<string> {
+async function runUnit(host: SystemdHost): Promise<string> {
+  const unit = 'etcd-warden-once';
   const readLog = `journalctl --sync; journalctl --output=cat --cursor-file=/run/${unit}.cursor --unit=${unit}`;
   return host.sh(`systemctl daemon-reload; systemctl start ${unit} || true; ${readLog}`);
 }
 
-test('both timers test the keys, a lost file costs no backup, and the advice for an older installation works', async () => {
+test('the timer tests the keys, a lost file costs no backup, and the advice for an older installation works', async () => {
   const host = await addHost('keys');
   await addApiServer(host, KEYS);
   await host.sh('etcd-warden init --yes --to /srv/backups');
   await loseKey(host);
   expect(await runUnit(host)).toContain(KEY_MISSING);
-  expect(await runUnit(host, 'etcd-warden-once')).toContain(KEY_MISSING);
 
   await host.sh(['rm', KEYS]);
   const withoutFile = await runUnit(host);
@@ -74,7 +74,7 @@ test('both timers test the keys, a lost file costs no backup, and the advice for
   const withOldUnits = await runUnit(host);
   expect(withOldUnits).toContain('stored and confirmed');
   const advised = withOldUnits.match(/\w+Credential=[^`]+/g) ?? [];
-  await host.write('/etc/systemd/system/etcd-warden-backup.service.d/override.conf', ['[Service]', ...advised].join('\n'));
+  await host.write('/etc/systemd/system/etcd-warden-once.service.d/override.conf', ['[Service]', ...advised].join('\n'));
   expect(await runUnit(host)).toContain(KEY_MISSING);
 });
 
@@ -107,7 +107,7 @@ test('the daemon stores the current host files wherever they lie, and reports on
   const configured = [...followed.with(3, `${rootHome}/links/e`), ...alone, '/home/ops/moved'].join(',');
   const schedule = ['--schedule=*/10 * * * * *', '--max-age=1h'];
   await initAndStart(host, ['--encrypt', '--to=/opt/closed/backups', `--backup-files=${configured}`, ...schedule]);
-  await host.sh('systemctl start etcd-warden-backup');
+  await host.sh('systemctl start etcd-warden-once');
   expect(await host.sh('cat /opt/closed/backups/main/*.json')).not.toMatch(/file-unread|file-not-stored/);
 
   for (const path of [...followed, ...alone]) await host.sh(`printf new >${path}.new; mv ${path}.new ${path}`);
@@ -141,21 +141,20 @@ test('a symbolic link directly in a home directory is stored with the content of
 test("root's status and doctor report that the service fails, although root's own backup works", async () => {
   const host = await addHost('failing');
   await host.sh('etcd-warden init --yes --to /srv/backups');
-  const setDropIn = (unit: string, line: string): Promise<void> =>
-    host.write(`/run/systemd/system/${unit}.service.d/test.conf`, `[Service]\n${line}\n`);
-  for (const unit of ['etcd-warden-backup', 'etcd-warden-once']) {
-    await setDropIn(unit, 'ReadWritePaths=');
-    await runUnit(host, unit);
-  }
+  const setDropIn = (line: string): Promise<void> =>
+    host.write('/run/systemd/system/etcd-warden-once.service.d/test.conf', `[Service]\n${line}\n`);
+  await setDropIn('ReadWritePaths=');
+  await runUnit(host);
+  await runUnit(host);
   await host.sh('etcd-warden backup');
   for (const command of ['status', 'doctor'])
     expect(await host.sh(['etcd-warden', command, '--json'])).toContain("the last 2 backup attempts of this host's service failed");
 
-  await setDropIn('etcd-warden-backup', 'LoadCredential=gone:/no/such/file');
+  await setDropIn('LoadCredential=gone:/no/such/file');
   await runUnit(host);
-  expect(await host.sh('etcd-warden status')).toContain('etcd-warden-backup.service, which takes the backups, has failed');
+  expect(await host.sh('etcd-warden status')).toContain('etcd-warden-once.service, which takes the backups, has failed');
 
-  await setDropIn('etcd-warden-backup', '');
+  await setDropIn('');
   await runUnit(host);
   expect(await host.sh('etcd-warden status --json')).not.toContain('backup-failed');
 });
@@ -184,21 +183,20 @@ test('doctor warns of an added directory that the service cannot write, and the 
   expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
 });
 
-test("with the steps of the manual, both timers write their metrics, and leave the collector's directory to its owner", async () => {
+test("with the steps of the manual, the timer writes its metrics, and leaves the collector's directory to its owner", async () => {
   const host = await addHost('metrics');
   const collector = '/var/lib/node_exporter/textfile';
   // The state directory starts out with a dynamic user.
   await host.sh(`etcd-warden init --yes; install -d -o daemon -g daemon -m 775 ${collector}`);
-  await runUnit(host, 'etcd-warden-once');
+  await runUnit(host);
 
   const [prepare = '', check = ''] = blocksOf('messages.md', '## Metrics without a daemon');
   const [dropIn = ''] = /^\[Service\]\n[^`]*--metrics-file[^`]*/m.exec(readPage('messages.md')) ?? [];
   await host.sh(`umask 077\n${prepare}${prepare}`);
-  const commands = { 'etcd-warden-once': 'run --once', 'etcd-warden-backup': 'backup --prune' };
-  for (const [unit, command] of Object.entries(commands)) {
-    await host.write(`/etc/systemd/system/${unit}.service.d/override.conf`, dropIn.replace('run --once', command));
+  for (const command of ['run --once', 'backup --prune']) {
+    await host.write('/etc/systemd/system/etcd-warden-once.service.d/override.conf', dropIn.replace('run --once', command));
     await host.sh(`rm -f ${collector}/etcd-warden/*; systemctl daemon-reload`);
-    expect(await host.sh(check.replace('etcd-warden-once', unit))).toMatch(/^etcd_warden_run_exit_code\S* 0$/m);
+    expect(await host.sh(check)).toMatch(/^etcd_warden_run_exit_code\S* 0$/m);
     const collected = await host.sh(`setpriv --reuid=65534 --regid=65534 --clear-groups cat ${collector}/*.prom`);
     expect(collected).toContain('etcd_warden_backup_last_success');
   }
@@ -214,5 +212,5 @@ test('a dynamic user that has neither a home directory nor an entry in the user 
   await host.sh(['etcd-warden', 'init', '--yes', '--to', address], { env });
   await host.write('/etc/nsswitch.conf', 'passwd: files\ngroup: files\nhosts: files\n');
   await host.write('/run/systemd/system/etcd-warden-once.service.d/test.conf', '[Service]\nUnsetEnvironment=HOME\n');
-  expect(await runUnit(host, 'etcd-warden-once')).toContain('Finished');
+  expect(await runUnit(host)).toContain('Finished');
 });

@@ -10,7 +10,6 @@ const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
 test.each([
   ['etcd-warden.service', /^$/],
-  ['etcd-warden-backup.service', /^api-/],
   ['etcd-warden-once.service', /^api-/],
 ])('%s loads every secret that it can use from /etc/credstore', (unit, unused) => {
   const options: readonly Option[] = Object.values(OPTIONS).flat();

@@ -1,7 +1,8 @@
 /** Builds the output of `npm run package` from a copy of the checkout, which leaves the checkout untouched. */
-import { cpSync, readdirSync, symlinkSync } from 'node:fs';
+import { cpSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from './processes.ts';
+import { checkOut } from './releases.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const COPIED = [
@@ -37,6 +38,18 @@ export interface Packages {
 export async function buildPackages(source: string, ...args: string[]): Promise<Packages> {
   for (const path of COPIED) cpSync(join(ROOT, path), join(source, path), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules'), join(source, 'node_modules'));
+  return runPackaging(source, args);
+}
+
+/** Builds the packages of an earlier release for this host. The test must declare `rpmbuild`. */
+export async function buildPackagesOf(commit: string, source: string): Promise<Packages> {
+  await checkOut(commit, source);
+  // Its setup would install its own lock file over today's packages.
+  writeFileSync(join(source, 'tools/setup.cjs'), '');
+  return runPackaging(source, [process.arch]);
+}
+
+async function runPackaging(source: string, args: readonly string[]): Promise<Packages> {
   // As with `npm run package`, the pinned Node builds, whichever Node runs the test.
   await run(join(ROOT, 'node_modules/.bin/node'), [join(source, 'tools/package/main.ts'), '--untried', ...args], {
     cwd: source,

@@ -21,7 +21,7 @@ export async function makeDeb({ architecture, work, output, ...contents }: DebOp
   const debian = join(root, 'DEBIAN');
   mkdirSync(debian);
   writeFileSync(join(debian, 'control'), control(architecture, kilobytes));
-  for (const script of ['postinst', 'prerm', 'postrm']) {
+  for (const script of ['preinst', 'postinst', 'prerm', 'postrm']) {
     copyFileSync(join(import.meta.dirname, 'debian', script), join(debian, script));
     chmodSync(join(debian, script), 0o755);
   }

@@ -1,4 +1,4 @@
-# rpm.ts writes the files, and defines warden_version and warden_files.
+# rpm.ts writes the files, and defines warden_version, warden_files and warden_preinst.
 # Stripping would damage the executable, which embeds the program.
 %global __os_install_post %{nil}
 %global debug_package %{nil}
@@ -40,6 +40,8 @@ cp -al "%{warden_files}" "%{buildroot}/usr"
 %doc /usr/share/man/man1/*
 %license /usr/share/licenses/etcd-warden
 
+%pre -f %{warden_preinst}
+
 %post
 # In each script, $1 is the number of versions that are installed afterwards.
 # Installing does not start the service: the administrator must first configure which etcd to back up.
@@ -50,9 +52,10 @@ fi
 
 %preun
 if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
-  # `etcd-warden init` writes the path unit.
-  for unit in /etc/systemd/system/etcd-warden-certificates.path /usr/lib/systemd/system/etcd-warden*.timer /usr/lib/systemd/system/etcd-warden*.service; do
-    if [ -e "$unit" ]; then systemctl disable --now "${unit##*/}" || true; fi
+  # `etcd-warden init` writes the path unit, and an upgrade may have kept the backup timer.
+  for unit in /etc/systemd/system/etcd-warden-certificates.path /etc/systemd/system/etcd-warden-backup.* /usr/local/lib/systemd/system/etcd-warden-backup.* \
+    /usr/lib/systemd/system/etcd-warden*.timer /usr/lib/systemd/system/etcd-warden*.service; do
+    if [ -f "$unit" ]; then systemctl disable --now "${unit##*/}" || true; fi
   done
 fi
 

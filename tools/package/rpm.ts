@@ -34,6 +34,7 @@ export async function makeRpm({ architecture, work, output, ...contents }: RpmOp
     // In an RPM version, a tilde marks a pre-release.
     warden_version: version.replaceAll('-', '~'),
     warden_files: files,
+    warden_preinst: join(import.meta.dirname, 'debian/preinst'),
     _topdir: top,
     _tmppath: top,
     _dbpath: join(top, 'database'),

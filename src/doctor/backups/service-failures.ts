@@ -4,6 +4,7 @@ import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { JobContext } from '../../context.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { splitWords } from '../../platform/instances/unit-syntax.ts';
+import { configVariableOf, listOwnTimers } from '../../platform/own-timers.ts';
 import { type Properties, showUnits } from '../../platform/start/tools.ts';
 import { formatAgo } from '../../util/units.ts';
 import type { HostBackupFacts } from '../assessment/facts.ts';
@@ -13,18 +14,23 @@ import { failureText } from './facts.ts';
 
 type KnownBackups = Pick<HostBackupFacts, 'newestComplete' | 'takenBy' | 'maxAgeMs'> & Pick<WorkReport, 'lastServedMs'>;
 
-const UNITS = ['etcd-warden.service', 'etcd-warden-once.service', 'etcd-warden-backup.service'];
-const CONFIG_ASSIGNMENT = 'ETCD_WARDEN_CONFIG=';
+const SHIPPED_UNITS = ['etcd-warden.service', 'etcd-warden-once.service'];
 const INVALID_CONFIG_STATUS = 2;
 /** From here on, an exit status means that the binary did not run, or was killed. */
 const FIRST_START_FAILURE_STATUS = 126;
 
 export async function findServiceFailures(cluster: string, backups: KnownBackups, { config, now, signal }: JobContext): Promise<Finding[]> {
   const attempts = await readFailedAttempts(config.stateDir, cluster);
-  const mayBeService = config.file !== undefined && (await exists('/run/systemd/system'));
-  const units = mayBeService ? await showUnits(UNITS, signal) : [];
-  const ownUnits = units.filter((unit) => configFileOf(unit) === config.file);
-  return [...evaluateFailedAttempts(attempts, backups, now().getTime()), ...ownUnits.flatMap(evaluateUnit)];
+  const units = await showServices(config.file, signal);
+  return [...evaluateFailedAttempts(attempts, backups, now().getTime()), ...units.flatMap(evaluateUnit)];
+}
+
+/** Returns the services that work with this configuration file. */
+async function showServices(file: string | undefined, signal: AbortSignal): Promise<Properties[]> {
+  if (file === undefined || !(await exists('/run/systemd/system'))) return [];
+  const ofOwnTimers = (await listOwnTimers()).flatMap(({ service, configFile }) => (configFile === file ? service : []));
+  const units = await showUnits([...SHIPPED_UNITS, ...ofOwnTimers], signal);
+  return units.filter((unit) => ofOwnTimers.includes(unit('Id')[0] ?? '') || configFileOf(unit) === file);
 }
 
 /** A newer backup alone does not end the finding, because root may have taken it. */
@@ -68,6 +74,5 @@ function evaluateUnit(unit: Properties): Finding[] {
 }
 
 function configFileOf(unit: Properties): string {
-  const assignments = unit('Environment').flatMap(splitWords);
-  return assignments.findLast((each) => each.startsWith(CONFIG_ASSIGNMENT))?.slice(CONFIG_ASSIGNMENT.length) ?? DEFAULT_FILE;
+  return configVariableOf(unit('Environment').flatMap(splitWords)) ?? DEFAULT_FILE;
 }

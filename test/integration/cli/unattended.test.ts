@@ -30,7 +30,7 @@ const METRICS_FILE = '/var/lib/node_exporter/textfile/etcd-warden/etcd-warden.pr
 
 /** A call may read what an earlier one has stored. */
 const CALLS: readonly Call[] = [
-  { line: 'backup --prune', shownIn: 'systemd/etcd-warden-backup.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
+  { line: 'backup --prune', shownIn: 'docs/once.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: 'run --once', shownIn: 'systemd/etcd-warden-once.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: `backup --metrics-file ${METRICS_FILE}`, withoutFile: OWN_STORE },
   { line: `run --once --metrics-file ${METRICS_FILE}`, shownIn: 'docs/messages.md', withoutFile: `${OWN_STORE} ${RETENTION}` },

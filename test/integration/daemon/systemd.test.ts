@@ -11,8 +11,6 @@ import { startProcess } from '../../support/processes.ts';
 const run = promisify(execFile);
 const UNITS = [
   'etcd-warden.service',
-  'etcd-warden-backup.service',
-  'etcd-warden-backup.timer',
   'etcd-warden-once.service',
   'etcd-warden-once.timer',
 ] as const;
@@ -113,11 +111,6 @@ describe('the systemd units', () => {
       expect(text(unit)).toMatch(/^ExecStart=etcd-warden /m);
       expect(text(unit)).not.toMatch(/^Conflicts=/m);
     }
-  });
-
-  test('the backup timer never maintains etcd, because its users have not asked for that', () => {
-    expect(text('etcd-warden-backup.service')).toMatch(/^ExecStart=etcd-warden backup --prune$/m);
-    expect(text('etcd-warden-once.service')).toMatch(/^ExecStart=etcd-warden run --once$/m);
   });
 
   test('the stop timeout of systemd is longer than the grace period of the daemon', () => {
