@@ -50,8 +50,3 @@ export function diskUnitsOf(directories: readonly string[]): { readonly service:
     ]),
   };
 }
-
-/** Whether the drop-in binds a disk without a link, as that of 1.6.0 does. */
-export function bindsDiskDirectly(dropIn: string): boolean {
-  return dropIn.split('\n').some((line) => /^BindReadOnlyPaths=./.test(line) && !line.includes(`${LINKS}/`));
-}

@@ -1,15 +1,15 @@
-/** Plans the drop-ins `init.conf`. A drop-in of an earlier release stays, so that the same `init` succeeds after an upgrade. */
+/** Plans the drop-ins `init.conf`. */
 import { join } from 'node:path';
 import { isWithin, readMounts } from '../util/mounts.ts';
 import { readUsedPath } from './directories.ts';
-import { moveAsideCommandOf, type NewFile, readState } from './files.ts';
-import { APPLY_DROP_INS, DAEMON_UNIT, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
+import type { NewFile } from './files.ts';
+import { DAEMON_UNIT, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
 import { readServiceUser } from './service-user.ts';
 import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, readMountTimeout, type StoreOpening } from './store-mounts.ts';
 import { dropInOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
 export interface DropInRequest {
-  /** Releases up to 1.9.0 wrote the drop-in for exactly these needs. */
+  /** Its paths are all required. The plan makes those of `optionalStores` optional. */
   readonly needs: ServiceNeeds;
   /** The unit that the daemon starts with itself. */
   readonly daemonWants: string | undefined;
@@ -20,31 +20,23 @@ export interface DropInRequest {
 }
 
 export async function planDropIns(request: DropInRequest, signal: AbortSignal): Promise<{ files: NewFile[]; warnings: string[] }> {
-  const earlier = request.needs;
+  const { needs } = request;
   const { openings, paths } = await planSandbox(request);
   const mountPoints = [...new Set([...openings.values()].flatMap((opening) => opening.mountPoints))];
-  const current: ServiceNeeds = {
-    ...earlier,
+  const planned: ServiceNeeds = {
+    ...needs,
     paths,
     startsAfter: mountPoints.length === 0 ? undefined : MOUNTS_UNIT,
-    opensRootHome: !earlier.readsAllFiles && earlier.paths.some(({ path }) => isWithin(path, '/root')),
+    opensRootHome: !needs.readsAllFiles && needs.paths.some(({ path }) => isWithin(path, '/root')),
   };
 
-  const files: NewFile[] = [];
-  const outdated: string[] = [];
-  for (const path of dropInPathsOf('init.conf')) {
+  const mountsUnits = mountPoints.length === 0 ? [] : [await planMountsUnit([...openings.values()], signal)];
+  const dropIns = dropInPathsOf('init.conf').map((path) => {
     const wants = path.includes(`/${DAEMON_UNIT}.d/`) ? request.daemonWants : undefined;
-    const wanted = { path, content: dropInOf(current, wants) };
-    const previous = { path, content: dropInOf(earlier, wants) };
-    const isOutdated = previous.content !== wanted.content && (await readState(previous)) === 'same';
-    if (isOutdated) outdated.push(path);
-    files.push(isOutdated ? previous : wanted);
-  }
-
-  const usesMountsUnit = mountPoints.length > 0 && outdated.length < files.length;
-  if (usesMountsUnit) files.unshift(await planMountsUnit([...openings.values()], signal));
+    return { path, content: dropInOf(planned, wants) };
+  });
   const limits = new Set([...openings.values()].flatMap(({ warning }) => warning ?? []));
-  return { files, warnings: [...(outdated.length === 0 ? [] : [renewalWarningOf(outdated, current)]), ...limits] };
+  return { files: [...mountsUnits, ...dropIns], warnings: [...limits] };
 }
 
 async function planMountsUnit(openings: readonly StoreOpening[], signal: AbortSignal): Promise<NewFile> {
@@ -95,14 +87,4 @@ async function withOpening(used: UsedPath, openings: ReadonlyMap<string, StoreOp
   if (opening === undefined) return used;
   const opened = await readUsedPath(opening.directory, true);
   return { ...opened, closedParent: readsAllFiles ? undefined : opened.closedParent, isOptional: true };
-}
-
-function renewalWarningOf(outdated: readonly string[], { paths, opensRootHome }: ServiceNeeds): string {
-  const faults = [
-    ...(paths.some(({ isOptional }) => isOptional) ? ['do not start while the directory of one store is away'] : []),
-    ...(opensRootHome === true ? ['cannot reach their files in /root on systemd 257 and newer'] : []),
-  ];
-  if (faults.length === 0) faults.push('cannot see a directory that contains another of their paths');
-  const steps = `run \`${moveAsideCommandOf(outdated)}\`, this init again, and \`${APPLY_DROP_INS}\``;
-  return `init keeps the drop-ins of an earlier release, with which the services ${faults.join(', and ')}. To renew them, ${steps}`;
 }

@@ -14,7 +14,7 @@ import { createFile, exists, type NewFile, readState } from './files.ts';
 import { APPLY_DROP_INS, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';
 
-export const DISK_DROP_INS = dropInPathsOf('etcd-disks.conf');
+const DISK_DROP_INS = dropInPathsOf('etcd-disks.conf');
 const READ_TIMEOUT_MS = 30_000;
 
 export interface RecordPlan {

@@ -10,7 +10,7 @@ import { resolveLinks } from './directories.ts';
 import { exists } from './files.ts';
 
 /** The paths to mount, by the directory that holds them. Most directories are mounted themselves. */
-export type HostFileMounts = ReadonlyMap<string, readonly string[]>;
+type HostFileMounts = ReadonlyMap<string, readonly string[]>;
 
 const USUAL_HOME = /^\/(root|(home|run\/user)(\/[^/]+)?)$/;
 

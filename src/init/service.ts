@@ -14,7 +14,6 @@ import { addApiServerKeys, keysUnitsOf } from './api-server-keys.ts';
 import { checkMounts, isStateDirectory, readUsedPath, requireUsableDirectory, resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { planDropIns } from './drop-ins.ts';
-import { findExposedHomes } from './exposed-homes.ts';
 import type { NewFile } from './files.ts';
 import { listHostFileMounts, listHostFiles } from './host-files.ts';
 import { DAEMON_UNIT, SERVICE_UNITS, TIMER_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
@@ -174,14 +173,11 @@ function credentialsOf(draft: Draft, { entries }: LoadedConfig): Map<string, str
   return credentials;
 }
 
-/** `init` overwrites nothing, so a home directory that an earlier release has mounted stays, with a warning. */
 async function planHostFiles(cluster: ClusterConfig, signal: AbortSignal): Promise<{ paths: UsedPath[]; warnings: string[] }> {
-  const mounts = new Map(await listHostFileMounts(await listHostFiles(cluster, signal)));
-  const exposed = (await findExposedHomes(mounts)).filter(({ directory }) => mounts.has(directory));
-  for (const { directory } of exposed) mounts.set(directory, [directory]);
+  const mounts = await listHostFileMounts(await listHostFiles(cluster, signal));
   const mounted = [...mounts.values()].flat();
   const alone = mounted.filter((path) => !mounts.has(path));
-  const warnings = exposed.map(({ warning }) => warning);
+  const warnings: string[] = [];
   if (alone.length > 0)
     warnings.push(
       `to keep home directories hidden, the service gets ${alone.join(', ')} without the directory. If you replace such a file, backups keep its old content until you restart the daemon. Of a symbolic link, they always warn. To avoid both, use a subdirectory whose name does not start with a dot`,

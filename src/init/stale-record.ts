@@ -1,46 +1,29 @@
 /** Compares the record of the local etcd with what root reads now. The service cannot do that itself. */
 import { stat } from 'node:fs/promises';
 import { hasBegun, readOpenJournals } from '../platform/attempts/journals.ts';
-import { readText } from '../platform/instances/files.ts';
 import { readRecord, RECORD_COMMAND, RECORD_FILE, RECORDED_SETTINGS, type RecordedEtcd } from '../platform/record/record.ts';
 import { pushAll } from '../util/arrays.ts';
 import { memberText } from '../util/names.ts';
-import { command } from '../util/quote.ts';
-import { bindsDiskDirectly, DISKS_UNIT } from './disk-units.ts';
-import { DISK_DROP_INS, planRecord, type RecordPlan } from './etcd-record.ts';
+import { DISKS_UNIT } from './disk-units.ts';
+import { planRecord } from './etcd-record.ts';
 import { readState } from './files.ts';
-import { APPLY_DROP_INS } from './installed-service.ts';
 
 /** @throws only when the signal aborts */
 export async function findRecordWarnings(signal: AbortSignal): Promise<string[]> {
   // A recovery gives etcd temporary settings, which must not be recorded.
   const isRecovering = (await readOpenJournals()).open.some(hasBegun);
-  if (isRecovering) return describeDirectBinds(undefined);
+  if (isRecovering) return [];
 
   const plan = await planRecord(signal).catch(() => undefined);
   signal.throwIfAborted();
-  const ofBinds = await describeDirectBinds(plan);
-  if (plan === undefined) return [...ofBinds, `${RECORD_FILE} was not checked, because the settings of etcd could not be read in time`];
+  if (plan === undefined) return [`${RECORD_FILE} was not checked, because the settings of etcd could not be read in time`];
   const entries = await readRecord();
   const problems = recordProblemsOf(plan.running, entries);
   if (problems.length === 0) pushAll(problems, await describeChangedFiles(plan.running, entries));
   const dropIns = await Promise.all(plan.files.filter(({ path }) => path !== RECORD_FILE).map(readState));
-  const hasOtherWarning = problems.length > 0 || ofBinds.length > 0;
-  if (!hasOtherWarning && dropIns.some((state) => state !== 'same'))
+  if (problems.length === 0 && dropIns.some((state) => state !== 'same'))
     problems.push(`${DISKS_UNIT} or the drop-in etcd-disks.conf, through which the service measures etcd's disks, is missing or stale`);
-  return [...ofBinds, ...problems.map((problem) => `${problem}: run \`${RECORD_COMMAND}\``)];
-}
-
-/** The disk may have failed already, and nothing can be recorded while etcd is down. */
-async function describeDirectBinds(plan: RecordPlan | undefined): Promise<string[]> {
-  const texts = await Promise.all(DISK_DROP_INS.map(readText));
-  const harmful = DISK_DROP_INS.filter((_, index) => bindsDiskDirectly(texts[index] ?? ''));
-  if (harmful.length === 0) return [];
-  const canRecord = plan !== undefined && plan.running.length > 0;
-  const fix = canRecord
-    ? `run \`${RECORD_COMMAND} && ${APPLY_DROP_INS}\``
-    : `run \`${command('rm', '-f', ...harmful)} && ${APPLY_DROP_INS}\`. Once etcd is running, run \`${RECORD_COMMAND}\``;
-  return [`with the drop-in etcd-disks.conf of 1.6.0, the service cannot start (226/NAMESPACE) or notify if etcd's disk fails: ${fix}`];
+  return problems.map((problem) => `${problem}: run \`${RECORD_COMMAND}\``);
 }
 
 /** The service cannot tell that the recorded settings in a changed private file are the same, so its `members` check is unknown. */

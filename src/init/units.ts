@@ -79,7 +79,7 @@ function accessTo({ path, writable, closedParent, isOptional }: UsedPath): strin
 }
 
 /** With a leading hyphen, a missing file does not keep the service from starting. */
-export function readOnlyBindOf(path: string): string {
+function readOnlyBindOf(path: string): string {
   return `BindReadOnlyPaths=${word(`-${path}`)}`;
 }
 

@@ -1,16 +1,12 @@
 // @programs debian-root ip
-/** What `init` writes does no harm, and `doctor` leads away from the harmful drop-ins of 1.6.0. */
-import { dirname } from 'node:path';
+/** What `init` writes does no harm. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { SHARED } from '../support/nodes/network.ts';
 import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
-import { buildCommit, RELEASE_1_6 } from '../support/releases.ts';
-import { temporaryDirectory } from '../support/watchdog.ts';
 
-const OLD = `${SHARED}/old/bin/etcd-warden`;
 const DATA = '/var/lib/etcd/default';
 /** Test hosts have no block devices. To systemd, a loop of links is like a failed disk: an error other than ENOENT. */
 const BREAK_DISK = `systemctl stop etcd; mv ${DATA}/member ${DATA}/kept; ln -s member ${DATA}/member`;
@@ -21,11 +17,7 @@ const SEES_DISK = `grep -q 'member/snap /run/etcd-warden-disk-1' ${DAEMON}/mount
 const START = 'systemctl daemon-reload; systemctl start etcd-warden';
 
 let site: Site;
-beforeAll(async () => {
-  site = await startSite();
-  const old = await buildCommit(RELEASE_1_6, temporaryDirectory('release'));
-  await site.network.copyIn(dirname(dirname(old)), `${SHARED}/old`);
-});
+beforeAll(async () => void (site = await startSite()));
 afterAll(() => site.stop());
 
 async function addHost(name: string): Promise<SystemdHost> {
@@ -73,29 +65,24 @@ test("the daemon starts while etcd's disk fails or hangs, and measures it again 
   await host.sh(`rm /usr/local/bin/timeout; systemctl restart etcd-warden; ${SEES_DISK}`);
 });
 
-test('a host of 1.6.0 keeps working, and the fixes that doctor prints remove its harms', async () => {
-  const host = await addHost('upgraded');
+test('the daemon sees only its own files of a home directory, and the fixes of doctor renew a drop-in and remove a dead proxy', async () => {
+  const host = await addHost('home');
   for (const path of ['/home/ops/a', '/home/ops/pki/b', '/home/ops/c', '/home/ops/.ssh/key']) await host.write(path, 'text', '600');
   const init = 'init --yes --encrypt --to /home/ops/backups --backup-files /home/ops/a,/home/ops/pki/b,/home/ops/c';
-  await host.sh(`chmod 700 /home/ops; http_proxy=http://user:secret@127.0.0.1:7890 ${OLD} ${init}`);
+  await host.sh(`chmod 700 /home/ops; http_proxy=http://user:secret@127.0.0.1:7890 etcd-warden ${init}`);
   await host.sh(`${START} etcd-warden-once; ${SEES_DISK}`);
+  await host.write('/etc/systemd/system/etcd-warden.service.d/etcd-disks.conf', `[Service]\nBindReadOnlyPaths=-${DATA}/member/snap:/run/a\n`);
   const [ofInit, ofDoctor] = [await readWarnings(host, `${init} --dry-run`), await readWarnings(host, 'doctor')];
-  expect(ofInit.join()).toMatch(/proxy of an earlier init.*read all of \/home\/ops/);
+  expect(ofInit.join()).toContain('proxy of an earlier init');
   expect([ofInit, ofDoctor].join()).not.toContain('secret');
 
-  for (const topic of ['226/NAMESPACE', 'read all of /home/ops', 'proxy http://127.0.0.1:7890']) await follow(host, ofDoctor, topic);
+  await follow(host, ofDoctor, 'etcd-disks.conf');
+  await host.sh('systemctl daemon-reload');
+  await follow(host, ofDoctor, 'proxy http://127.0.0.1:7890');
   expect(await host.sh(`${SEES_DISK}; ls -A ${SEEN_BY_DAEMON}/home/ops`)).toBe('a\nbackups\nc\npki\n');
   expect(await host.sh(`cat ${DAEMON}/environ`)).not.toContain('proxy');
   expect(await readWarnings(host, 'doctor')).toEqual([]);
-  expect((await readWarnings(host, init)).join()).not.toMatch(/proxy|read all of|inside etcd-warden/);
-});
-
-test("doctor's fix also works after the disk has failed under the drop-in of 1.6.0", async () => {
-  const host = await addHost('late');
-  await host.sh(`${OLD} init --yes; ${BREAK_DISK}`);
-  expect(await host.succeeds(START)).toBe(false);
-  await follow(host, await readWarnings(host, 'doctor'), '226/NAMESPACE');
-  await untilSucceeds(host, 'systemctl is-active etcd-warden');
+  expect((await readWarnings(host, init)).join()).not.toMatch(/proxy|inside etcd-warden/);
 });
 
 test('init installs the units of a tarball in /opt, with the path of its binary', async () => {

@@ -1,5 +1,5 @@
 // @programs debian-root ip
-/** A store whose mount is away costs only itself, and `init` leaves the drop-ins of earlier releases alone. */
+/** A store whose mount is away costs only itself. */
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { SHARED } from '../support/nodes/network.ts';
@@ -7,7 +7,7 @@ import { startEtcd } from '../support/nodes/systemd/etcd.ts';
 import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type InitOutput, untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
-import { buildCommit, RELEASE_1_6, RELEASE_1_9 } from '../support/releases.ts';
+import { buildCommit, LAST_RELEASE } from '../support/releases.ts';
 import { temporaryDirectory } from '../support/watchdog.ts';
 
 const DISK = '/opt/backups';
@@ -19,7 +19,6 @@ while grep -q slow /var/server; do sleep 1; done
 grep -q up /var/server && exec mount -i --bind ${EXPORT} "$2"
 exit 32
 `;
-const RELEASES = { '1.9.0': RELEASE_1_9, '1.6.0': RELEASE_1_6 };
 
 let site: Site;
 beforeAll(async () => void (site = await startSite()));
@@ -157,27 +156,22 @@ test('the service reads a configuration in /root, and sees nothing else there', 
   expect(await host.sh(`ls -A /proc/${await host.property('etcd-warden', 'MainPID')}/root/root`)).toBe('warden\n');
 });
 
-test.each(Object.entries(RELEASES))('the init of %s succeeds again, and says how to renew its drop-ins', async (version, commit) => {
-  const host = await addHost(`v${version.replaceAll('.', '')}`, '/srv/nas');
-  const built = await buildCommit(commit, temporaryDirectory('release'));
-  await site.network.copyIn(dirname(dirname(built)), `${SHARED}/${version}`);
-  const flags = ['--encrypt', '--to', DISK, '--to', '/srv/nas/etcd', '--to', '/root/backups'];
-  await init(host, flags, `${SHARED}/${version}/bin/etcd-warden`);
-  const readDropIns = 'cat /etc/systemd/system/etcd-warden*.d/init.conf';
+test('the init of the last release succeeds again, and a drop-in that differs is refused until it is moved aside', async () => {
+  const host = await addHost('upgraded', '/srv/nas');
+  const built = await buildCommit(LAST_RELEASE, temporaryDirectory('release'));
+  await site.network.copyIn(dirname(dirname(built)), `${SHARED}/last`);
+  await host.write('/home/ops/a', 'text', '600');
+  const flags = ['--encrypt', '--to', DISK, '--to', '/srv/nas/etcd', '--to', '/root/backups', '--backup-files', '/home/ops/a'];
+  await init(host, flags, `${SHARED}/last/bin/etcd-warden`);
+  const readDropIns = 'cat /etc/systemd/system/etcd-warden{,-once}.service.d/init.conf';
   const before = await host.sh(readDropIns);
-
-  const { warnings, files } = await init(host, flags);
+  await init(host, flags);
   expect(await host.sh(readDropIns)).toBe(before);
-  expect(files.filter(({ path, existed }) => !existed && /init\.conf|mounts/.test(path))).toEqual([]);
-  const advice = warnings.find((warning) => warning.includes('earlier release')) ?? '';
-  expect(advice).toMatch(/one store is away.*\/root on systemd 257/);
 
-  const [moveAside, apply] = Array.from(advice.matchAll(/`([^`]+)`/g), ([, line]) => line!);
-  await host.sh(moveAside!);
-  expect((await init(host, flags)).warnings.join()).not.toMatch(/earlier release|inside etcd-warden/);
-  await host.sh(`${apply}; systemctl stop /srv/nas; echo down >/var/server`);
-  expect(await listStoresServed(host)).toEqual([DISK]);
-
-  await host.sh('echo up >/var/server; systemctl start /srv/nas; echo Nice=1 >>/etc/systemd/system/etcd-warden.service.d/init.conf');
-  expect(await host.attempt(['etcd-warden', 'init', '--yes', ...flags])).toMatchObject({ code: 14 });
+  await host.sh('echo BindReadOnlyPaths=-/home/ops >>/etc/systemd/system/etcd-warden.service.d/init.conf');
+  const refused = await host.attempt(['etcd-warden', 'init', '--yes', '--json', ...flags]);
+  expect(refused.code).toBe(14);
+  await host.sh(/`([^`]+)`/.exec(JSON.parse(refused.stdout).error.hint)![1]!);
+  await init(host, flags);
+  expect(await host.sh(readDropIns)).toBe(before);
 });

@@ -14,8 +14,6 @@ export const RELEASE_1_6 = '7df86024';
  * its timer's notifications names no receiver.
  */
 export const RELEASE_1_8 = '9f2aa246';
-/** Its `init` tied the services to the mount of each store. */
-export const RELEASE_1_9 = '34fc6d1b';
 /** 1.10.0. Today's code keeps its promises, and opens what it has stored. docs/contributing/development.md says when it changes. */
 export const LAST_RELEASE = '1093f625';
 
