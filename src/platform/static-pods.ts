@@ -9,8 +9,6 @@ import { and, described, enclosed, group, loop, or, pipe, sequence } from '../ut
 import { waitForApiServer } from './wait-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
-/** The restore plans of earlier releases have moved manifests here. */
-export const PARKED = '/etc/kubernetes/manifests.before-restore';
 
 /** A manifest has this suffix, one directory up, while its pod is stopped. */
 export const HELD = '.held-by-etcd-warden';

@@ -68,7 +68,7 @@ beforeAll(() => {
     'etc/containerd/config.toml': CONTAINERD,
     'etc/hosts': '127.0.0.1 localhost\n',
     // A plan has moved the manifest out to stop etcd.
-    'etc/kubernetes/manifests.before-restore/etcd.yaml': podOf(['etcd', '--name=cp1', '--data-dir=/var/lib/etcd'], '/var/lib/etcd', {
+    'etc/kubernetes/etcd.yaml.held-by-etcd-warden': podOf(['etcd', '--name=cp1', '--data-dir=/var/lib/etcd'], '/var/lib/etcd', {
       image: IMAGE,
     }),
     'manifest.json': JSON.stringify([{ Config: 'config.json', RepoTags: [IMAGE], Layers: ['layer.tar'] }]),

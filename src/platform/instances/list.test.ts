@@ -93,11 +93,7 @@ describe('the data directory of a stopped etcd', () => {
     ],
     ['a shell in a pod', { [MANIFEST]: podOf(['/bin/sh', '-ec', 'exec etcd \\\n --data-dir /var/lib/etcd'], '/srv/etcd') }],
     [
-      'a manifest that a restore moved out',
-      { 'etc/kubernetes/manifests.before-restore/etcd.yaml': podOf(['etcd', '--data-dir=/var/lib/etcd'], '/srv/etcd') },
-    ],
-    [
-      'a manifest that a replacement holds',
+      'a manifest that a restore or a replacement holds',
       { 'etc/kubernetes/etcd.yaml.held-by-etcd-warden': podOf(['etcd', '--data-dir=/var/lib/etcd'], '/srv/etcd') },
     ],
     [

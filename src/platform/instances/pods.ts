@@ -6,7 +6,7 @@ import type { JsonObject } from '../../kubernetes/types.ts';
 import { parseYaml } from '../settings.ts';
 import { withReferences } from '../statefulset/environment.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
-import { HELD, MANIFESTS, PARKED } from '../static-pods.ts';
+import { HELD, MANIFESTS } from '../static-pods.ts';
 import { inImage } from './command-line.ts';
 import { listNames, readText, viewThrough, type Volume } from './files.ts';
 import { readLaunch, unknownLaunch } from './launch.ts';
@@ -30,7 +30,6 @@ export async function readManifestFiles(root: string): Promise<ManifestFile[]> {
   const directory = await readManifestDirectory(root);
   const paths = new Map<string, string>();
   for (const [from, suffix] of [
-    [PARKED, ''],
     [join(directory, '..'), HELD],
     [directory, ''],
   ] as const)

@@ -19,7 +19,7 @@ import type { EtcdInstance, Launch } from '../instances/types.ts';
 import { serviceCommands } from '../platform-table.ts';
 import { givenSettings, settingOf } from '../settings.ts';
 import { versionOfImage } from '../start/version.ts';
-import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestPathOf, MANIFESTS, PARKED, POD_LOG } from '../static-pods.ts';
+import { type CONTROL_PLANE, heldPathOf, IDENTIFYING_FLAGS, manifestPathOf, MANIFESTS, POD_LOG } from '../static-pods.ts';
 import { isErrno } from '../../util/errno.ts';
 import { differingFlagsOf } from './edited-launch.ts';
 import { withLogFiles } from './log-files.ts';
@@ -41,9 +41,7 @@ const EXITED_AFTER_MS = { logged: 2_000, empty: 20_000 };
 
 /** @param pod here and below, as for {@link manifestPathOf} */
 export async function locateManifest(pod: string): Promise<string | undefined> {
-  const manifest = manifestPathOf(pod);
-  const parked = dirname(manifest) === MANIFESTS ? [join(PARKED, basename(manifest))] : [];
-  for (const path of [manifest, heldPathOf(pod), ...parked]) if (await exists(path)) return path;
+  for (const path of [manifestPathOf(pod), heldPathOf(pod)]) if (await exists(path)) return path;
   return undefined;
 }
 
