@@ -58,7 +58,6 @@ const MAX_RETRY_DELAY_MS = 10 * 60_000;
 /** These refusals clear when other work finishes. The planner cannot predict when, so the daemon retries. */
 const RETRIED_RULES: ReadonlySet<Rule> = new Set<Rule>([
   'lock-elsewhere',
-  'own-read',
   'foreign-snapshot',
   'foreign-hash',
   'defrag-inflight',

@@ -35,7 +35,7 @@ function past(changes: Partial<MaintenanceHistory>): Partial<ClusterState> {
 const DEFRAG = { atMs: NOW_MS - HOUR_MS, tookMs: 1, beforeBytes: 1, afterBytes: 1, inUseBytes: 1 };
 
 /** For each rule, a cluster in which the rule refuses a step. */
-const CASES: Readonly<Record<Exclude<Rule, 'own-read'>, Case>> = {
+const CASES: Readonly<Record<Rule, Case>> = {
   'corrupt-alarm': [clusterOf(3, { alarms: [{ type: 'CORRUPT', memberId: '0' }] })],
   'members-disagree': [clusterOf(3, { disagreement: { members: ['m1'], reason: 'proved' } })],
   'lock-elsewhere': [clusterOf(3, { lock: { state: 'elsewhere', detail: undefined } })],
@@ -91,8 +91,8 @@ const CASES: Readonly<Record<Exclude<Rule, 'own-read'>, Case>> = {
 };
 
 describe('every rule', () => {
-  test('has a case below, except own-read, which only older versions reported', () => {
-    expect([...Object.keys(CASES), 'own-read'].sort()).toEqual(Object.keys(RULES).sort());
+  test('has a case below', () => {
+    expect(Object.keys(CASES).sort()).toEqual(Object.keys(RULES).sort());
   });
 
   test.each(Object.keys(CASES) as (keyof typeof CASES)[])('%s refuses its case with a well-formed message', (rule) => {

@@ -403,8 +403,6 @@ export const RULES = {
   'corrupt-alarm': 'CORRUPT is active',
   'members-disagree': 'members have different data',
   'lock-elsewhere': 'another process is working on the cluster',
-  /** No longer reported: the cluster lock makes backups, proofs and maintenance mutually exclusive. */
-  'own-read': 'etcd-warden is reading a snapshot or a hash',
   'foreign-snapshot': 'another client is reading a snapshot',
   'foreign-hash': 'another client has requested a hash from a member',
   'defrag-inflight': 'a member is being defragmented',
