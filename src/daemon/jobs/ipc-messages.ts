@@ -28,8 +28,8 @@ export type ChildMessage =
 
 export interface StartMessage {
   readonly type: 'start';
-  /** The daemon's `BUILD_ID`. Release 0.1.0 sends and expects its plain version, so it never matches. */
-  readonly version?: string;
+  /** The daemon's `BUILD_ID`. */
+  readonly version: string;
   readonly job: JobRequest;
   /** The output of `packConfig`. It contains secrets, so it must not reach a file or the command line. */
   readonly configuration: string;

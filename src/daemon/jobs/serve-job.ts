@@ -126,7 +126,7 @@ class RunningJob {
   }
 }
 
-async function versionMismatchError({ version: other = 'an older release' }: StartMessage): Promise<ChildMessage> {
+async function versionMismatchError({ version: other }: StartMessage): Promise<ChildMessage> {
   const message = `etcd-warden ${BUILD_ID} is installed, but the running daemon is ${other}`;
   return { type: 'error', code: 'failed', message, hint: 'restart the daemon: systemctl restart etcd-warden', replaced: true };
 }

@@ -205,15 +205,12 @@ describe('a job in a child process', () => {
   });
 
   test.each([
-    ['an older release', '0.1.0'],
+    ['an older release', '1.10.0+000000000000'],
     ['another build of this version', `${version}+000000000000`],
-    ['a release that sends no version', undefined],
   ])('refuses to start for a daemon of %s, which was not restarted after an upgrade', async (_, other) => {
     const child = fork(FIXTURE, [], { execArgv: [], stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     const response = once(child, 'message');
-    // Release 1.0.0 named the kind `verb`.
-    const olderJob = { verb: 'sweep', request: { cluster: 'works' } };
-    child.send({ type: 'start', version: other, job: olderJob, configuration: '{}', environment: {} });
+    child.send({ type: 'start', version: other, job: job('works'), configuration: '{}', environment: {} });
     expect((await response)[0]).toMatchObject({
       type: 'error',
       code: 'failed',
