@@ -27,6 +27,6 @@ test.each([249, 252, undefined])('systemd %s keeps the optional credentials of t
 
 test("systemd reads the drop-in with the API server's keys after the one that resets the credentials", () => {
   const resetting = 'etcd-warden.service.d/init.conf';
-  const ofKeys = Object.keys(keysUnitsOf('/etc/enc.yaml')).filter((name) => name.endsWith('.conf'));
+  const ofKeys = Object.keys(keysUnitsOf('/etc/enc.yaml')).filter((name) => name.startsWith('etcd-warden.service.d/'));
   expect([...ofKeys, resetting].toSorted()).toEqual([resetting, expect.any(String)]);
 });

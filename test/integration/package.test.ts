@@ -291,9 +291,7 @@ describe.runIf(process.getuid?.() === 0)('the Debian package', () => {
       writeFileSync(file, '');
     }
     await root.dpkg('--remove', 'etcd-warden');
-    expect(root.systemdCalls()[0]).toBe(
-      'deb-systemd-invoke stop etcd-warden-once.timer etcd-warden-once.service etcd-warden.service',
-    );
+    expect(root.systemdCalls()[0]).toBe('deb-systemd-invoke stop etcd-warden-once.timer etcd-warden-once.service etcd-warden.service');
     expect([CONFIGURATION, '/usr/bin/etcd-warden'].map((path) => existsSync(root.path(path)))).toEqual([true, false]);
     expect(await root.dpkg('--purge', 'etcd-warden')).toContain('/var/lib/private/etcd-warden stays');
     expect([backup, enabled, root.path('/etc/etcd-warden')].map((path) => existsSync(path))).toEqual([true, false, false]);

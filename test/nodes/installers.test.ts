@@ -51,13 +51,8 @@ test('kubeasz: the key of the CA counts as the service account key, and drills s
   expect.soft(await host.read(CONFIG)).toContain(`etcd: ${BINARY}`);
 
   // The configuration of an earlier release does not name the binary. This unit has the sandbox of the daemon.
-  await host.write(
-    '/etc/systemd/system/etcd-warden-once.service.d/z.conf',
-    '[Service]\nExecStart=\nExecStart=etcd-warden drill --json\n',
-  );
-  await host.sh(
-    `sed -i '\\|${BINARY}|d' ${CONFIG}; systemctl daemon-reload; systemctl start etcd-warden-once || true; journalctl --sync`,
-  );
+  await host.write('/etc/systemd/system/etcd-warden-once.service.d/z.conf', '[Service]\nExecStart=\nExecStart=etcd-warden drill --json\n');
+  await host.sh(`sed -i '\\|${BINARY}|d' ${CONFIG}; systemctl daemon-reload; systemctl start etcd-warden-once || true; journalctl --sync`);
   expect(await host.journal('etcd-warden-once')).toMatch(/"outcome": ?"ok",\s*"level": ?"started"/);
 });
 

@@ -71,7 +71,10 @@ test('the daemon sees only its own files of a home directory, and the fixes of d
   const init = 'init --yes --encrypt --to /home/ops/backups --backup-files /home/ops/a,/home/ops/pki/b,/home/ops/c';
   await host.sh(`chmod 700 /home/ops; http_proxy=http://user:secret@127.0.0.1:7890 etcd-warden ${init}`);
   await host.sh(`${START} etcd-warden-once; ${SEES_DISK}`);
-  await host.write('/etc/systemd/system/etcd-warden.service.d/etcd-disks.conf', `[Service]\nBindReadOnlyPaths=-${DATA}/member/snap:/run/a\n`);
+  await host.write(
+    '/etc/systemd/system/etcd-warden.service.d/etcd-disks.conf',
+    `[Service]\nBindReadOnlyPaths=-${DATA}/member/snap:/run/a\n`,
+  );
   const [ofInit, ofDoctor] = [await readWarnings(host, `${init} --dry-run`), await readWarnings(host, 'doctor')];
   expect(ofInit.join()).toContain('proxy of an earlier init');
   expect([ofInit, ofDoctor].join()).not.toContain('secret');

@@ -9,11 +9,7 @@ import { program } from '../../../tools/programs.ts';
 import { startProcess } from '../../support/processes.ts';
 
 const run = promisify(execFile);
-const UNITS = [
-  'etcd-warden.service',
-  'etcd-warden-once.service',
-  'etcd-warden-once.timer',
-] as const;
+const UNITS = ['etcd-warden.service', 'etcd-warden-once.service', 'etcd-warden-once.timer'] as const;
 const SERVICES = UNITS.filter((unit) => unit.endsWith('.service'));
 const MAX_EXPOSURE = 1.5;
 
