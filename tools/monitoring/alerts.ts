@@ -154,7 +154,7 @@ function descriptionOf(alert: Alert): string {
   return alert.extensive === true ? `${means} This alert requires etcd to run with \`--metrics=extensive\`.` : means;
 }
 
-/** Released rules link to these headings. An alert on a finding adds only its check to the entry in docs/findings.md. */
+/** An alert on a finding adds only its check to the entry in docs/findings.md. */
 function runbookEntryOf(alert: Alert): string {
   const { name, after, severity, check = '' } = alert;
   const when = after === undefined ? 'immediately' : `after ${after}`;

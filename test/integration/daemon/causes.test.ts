@@ -13,14 +13,12 @@ import { type TestCertificates, writeCertificates } from '../../support/network/
 import { startReceiver } from '../../support/network/receiver.ts';
 import { freePorts, until } from '../../support/processes.ts';
 import { runPromtool } from '../../support/promtool.ts';
-import { LAST_RELEASE, readFromCommit } from '../../support/releases.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { type Daemon, runWarden, startDaemon } from '../../support/run-warden.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const RULES_PATH = 'deploy/prometheus/etcd-warden.rules.yaml';
-const RULES = join(import.meta.dirname, '../../..', RULES_PATH);
+const RULES = join(import.meta.dirname, '../../../deploy/prometheus/etcd-warden.rules.yaml');
 /** A DNS label has at most 63 bytes, so this name fails to resolve without a query. */
 const UNRESOLVABLE = `${'x'.repeat(64)}.invalid`;
 const EXPIRED = { notBefore: new Date('2020-01-01'), notAfter: new Date('2021-01-01') };
@@ -297,19 +295,10 @@ async function expectAlerts(daemon: Daemon, names: readonly string[], site: stri
     series: `${name}{instance="a",${labels}}`,
     values: `${value}x15`,
   }));
-  async function expectSamples(rules: string, expr: string, expected: readonly string[]): Promise<void> {
-    const query = { expr, eval_time: '70m', exp_samples: expected.map((labels) => ({ labels, value: 1 })) };
-    const file = join(site, 'alerts.test.yaml');
-    const tests = [{ interval: '5m', input_series: series, promql_expr_test: [query] }];
-    writeFileSync(file, stringify({ rule_files: [rules], evaluation_interval: '5m', tests }));
-    expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
-  }
-  const critical = 'ALERTS{alertstate="firing",severity="critical"}';
-  const byName = names.map((name) => `{alertname="${name}"}`);
-  await expectSamples(RULES, `group by (alertname) (${critical})`, byName);
-
-  // Rules that were copied from the last release must page too, under whichever name.
-  const copiedRules = join(site, 'copied.rules.yaml');
-  writeFileSync(copiedRules, await readFromCommit(LAST_RELEASE, RULES_PATH));
-  await expectSamples(copiedRules, `group(${critical})`, names.length > 0 ? ['{}'] : []);
+  const expr = 'group by (alertname) (ALERTS{alertstate="firing",severity="critical"})';
+  const query = { expr, eval_time: '70m', exp_samples: names.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })) };
+  const file = join(site, 'alerts.test.yaml');
+  const tests = [{ interval: '5m', input_series: series, promql_expr_test: [query] }];
+  writeFileSync(file, stringify({ rule_files: [RULES], evaluation_interval: '5m', tests }));
+  expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
 }

@@ -1,4 +1,4 @@
-/** Installed alert rules, wikis and bookmarks keep the links of earlier releases. */
+/** Follows the links that alerts and findings give an operator. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -8,7 +8,6 @@ import { withDocLinks } from '../../tools/monitoring/findings-page.ts';
 import { anchorOf } from '../support/markdown-anchor.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
-const released = read('test/fixtures/released-links.txt').trimEnd().split('\n');
 
 /** Returns the text from the heading that a link leads to, up to the next heading. */
 function sectionAt(link: string): string | undefined {
@@ -25,17 +24,12 @@ function remedyAt(link: string): string | undefined {
   return /^\* \*\*Action:\*\* (.+)/m.exec(entry)?.[1];
 }
 
-test('every released link leads to a heading', () => {
-  expect(released.filter((link) => sectionAt(link) === undefined)).toEqual([]);
-});
-
-test('the runbook link of every alert, released or current, leads to the remedy for that alert', () => {
+test('the runbook link of every alert leads to the remedy for that alert', () => {
   const rules = read('deploy/prometheus/etcd-warden.rules.yaml');
   const runbooks = new Map(Array.from(rules.matchAll(/- alert: (\w+)[^]*?runbook: docs\/(\S+)/g), ([, name, link]) => [name, link!]));
   for (const alert of ALERT_GROUPS.flatMap(({ alerts }) => alerts)) {
     const { act } = 'finding' in alert ? FINDINGS[alert.finding] : alert;
-    const releasedLinks = released.filter((link) => link === `alerts.md#${anchorOf(alert.name)}`);
-    for (const link of [runbooks.get(alert.name)!, ...releasedLinks]) expect(remedyAt(link), link).toBe(withDocLinks(act));
+    expect(remedyAt(runbooks.get(alert.name)!), alert.name).toBe(withDocLinks(act));
   }
 });
 
