@@ -15,11 +15,11 @@ test.each([
 });
 
 test.each([
-  ['no-quorum', 'cluster-unreachable', 200],
-  ['no-backup', 'backups-unknown', 200],
-  ['no-backup', 'cluster-unreachable', 503],
+  ['no-quorum', 'cluster-unreachable', 503],
+  ['no-backup', 'backups-unknown', 503],
+  ['no-backup,backups-unknown', 'backups-unknown', 200],
   ['cluster-unreachable', 'no-quorum', 503],
-])('an exclusion also covers the codes that were split from it: exclude=%s and %s give %i', (exclude, code, status) => {
+])('an exclusion covers only its own code: exclude=%s and %s give %i', (exclude, code, status) => {
   const report = { ready: false, reasons: [{ code, message: '' }], clusters: {} };
   expect(healthResponse(report, new URLSearchParams({ exclude })).status).toBe(status);
 });

@@ -1,5 +1,4 @@
 /** `/health` and `/livez` in the format of etcd (server/etcdserver/api/etcdhttp/health.go), so that its checks work here too. */
-import { withEarlierCode } from '../telemetry/findings/split-codes.ts';
 import { json, type HttpResponse } from './response.ts';
 import type { ReadyReport } from './types.ts';
 
@@ -16,8 +15,7 @@ export function healthResponse({ reasons }: ReadyReport, query = new URLSearchPa
   // Liveness probes of etcd use this parameter to check the process instead of the cluster.
   const isLivenessCheck = query.get('serializable') === 'true';
   const excluded = excludedCodes(query);
-  const isExcluded = (code: string): boolean => withEarlierCode(code).some((each) => excluded.has(each));
-  const failing = isLivenessCheck ? [] : reasons.filter(({ code }) => !isExcluded(code));
+  const failing = isLivenessCheck ? [] : reasons.filter(({ code }) => !excluded.has(code));
   if (failing.length === 0) return json(200, { health: 'true', reason: '' });
   const codes = new Set(failing.map(({ code }) => code));
   return json(503, { health: 'false', reason: [...codes].join(', ') });

@@ -254,7 +254,7 @@ export const METRICS = {
   ),
 
   etcd_warden_finding: gauge(
-    '1 while this finding is active, or was and cannot be checked. Findings about the daemon itself have an empty cluster label. For older alert rules, cluster-unreachable also sets no-quorum, and backups-unknown also sets no-backup.',
+    '1 while this finding is active, or was and cannot be checked. Findings about the daemon itself have an empty cluster label.',
     ['cluster', 'code', 'verdict'],
     'code: docs/findings.md; verdict: warn, bad',
   ),

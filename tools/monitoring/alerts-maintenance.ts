@@ -26,7 +26,7 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       name: 'EtcdWardenNoQuorum',
       finding: 'no-quorum',
       // The alerts on etcd's own metrics are silent if etcd is not scraped.
-      expr: `${reported('no-quorum')} unless on (cluster) ${reported('cluster-unreachable')} or on (cluster) ${firingWhile('EtcdWardenNoQuorum', 'cluster-unreachable')}`,
+      expr: `${reported('no-quorum')} or on (cluster) ${firingWhile('EtcdWardenNoQuorum', 'cluster-unreachable')}`,
       after: '5m',
       severity: 'critical',
       summary: 'Cluster {{ $labels.cluster }} has no quorum, or no member responds',

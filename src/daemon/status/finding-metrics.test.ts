@@ -23,15 +23,15 @@ test('a finding has one series while it lasts, however many members it affects',
   expect(await series()).toEqual([]);
 });
 
-test.each([
-  ['cluster-unreachable', 'no-quorum'],
-  ['backups-unknown', 'no-backup'],
-] as const)('%s also sets the series of %s, on which rules for 1.3.0 alert', async (code, earlier) => {
-  const metrics = createMetrics();
-  const exporter = new FindingMetrics(metrics);
-  const series = async () => (await metrics.text()).split('\n').filter((line) => line.startsWith('etcd_warden_finding{'));
-  exporter.update(new Map([['prod', [{ code, measured: 'x' }]]]));
-  expect(await series()).toEqual([code, earlier].map((each) => `etcd_warden_finding{cluster="prod",code="${each}",verdict="bad"} 1`));
-  exporter.update(new Map());
-  expect(await series()).toEqual([]);
-});
+test.each(['cluster-unreachable', 'backups-unknown'] as const)(
+  '%s does not claim that the quorum or the backups are lost',
+  async (code) => {
+    const metrics = createMetrics();
+    const exporter = new FindingMetrics(metrics);
+    const series = async () => (await metrics.text()).split('\n').filter((line) => line.startsWith('etcd_warden_finding{'));
+    exporter.update(new Map([['prod', [{ code, measured: 'x' }]]]));
+    expect(await series()).toEqual([`etcd_warden_finding{cluster="prod",code="${code}",verdict="bad"} 1`]);
+    exporter.update(new Map());
+    expect(await series()).toEqual([]);
+  },
+);

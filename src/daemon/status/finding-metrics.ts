@@ -1,7 +1,6 @@
 import type { Finding } from '../../doctor/types.ts';
 import type { Condition } from '../../notify/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
-import { withEarlierCode } from '../../telemetry/findings/split-codes.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
 import { subjectsOf } from './notification-conditions.ts';
 
@@ -26,8 +25,7 @@ export class FindingMetrics {
     );
     const current = new Map<string, Labels>();
     for (const [cluster, clusterFindings] of this.#findings) {
-      const codes = clusterFindings.flatMap(({ code }) => withEarlierCode(code));
-      for (const code of codes) current.set(`${code} ${cluster}`, { cluster, code, verdict: FINDINGS[code].verdict });
+      for (const { code } of clusterFindings) current.set(`${code} ${cluster}`, { cluster, code, verdict: FINDINGS[code].verdict });
     }
     for (const [key, labels] of this.#exported) if (!current.has(key)) this.#metrics.remove('etcd_warden_finding', labels);
     for (const labels of current.values()) this.#metrics.set('etcd_warden_finding', labels, 1);

@@ -95,7 +95,7 @@ describe('the alerts, checked by promtool', { timeout: 600_000 }, () => {
     expect(await runPromtool(['test', 'rules', file])).toContain('SUCCESS');
   });
 
-  test('keep firing while another finding hides their problem, and then end', async () => {
+  test('keep firing while another finding hides their problem from a restarted daemon, and then end', async () => {
     const hidden = [
       ['EtcdWardenNoQuorum', 'no-quorum', 'cluster-unreachable'],
       ['EtcdWardenNoBackup', 'no-backup', 'backups-unknown'],
@@ -108,7 +108,7 @@ describe('the alerts, checked by promtool', { timeout: 600_000 }, () => {
         interval: '1m',
         input_series: [
           { series: `etcd_warden_leader{${labels}}`, values: '1x120' },
-          { series: `etcd_warden_finding{${labels},code="${code}"}`, values: '1x100 stale' },
+          { series: `etcd_warden_finding{${labels},code="${code}"}`, values: '1x69 stale' },
           { series: `etcd_warden_finding{${labels},code="${hiding}"}`, values: '_x70 1x30 stale' },
         ],
         promql_expr_test: [

@@ -223,7 +223,7 @@ groups:
   - name: etcd-warden-maintenance
     rules:
       - alert: EtcdWardenNoQuorum
-        expr: max by (cluster) (etcd_warden_finding{code="no-quorum"} and on (cluster, instance) etcd_warden_leader == 1) == 1 unless on (cluster) max by (cluster) (etcd_warden_finding{code="cluster-unreachable"} and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) (max by (cluster) (ALERTS{alertname="EtcdWardenNoQuorum",alertstate="firing"} offset 1s) and on (cluster) max by (cluster) (etcd_warden_finding{code="cluster-unreachable"} and on (cluster, instance) etcd_warden_leader == 1) == 1)
+        expr: max by (cluster) (etcd_warden_finding{code="no-quorum"} and on (cluster, instance) etcd_warden_leader == 1) == 1 or on (cluster) (max by (cluster) (ALERTS{alertname="EtcdWardenNoQuorum",alertstate="firing"} offset 1s) and on (cluster) max by (cluster) (etcd_warden_finding{code="cluster-unreachable"} and on (cluster, instance) etcd_warden_leader == 1) == 1)
         for: 5m
         labels:
           severity: critical
