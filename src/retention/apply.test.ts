@@ -223,6 +223,25 @@ describe('generations', () => {
     expect(reasons['2026-11-20']).toContain('the newest verified backup of an earlier generation');
   });
 
+  test.each([
+    ['from an earlier generation, so new backups never displace it (see release)', {}],
+    ['imported, so new backups never displace it (see release)', { state: 'imported' }],
+    ['from an earlier generation, so new backups never displace it (see delete)', { isReleased: true, isOrderKnown: false }],
+  ] as const)('the first reason says "%s", but keeps nothing by itself', (reason, changes) => {
+    const { kept, reasons } = decide(mixed, { keepLast: 2 }, { generations: [{ ...ONE, ...changes }, TWO] });
+    expect(kept).toEqual(['2026-11-19', '2026-11-20', '2026-11-21', '2026-11-22']);
+    expect(reasons['2026-11-19']).toEqual([reason, 'last 2 of 2']);
+    expect(reasons['2026-11-20']![0]).toBe(reason);
+    expect(reasons['2026-11-21']).toEqual(['last 2 of 2']);
+  });
+
+  test('a hold is named before the generation, and a released generation is not named', () => {
+    const pins = [{ id: '2026-11-20', reason: 'held: audit' }];
+    expect(decide(mixed, { keepLast: 1 }, { generations: [ONE, TWO], pins }).reasons['2026-11-20']![0]).toBe('held: audit');
+    const { reasons } = decide(mixed, { keepLast: 3 }, { generations: [{ ...ONE, isReleased: true }, TWO] });
+    expect(reasons['2026-11-20']).toEqual(['last 3 of 3']);
+  });
+
   test('earlier generations lose nothing while a later generation is not accepted', () => {
     const { removed, reasons } = decide(mixed, { keepLast: 1 }, { generations: [ONE, { ...TWO, state: 'unaccepted' }] });
     expect(removed).toEqual(['2026-11-21']);

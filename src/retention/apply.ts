@@ -6,7 +6,7 @@
  * backups expire.
  */
 import { isEmptyPolicy, isGood, reasonsByRule, reasonsForUncertainTime } from './rules.ts';
-import type { RetentionBackup, RetentionInput, RetentionVerdict } from './types.ts';
+import type { RetentionBackup, RetentionGeneration, RetentionInput, RetentionVerdict } from './types.ts';
 
 type GuardInput = Omit<RetentionInput, 'policy'>;
 
@@ -16,6 +16,8 @@ interface CountedGeneration {
   readonly isCurrent: boolean;
   readonly isReleased: boolean;
   readonly laterAreAccepted: boolean;
+  /** Says why new backups do not count against this generation. Undefined if they do. */
+  readonly separation: string | undefined;
   /** The backups that count for this generation, newest first. */
   readonly counted: readonly RetentionBackup[];
   /** The verified backups among them. Only these justify removing older backups. */
@@ -42,8 +44,12 @@ export function applyRetention(input: RetentionInput): RetentionVerdict[] {
       const { generation, wanted } = generations.get(backup.generationId)!;
       const uncertain = backup.doubt === undefined ? [] : reasonsForUncertainTime(backup, generation.counted, policy);
       const undated = backup.undated === true ? ['its time is unknown: only `delete` removes it'] : [];
-      const reasons = [...guardsOf(backup, generation, input), ...(wanted.get(id) ?? []), ...uncertain, ...undated, ...empty];
-      if (reasons.length > 0) return { id, action: 'keep', reasons };
+      const pinned = pinsOf(backup, input);
+      const kept = [...guardsOf(backup, generation, input), ...(wanted.get(id) ?? []), ...uncertain, ...undated, ...empty];
+      if (pinned.length + kept.length > 0) {
+        // `list` shows only the first reason. A pin, such as a hold, says more than the generation does.
+        return { id, action: 'keep', reasons: [...pinned, ...separationOf(backup, generation), ...kept] };
+      }
       const waits = input.waits?.get(id) ?? [];
       if (waits.length > 0)
         return {
@@ -74,7 +80,7 @@ export function guardsAgainst(input: GuardInput, id: string): { readonly guards:
   if (backup === undefined) return { guards: [], newer: undefined };
   const generation = countGeneration(backup.generationId, input);
   const newer = backup.undated === true ? generation.others(backup)[0] : generation.good[0];
-  return { guards: guardsOf(backup, generation, input), newer: newer?.id };
+  return { guards: [...pinsOf(backup, input), ...guardsOf(backup, generation, input)], newer: newer?.id };
 }
 
 /** Whether a copy of `candidate` on this store would survive the next run. */
@@ -84,15 +90,22 @@ export function wouldKeep(input: RetentionInput, candidate: RetentionBackup): bo
   return applyRetention({ ...input, backups, policy }).some(({ id, action }) => id === candidate.id && action === 'keep');
 }
 
-/** Returns the reasons why a backup must be kept, regardless of the rules. */
-function guardsOf(backup: RetentionBackup, generation: CountedGeneration, { pins, nowMs, discontinuities = [] }: GuardInput): string[] {
+function pinsOf(backup: RetentionBackup, { pins }: GuardInput): string[] {
+  return pins.filter(({ id }) => id === backup.id).map(({ reason }) => reason);
+}
+
+/** An undated backup, and one that waits for an acceptance, have reasons of their own that name the next step. */
+function separationOf({ undated }: RetentionBackup, { separation, laterAreAccepted }: CountedGeneration): string[] {
+  return separation === undefined || undated === true || !laterAreAccepted ? [] : [separation];
+}
+
+/** Returns the reasons, other than pins, why a backup must be kept regardless of the rules. */
+function guardsOf(backup: RetentionBackup, generation: CountedGeneration, { nowMs, discontinuities = [] }: GuardInput): string[] {
   const { isKnown, isCurrent, isReleased, laterAreAccepted, good } = generation;
-  const reasons = pins.filter(({ id }) => id === backup.id).map(({ reason }) => reason);
   // No backup is known to be newer than an undated backup, so any other verified backup has to suffice.
   if (backup.undated === true)
-    return generation.others(backup).length === 0
-      ? [...reasons, `the last verified backup${isCurrent ? '' : ' of an earlier generation'}`]
-      : reasons;
+    return generation.others(backup).length === 0 ? [`the last verified backup${isCurrent ? '' : ' of an earlier generation'}`] : [];
+  const reasons: string[] = [];
   if (backup.timeMs > nowMs) reasons.push('dated in the future');
   if (!isKnown) reasons.push('its generation is unknown');
   if (!laterAreAccepted) reasons.push('a later generation is not accepted yet');
@@ -130,10 +143,20 @@ function countGeneration(generationId: string, { backups, generations, nowMs }: 
     isCurrent: later.length === 0,
     isReleased,
     laterAreAccepted: later.every(({ state }) => state !== 'unaccepted'),
+    separation: own === undefined || isReleased ? undefined : describeSeparation(own, later.length > 0),
     counted,
     good: counted.filter(isGood),
     others: ({ id }) => members.filter((backup) => isGood(backup) && backup.id !== id),
   };
+}
+
+function describeSeparation({ state, isOrderKnown }: RetentionGeneration, hasLater: boolean): string | undefined {
+  // A release has no effect while the order of the generations is unknown.
+  const consequence = `so new backups never displace it (see ${isOrderKnown ? 'release' : 'delete'})`;
+  if (state === 'imported') return `imported, ${consequence}`;
+  // A clone may still take backups, which displace its older ones.
+  const isPast = hasLater && state !== 'clone';
+  return isPast ? `from an earlier generation, ${consequence}` : undefined;
 }
 
 function newestFirst(backups: readonly RetentionBackup[]): RetentionBackup[] {

@@ -4,6 +4,7 @@ import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/read.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { WardenError } from '../../errors.ts';
+import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { type DeletionRequest, findTarget, planDeletion } from './delete-rules.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
@@ -32,4 +33,14 @@ test.each([
 test('no copy goes while a part of the change log is unknown', () => {
   const changes = { keepMs: 3_600_000, segments: [], unreachable } as unknown as ClusterChanges;
   expect(() => plan(request, changes)).toThrow('cannot list the change log on nfs');
+});
+
+test('the refusal for the newest imported backup names the release that allows it', async () => {
+  const store = memoryStore('disk');
+  const imported = seedBackup([store], { time: '2026-11-01T10:00:00.000Z', lineage: IMPORTED_GENERATION });
+  seedBackup([store], { time: '2026-11-22T10:00:00.000Z' });
+  const withImport = await readCatalog([store], 'prod', { signal: new AbortController().signal });
+  expect(() => plan({ id: imported.id, from: [store], catalog: withImport })).toThrow(
+    expect.objectContaining({ hint: expect.stringContaining(`run \`etcd-warden release ${imported.id}\``) }),
+  );
 });

@@ -3,7 +3,7 @@ import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { findBackup } from '../../catalog/find.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
-import type { Backup, Catalog } from '../../catalog/types.ts';
+import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { type ClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
 import { neededBackups } from '../../changes/retention.ts';
 import { refused, WardenError } from '../../errors.ts';
@@ -93,9 +93,11 @@ export function copyBackWarningsOf(
   ];
 }
 
-function guardHint({ id, held }: Backup, { generations }: Catalog): string {
+function guardHint(backup: Backup, { generations }: Catalog): string {
+  const { id, held } = backup;
   if (held !== undefined) return `to end the hold, run \`${command('etcd-warden', 'release', id)}\``;
   const hint = '`prune` would keep it for the same reason';
   if (generations.length <= 1) return hint;
+  if (isImported(backup)) return `${hint}. To give up the imported backups, run \`${command('etcd-warden', 'release', id)}\``;
   return `${hint}. If it belongs to a different cluster, first back up the correct cluster with \`etcd-warden backup --accept-cluster\`, then run \`etcd-warden release\` for this backup`;
 }

@@ -10,7 +10,7 @@ import { command } from '../../../util/quote.ts';
 
 export const definition = defineCommand({
   description:
-    'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, that generation is no longer protected either.',
+    'Releases a hold, so that the retention rules apply to the backup again. If it is the newest verified backup of an earlier generation, or of the imported backups, new backups then displace those too.',
   exitCodes: FACT_EXIT_CODES,
   examples: [['etcd-warden release 20261122T100000123Z-k3f9qa', '`etcd-warden list` shows the IDs']],
   hasSideEffects: true,
