@@ -230,6 +230,11 @@ export const METRICS = {
     ['cluster', 'state'],
     'state: reachable, unreachable, unknown',
   ),
+  etcd_warden_etcd_member_info: gauge(
+    'Always 1, for each member as of the last successful probe. It links the metrics of etcd to a cluster.',
+    ['cluster', 'server_id'],
+    'server_id: the member ID, as in etcd_server_id',
+  ),
   etcd_warden_etcd_quorum: gauge('1 while a reachable member reports a leader. It is also 0 while no member can be queried.', CLUSTER),
   etcd_warden_etcd_db_size_bytes: gauge('Size of the largest database file among the reachable members.', CLUSTER),
   etcd_warden_etcd_db_in_use_bytes: gauge('Bytes in use in the largest database file.', CLUSTER),

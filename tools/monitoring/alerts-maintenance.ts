@@ -47,9 +47,11 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       // The daemon has already waited for longer than a reboot takes.
       expr: reported('member-down'),
       after: '5m',
+      delay: '[within 21 minutes](#when-a-member-dies) of the failure',
       severity: 'warning',
       summary: 'A member of cluster {{ $labels.cluster }} is down',
-      check: '`etcd-warden status` names the member.',
+      check:
+        '`etcd-warden status` names the member. If no other member may fail, [`EtcdDoctorNoSpareMember`](findings.md#no-spare-member) fires instead.',
     },
     {
       name: 'EtcdWardenQuotaNear',

@@ -66,11 +66,11 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. Nothing links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](contributing/decisions/alerts.md)).
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. No rule links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](contributing/decisions/alerts.md)).
 
 **Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](reconfigure.md#rename-a-cluster).
 
-There is also a [Grafana dashboard](../deploy/grafana/etcd-warden.json). A tile shows "No data" for a cluster without a current value; the old name of a renamed cluster does so until it leaves the time range. The Debian package installs the rules, the dashboard and the [Alertmanager example](#routing) under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
+There is also a [Grafana dashboard](#dashboard). The Debian package installs the rules, the dashboard and the [Alertmanager example](#routing) under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 
 Each alert names its entry in the annotation \`runbook\`. The rules of a published release also have \`runbook_url\`, which a pager can open. The chart takes another address in \`monitoring.prometheusRule.runbookUrl\`. In a checkout, add the annotation with the address of your copy of \`docs\`:
 
@@ -78,6 +78,32 @@ Each alert names its entry in the annotation \`runbook\`. The rules of a publish
     sed -i -E "s|^( +)runbook: docs/(.*)|&\\n\\1runbook_url: $DOCS/\\2|" deploy/prometheus/etcd-warden.rules.yaml
 
 Respond to a *critical* alert immediately, and to a *warning* on the same day. To read the daemon log: \`journalctl -u etcd-warden\`, or in Kubernetes \`kubectl logs POD -c etcd-warden\`.
+
+## When a member dies
+
+The daemon waits out a reboot before it reports a member as down, and the \`for\` of the alert starts only then. So scrape etcd too, if you want to know sooner. The times count from the failure, with the default schedules.
+
+| what fails | from the daemon | if etcd is scraped, also |
+|---|---|---|
+| one member of three, or any other after which no spare is left | \`EtcdDoctorNoSpareMember\` (critical), **within 21 minutes** | \`EtcdMemberDown\` (warning) after 10 minutes |
+| one member of five | \`EtcdWardenMemberDown\` (warning), within 21 minutes | the same |
+| so many members that quorum is lost | \`EtcdWardenNoQuorum\` (critical), within 7 minutes | \`EtcdNoLeader\` after 1 minute, and \`EtcdInsufficientMembers\` after 3 (both critical) |
+
+The daemon's probes report a voter that has been missing for 14 to 16 minutes. A doctor run (\`doctor.schedule\`, every 15 minutes) may find it earlier, so the alert can fire after little more than 5 minutes. If all hosts are powered off, the daemon fires \`EtcdWardenClusterUnreachable\` instead, because that looks like a firewall. With only a timer, nothing but the metrics of etcd shows a dead member.
+
+## Dashboard
+
+Import [deploy/grafana/etcd-warden.json](../deploy/grafana/etcd-warden.json) into Grafana. It shows backups, stores, drills, the change log and etcd.
+
+| a tile shows | meaning |
+|---|---|
+| red | a problem exists now. Tiles do not wait as alerts do, so a slow store is red while it lacks a copy |
+| "No data" | the cluster has no current value, for example because its daemon is gone. The old name of a renamed cluster shows this until it leaves the time range |
+| "n/a" | nothing reports on this subject: the feature is off, has no result yet, or the cluster has only a timer |
+
+A store that is down turns "Unreachable stores" red with the daemon's next listing: after the next backup, and [within an hour](detection.md#how-long-detection-takes). One that only rejects uploads shows in "Stores that lack copies".
+
+The selector \`cluster\` filters every panel. The last four panels need the metrics of etcd, and find the members of a cluster by \`etcd_server_id\`, so do not drop that metric. The members of a cluster without a daemon appear only while all clusters are selected. Clusters with the same member IDs, such as clones, appear together; separate them with the selector \`job\`.
 
 ## Routing
 
@@ -156,8 +182,8 @@ function descriptionOf(alert: Alert): string {
 
 /** An alert on a finding adds only its check to the entry in docs/findings.md. */
 function runbookEntryOf(alert: Alert): string {
-  const { name, after, severity, check = '' } = alert;
-  const when = after === undefined ? 'immediately' : `after ${after}`;
+  const { name, after, delay, severity, check = '' } = alert;
+  const when = delay ?? (after === undefined ? 'immediately' : `after ${after}`);
   const opening = `### ${name}\n\n*${severity}, ${when}.*`;
   const problem = 'finding' in alert ? `**Problem and remedy:** ${findingLink(alert.finding)}.` : withDocLinks(descriptionOf(alert));
   const items = {

@@ -22,14 +22,21 @@ interface Tile {
 const CLUSTER = 'cluster=~"$cluster"';
 const JOB = 'job=~"$job"';
 
-const LEADER = `etcd_warden_leader{${CLUSTER}}`;
-const MAX_AGES = `etcd_warden_backup_max_age_seconds{${CLUSTER}}`;
-const FAILURES = `etcd_warden_backup_consecutive_failures{${CLUSTER}}`;
-const MEMBERS = `etcd_warden_etcd_members{${CLUSTER}}`;
+/** Selects one of our metrics for the chosen clusters. */
+function ours(name: string, ...matchers: readonly string[]): string {
+  return `etcd_warden_${name}{${[CLUSTER, ...matchers].join(',')}}`;
+}
+
+const LEADER = ours('leader');
+const MAX_AGES = ours('backup_max_age_seconds');
+const FAILURES = ours('backup_consecutive_failures');
+const MEMBERS = ours('etcd_members');
+
+const STALLED = 'time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300';
 
 /** Takes the maximum over the daemons whose scheduler runs. The others still export their last values. */
 function current(series: string): string {
-  return `max by (cluster) (${series} unless on (instance) time() - etcd_warden_scheduler_last_tick_timestamp_seconds > 300)`;
+  return `max by (cluster) (${series} unless on (instance) ${STALLED})`;
 }
 
 const BACKUP_AGE = `time() - max by (cluster) (etcd_warden_backup_last_success_timestamp_seconds{${CLUSTER},store=""})`;
@@ -38,24 +45,84 @@ const AGE_SHARE = `(${BACKUP_AGE}) / ${MAX_AGE}`;
 /** The file of a timer that has stopped says that nothing failed. Only the age of its backup shows that it is stale. */
 const OVERDUE = `${AGE_SHARE} > 1`;
 const FAILED_BACKUPS = `${current(FAILURES)} > 0 or ${current(FAILURES)} unless ${OVERDUE}`;
-const SERIOUS = maxOverActiveDaemons(`etcd_warden_finding{${CLUSTER},verdict="bad"}`, 'cluster, code');
+const SERIOUS = maxOverActiveDaemons(ours('finding', 'verdict="bad"'), 'cluster, code');
 const SERIOUS_FINDINGS = `count by (cluster) (${SERIOUS}) or 0 * ${current(`${LEADER} == 1`)} unless ${OVERDUE}`;
 
 function inState(state: string): string {
-  return `etcd_warden_etcd_members{${CLUSTER},state="${state}"}`;
+  return ours('etcd_members', `state="${state}"`);
 }
 
 /** A daemon that reaches no member keeps the last share. */
 const QUOTA_USAGE = current(`etcd_warden_etcd_quota_share{${CLUSTER}} unless on (cluster, instance) ${inState('reachable')} == 0`);
 
-/** If no daemon reaches a member, the unknown ones count too. Up to 1.8.0, a daemon then counts none. */
-const UNREACHED_CLUSTER = `clamp_min(${current(MEMBERS)}, 1) and ${current(inState('reachable'))} == 0`;
+/** If no daemon reaches a member, the unknown ones count too. */
+const UNREACHED_CLUSTER = `${current(MEMBERS)} and ${current(inState('reachable'))} == 0`;
+
+/** Selects the series of the active daemon, or of a timer. A standby has other directories, and old results. */
+function active(series: string, by = 'cluster'): string {
+  return maxOverActiveDaemons(`(${series} unless on (instance) ${STALLED})`, by);
+}
+
+/** Is 1 for each cluster whose daemon or timer still runs. */
+const REPORTING = `(${active(LEADER)} unless (${OVERDUE} and on (cluster) ${ours('run_exit_code')}))`;
+
+/** The value of a tile for a cluster that reports, but not on this subject. */
+const NOT_APPLICABLE = -1;
+
+function optionalTile(query: string): Tile {
+  return { query: `${query} or ${NOT_APPLICABLE} * ${REPORTING}`, source: LEADER };
+}
+
+/** Counts the series of all `problems`. Without any, the tile is green only if `evidence` shows that they are checked. */
+function problemTile(problems: readonly string[], evidence: string): Tile {
+  const count = `count by (cluster) (${problems.join(' or ')})`;
+  return { ...optionalTile(`${count} or 0 * ${active(evidence)} and ${REPORTING}`), red: 1 };
+}
+
+function storesWhere(series: string): string {
+  return active(series, 'cluster, store');
+}
+
+/** A timer reports only that a part of its run has failed. */
+function failedRun(code: string): string {
+  return active(ours('run_failed', `code="${code}"`));
+}
+
+const REACHABLE = ours('store_reachable');
+const UNREACHABLE_STORES = [
+  storesWhere(`${REACHABLE} == 0`),
+  storesWhere(`${REACHABLE} and on (instance, store) etcd_warden_store_hangs == 1`),
+];
+const INCOMPLETE_STORES = [storesWhere(`${ours('backup_copies_missing')} > 0`), failedRun('copies-missing')];
+const FAILED_VERIFICATIONS = [storesWhere(`${ours('verify_failed')} == 1`), failedRun('verification-failed')];
+const DRILL_PROBLEMS = [storesWhere(`${ours('drill_failed')} == 1`), storesWhere(`${ours('drill_overdue')} == 1`)];
+const DRILL_AGES = `time() - ${storesWhere(ours('drill_last_success_timestamp_seconds'))}`;
+const CHANGE_LOG_PROBLEMS = [
+  active(ours('finding', 'code=~"changes-(behind|broken|gap)"'), 'cluster, code'),
+  active(`${ours('changes_verify_failed')} == 1`),
+];
+
+/** Looks back over the whole time range, so that a graph keeps a member that has been replaced. */
+function inRange(series: string): string {
+  return `last_over_time(${series}[$__range] @ end())`;
+}
+
+const SELECTED_MEMBERS = `etcd_server_id{${JOB}} and on (server_id) ${inRange(ours('etcd_member_info'))}`;
+const OTHER_CLUSTERS = inRange('etcd_warden_leader{cluster!~"$cluster"}');
+/** A timer reports no members. So nothing is hidden while all clusters are selected. */
+const HIDDEN_MEMBERS = `etcd_server_has_leader{${JOB}} and on () ${OTHER_CLUSTERS} unless on (job, instance) (${SELECTED_MEMBERS})`;
+
+/** Limits a query on the metrics of etcd, which have no label `cluster`, to the members of the selected clusters. */
+function ofMembers(query: string): string {
+  return `${query} unless on (job, instance) (${HIDDEN_MEMBERS})`;
+}
 
 /** Widths are in 24ths of the page, and heights are in Grafana grid units. */
 const SIZES = { stat: { w: 4, h: 5 }, timeseries: { w: 12, h: 8 } };
 
 /** Grafana would show a missing value in the color of a good one. */
 const NO_DATA = { type: 'special', options: { match: 'null+nan', result: { text: 'No data', color: 'orange' } } };
+const NO_SUBJECT = { type: 'value', options: { [NOT_APPLICABLE]: { text: 'n/a', color: 'text' } } };
 
 /**
  * A cluster that had `source` in the time range, or whose daemon is gone, shows "No data" while the query has no value for it.
@@ -72,8 +139,10 @@ function graph(title: string, unit: string, queries: Panel['queries']): Panel {
 }
 
 function p99(histogram: string): string {
-  return `histogram_quantile(0.99, sum by (instance, le) (rate(${histogram}_bucket{${JOB}}[5m])))`;
+  return `histogram_quantile(0.99, sum by (instance, le) (${ofMembers(`rate(${histogram}_bucket{${JOB}}[5m])`)}))`;
 }
+
+const BY_STORE = '{{cluster}} {{store}}';
 
 export const PANELS: readonly Panel[] = [
   // The limit depends on the schedule, so only the share has a threshold.
@@ -83,21 +152,39 @@ export const PANELS: readonly Panel[] = [
   stat('Quota usage', 'percentunit', { query: QUOTA_USAGE, source: MEMBERS, red: 0.8 }),
   stat('Unreachable members', 'none', { query: `${UNREACHED_CLUSTER} or ${current(inState('unreachable'))}`, source: MEMBERS, red: 1 }),
   stat('Serious findings', 'none', { query: SERIOUS_FINDINGS, source: LEADER, red: 1 }),
+  stat('Unreachable stores', 'none', problemTile(UNREACHABLE_STORES, REACHABLE)),
+  stat('Stores that lack copies', 'none', problemTile(INCOMPLETE_STORES, MAX_AGES)),
+  stat('Failed verifications', 'none', problemTile(FAILED_VERIFICATIONS, MAX_AGES)),
+  stat('Failed or overdue drills', 'none', problemTile(DRILL_PROBLEMS, ours('drill_overdue'))),
+  stat('Age of the last successful drill', 's', optionalTile(`min by (cluster) (${DRILL_AGES})`)),
+  stat('Change log problems', 'none', problemTile(CHANGE_LOG_PROBLEMS, ours('changes_revision'))),
   graph('Backups per hour by outcome', 'none', {
     '{{cluster}} {{outcome}}': `sum by (cluster, outcome) (increase(etcd_warden_backups_total{${CLUSTER}}[1h]))`,
   }),
   graph('Backup size', 'bytes', { '{{cluster}} {{kind}}': `max by (cluster, kind) (etcd_warden_backup_bytes{${CLUSTER}})` }),
+  graph('Age of the newest backup in each store', 's', {
+    [BY_STORE]: `time() - ${storesWhere(ours('backup_last_success_timestamp_seconds', 'store!=""'))}`,
+  }),
+  graph('Size of the backups in each store', 'bytes', { [BY_STORE]: storesWhere(ours('store_backups_bytes')) }),
+  graph('Age of the last successful drill from each store', 's', { [BY_STORE]: DRILL_AGES }),
+  graph('Recovery time in drills', 's', { [BY_STORE]: storesWhere(ours('drill_recovery_seconds')) }),
+  graph('Change log lag', 's', { '{{cluster}}': active(ours('changes_lag_seconds')) }),
+  graph('Point-in-time recovery window', 's', {
+    '{{cluster}}': `${active(ours('changes_stored_timestamp_seconds'))} - ${active(ours('changes_window_start_timestamp_seconds'))}`,
+  }),
   graph('Database size', 'bytes', {
-    '{{instance}} file': `etcd_mvcc_db_total_size_in_bytes{${JOB}}`,
-    '{{instance}} in use': `etcd_mvcc_db_total_size_in_use_in_bytes{${JOB}}`,
-    quota: `max(etcd_server_quota_backend_bytes{${JOB}})`,
+    '{{instance}} file': ofMembers(`etcd_mvcc_db_total_size_in_bytes{${JOB}}`),
+    '{{instance}} in use': ofMembers(`etcd_mvcc_db_total_size_in_use_in_bytes{${JOB}}`),
+    quota: `max(${ofMembers(`etcd_server_quota_backend_bytes{${JOB}}`)})`,
   }),
   graph('Disk latency (99th percentile)', 's', {
     '{{instance}} fsync': p99('etcd_disk_wal_fsync_duration_seconds'),
     '{{instance}} commit': p99('etcd_disk_backend_commit_duration_seconds'),
   }),
-  graph('Leader changes per hour', 'none', { '{{instance}}': `increase(etcd_server_leader_changes_seen_total{${JOB}}[1h])` }),
-  graph('Requests per second', 'reqps', { '{{grpc_method}}': `sum by (grpc_method) (rate(grpc_server_handled_total{${JOB}}[5m]))` }),
+  graph('Leader changes per hour', 'none', { '{{instance}}': ofMembers(`increase(etcd_server_leader_changes_seen_total{${JOB}}[1h])`) }),
+  graph('Requests per second', 'reqps', {
+    '{{grpc_method}}': `sum by (grpc_method) (${ofMembers(`rate(grpc_server_handled_total{${JOB}}[5m])`)})`,
+  }),
 ];
 
 export function dashboardJson(): string {
@@ -115,7 +202,7 @@ export function dashboardJson(): string {
             { color: 'green', value: null },
             { color: 'red', value: red },
           ];
-    const mappings = type === 'stat' ? [NO_DATA] : [];
+    const mappings = type === 'stat' ? [NO_DATA, NO_SUBJECT] : [];
     return {
       id: index + 1,
       title,

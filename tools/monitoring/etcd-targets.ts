@@ -35,5 +35,5 @@ const CURRENT_CLUSTERS = `${QUORUM} or ${LEADER} or etcd_warden_etcd_leader_chan
 const CLUSTERS = `${CURRENT_CLUSTERS} or ${LOST_CLUSTERS} or ${RECENT_CLUSTERS} unless on (cluster) (${MAYBE_REMOVED})`;
 const WITHOUT_QUORUM = `(${CLUSTERS}) unless on (cluster) (${WITH_QUORUM})`;
 
-/** The jobs without any member that is up, while every cluster has a quorum. Nothing links a job to a cluster, hence every cluster. */
+/** The jobs without any member that is up, while every cluster has a quorum. Nothing reliably links a job to a cluster, hence every cluster. */
 export const NOT_SCRAPED = `(max by (job) ${MEMBERS_UP} == 0 and on () ${QUORUM} unless on () (${WITHOUT_QUORUM}))`;

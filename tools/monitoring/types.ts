@@ -9,6 +9,8 @@ interface AlertRule {
   readonly expr: string;
   /** How long `expr` must be true. Default: 0m. */
   readonly after?: string;
+  /** When the alert fires, if its problem starts long before `expr` is true. Default: after `after`. */
+  readonly delay?: string;
   readonly severity: 'critical' | 'warning';
   /** The summary may contain Prometheus templates. */
   readonly summary: string;

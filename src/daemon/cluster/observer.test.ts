@@ -80,6 +80,19 @@ describe('the cluster observer', () => {
     ]);
   });
 
+  test('exports the IDs of the current members, and keeps them while a probe fails', async () => {
+    const views = [view(member(1), member(2)), view(member(1), member(3))];
+    const next = () => (views.length > 0 ? Promise.resolve(views.shift()!) : Promise.reject(new WardenError('no-quorum', 'no leader')));
+    const { look: probe, metric } = createObserver(next);
+    await probe();
+    await probe();
+    await probe();
+    expect(await metric('etcd_warden_etcd_member_info')).toEqual([
+      'etcd_warden_etcd_member_info{cluster="prod",server_id="1"} 1',
+      'etcd_warden_etcd_member_info{cluster="prod",server_id="3"} 1',
+    ]);
+  });
+
   test('reports the member that is nearest to its quota', async () => {
     const {
       look: probe,

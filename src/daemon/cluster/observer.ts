@@ -354,6 +354,8 @@ function recordView(metrics: Metrics, cluster: string, view: ClusterView): void 
     absentOf(view).filter(({ hint }) => hint === undefined).length,
   );
   metrics.set('etcd_warden_etcd_members', { cluster, state: 'unknown' }, view.members.filter((member) => isUnknown(member, view)).length);
+  metrics.forgetCluster(cluster, /^etcd_warden_etcd_member_info$/);
+  for (const { id } of view.members) metrics.set('etcd_warden_etcd_member_info', { cluster, server_id: hex(id) }, 1);
   metrics.set('etcd_warden_etcd_quorum', { cluster }, knownQuorum(view) === false ? 0 : 1);
   metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'nospace' }, countAlarms('NOSPACE'));
   metrics.set('etcd_warden_etcd_alarms', { cluster, alarm: 'corrupt' }, countAlarms('CORRUPT'));

@@ -6,7 +6,7 @@ import type { Finding } from '../types.ts';
 import { absences, isExcluded, isPresent } from './presence.ts';
 
 /** Longer than a slow reboot. With the minute between probes and that of `notify.after`, operators hear after 15 to 17 minutes. */
-const DEAD_VOTER_MS = 14 * MINUTE_MS;
+export const DEAD_VOTER_MS: number = 14 * MINUTE_MS;
 
 export const DEAD_VOTER_CODES: ReadonlySet<string> = new Set<Finding['code']>(['member-down', 'no-spare-member']);
 

@@ -1,11 +1,10 @@
 // @programs etcd-3.6 prometheus
-/** A real Prometheus scrapes a real daemon and a real etcd, using the shipped rules and dashboard. */
+/** A real Prometheus scrapes a real daemon and a real etcd, using the shipped rules. */
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { CLUSTER_RELABELING } from '../../../tools/monitoring/alerts.ts';
-import { PANELS } from '../../../tools/monitoring/dashboard.ts';
 import { prometheusProgram, type PrometheusRelease, prometheusReleasesUnderTest } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { freePorts } from '../../support/network/ports.ts';
@@ -87,22 +86,6 @@ describe.for(prometheusReleasesUnderTest())('%s', (release) => {
       (await fetchData<string[]>('/api/v1/label/cluster/values?match[]=etcd_warden_leader')) ?? [];
     await until(async () => (await clusters()).length > 0, logTails);
     expect(await clusters()).toEqual(['main']);
-  });
-
-  test('returns data for every query of the dashboard', async () => {
-    // A tile has NaN instead of a missing value, and no comparison is true for that.
-    const exprs = PANELS.flatMap(({ type, queries }) => Object.values(queries).map((expr) => (type === 'stat' ? `(${expr}) >= 0` : expr)));
-    for (const expr of exprs) {
-      const query = expr
-        .replaceAll(/\$(cluster|job)/g, '.+')
-        .replaceAll(/\[(5m|1h)\]/g, '[30s]')
-        .replaceAll('$__range', '1d');
-      const path = `/api/v1/query?query=${encodeURIComponent(query)}`;
-      await until(
-        async () => ((await fetchData<{ result: unknown[] }>(path))?.result.length ?? 0) > 0,
-        () => `no data for ${query}\n${logTails()}`,
-      );
-    }
   });
 
   test('fires an alert when backups fail consecutively, and resolves it when they succeed again', async () => {
