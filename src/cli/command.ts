@@ -1,3 +1,5 @@
+import type { Coverage } from '../all-clusters/plan.ts';
+import type { ClusterState } from '../all-clusters/ranking.ts';
 import type { CommandName } from '../config/command-traits.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { JobContext } from '../context.ts';
@@ -48,6 +50,11 @@ export interface CommandDefinition<Own extends Flags = Flags> {
   onlyReads?(args: readonly string[], options: ParsedFlags<Own>): boolean;
   /** The loss of the terminal stops the command gracefully, as Ctrl-C does. */
   readonly stopsOnHangup?: true;
+  /**
+   * How this invocation covers several clusters without `--cluster`: `run` is then called for each of them. Returns
+   * undefined if it needs its cluster.
+   */
+  allClusters?(args: readonly string[], options: ParsedFlags<Own>): Coverage | undefined;
   run(invocation: Invocation<Own>): Promise<CommandResult>;
   /** Whether this invocation gets an empty configuration, so that an invalid one does not matter. */
   ignoresConfig?(args: readonly string[], options: ParsedFlags<Own>): boolean;
@@ -102,4 +109,13 @@ export interface CommandResult {
   /** The document described in docs/json.md. 64-bit numbers are strings. */
   readonly json?: unknown;
   readonly text?: Text;
+  /** Used only if the command covers all clusters. */
+  readonly summary?: ClusterSummary;
+}
+
+export interface ClusterSummary {
+  readonly state: ClusterState;
+  readonly line: string;
+  /** Shown unless the state is `ok`. Default: the whole text. */
+  readonly details?: Text;
 }

@@ -404,9 +404,10 @@ describe('the configuration', () => {
     expect(errLines.join('\n')).toMatch(/no --coordinate with a configuration file/);
   });
 
-  test('with several clusters, requires --cluster', async () => {
-    for (const commandName of ['backup', 'list', 'status', 'prune', 'accept-cluster']) {
-      const { code, errLines } = await call([commandName, '--config', two()]);
+  test('with several clusters, a command that takes an ID, restores or changes etcd requires --cluster', async () => {
+    const withId = ['verify', 'drill', 'copy', 'show', 'delete', 'hold'].map((name) => [name, '20261120T010000000Z']);
+    for (const args of [...withId, ['restore', 'latest', '--preview'], ['accept-cluster'], ['defrag'], ['compact'], ['member', 'list']]) {
+      const { code, errLines } = await call([...args, '--config', two()]);
       expect(code).toBe(2);
       expect(errLines.join('\n')).toMatch(/several clusters.*a, b\nhint: choose one with --cluster/);
     }

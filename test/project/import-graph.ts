@@ -10,7 +10,7 @@ export interface SourceFile {
 // Each directory has one responsibility. It may import from any layer below its own, but never from its own layer or a higher one.
 const LAYERS: readonly (readonly string[])[] = [
   ['cli'],
-  ['daemon', 'installed'],
+  ['daemon', 'installed', 'all-clusters'],
   ['http', 'notify', 'init', 'recover'],
   ['doctor'],
   ['member', 'drill'],

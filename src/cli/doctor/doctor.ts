@@ -13,7 +13,7 @@ import { readScheduleView } from '../status/schedule.ts';
 import type { CommandResult } from '../command.ts';
 import { pushAll } from '../../util/arrays.ts';
 import type { DoctorInvocation } from './flags.ts';
-import { doctorRunJson, doctorRunText } from './text.ts';
+import { doctorRunJson, doctorRunText, doctorSummaryOf } from './text.ts';
 
 export async function doctor(invocation: DoctorInvocation): Promise<CommandResult> {
   const { loaded, context, options } = invocation;
@@ -33,5 +33,6 @@ export async function doctor(invocation: DoctorInvocation): Promise<CommandResul
     exitCode: fails ? ERRORS.sick.exit : 0,
     json: withWarnings(doctorRunJson(doctorRun), [...loaded.warnings, ...daemonWarnings]),
     text: [labelled('warning', daemonWarnings), doctorRunText(doctorRun)],
+    summary: doctorSummaryOf(doctorRun, daemonWarnings),
   };
 }

@@ -1,11 +1,13 @@
 /** Formats a doctor run: the worst problem first, and one line for each check that passed. */
 import { findingJson } from '../../doctor/json.ts';
-import { worst } from '../../doctor/report.ts';
+import { verdictOf, worst } from '../../doctor/report.ts';
 import type { CheckReport, DoctorRun, Finding, Verdict } from '../../doctor/types.ts';
 import { stepJson } from '../../step.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';
+import type { ClusterSummary } from '../command.ts';
 import { nextText, stepsText } from '../output/steps.ts';
-import { type Color, colored, indented, type Text } from '../output/text.ts';
+import { type Color, colored, indented, labelled, type Text } from '../output/text.ts';
+import { headline } from '../status/findings-text.ts';
 
 /** The fields are documented in docs/json.md. */
 export function doctorRunJson({ cluster, atMs, checks, steps: next = [] }: DoctorRun): object {
@@ -37,6 +39,20 @@ export function doctorRunText({ checks, steps = [] }: DoctorRun): Text {
   // Checks that could not run for the same reason share a line.
   const groups = Map.groupBy(sorted, (report) => (couldNotRun(report) ? report.measured : report));
   return [Array.from(groups.values(), (group) => checkText(group, titles)), nextText(steps)];
+}
+
+/** Summarizes a doctor run for the overview of all clusters. Its details omit the checks that passed. */
+export function doctorSummaryOf(run: DoctorRun, warnings: readonly string[]): ClusterSummary {
+  const open = run.checks.filter(({ verdict }) => verdict !== 'ok');
+  const findings = open.flatMap((check) => check.findings).filter(({ role }) => role !== 'symptom');
+  const titles = findings.toSorted((a, b) => ORDER.indexOf(verdictOf(a)) - ORDER.indexOf(verdictOf(b))).map(headline);
+  const unknown = open.filter(({ verdict }) => verdict === 'unknown').map(({ check }) => check);
+  const problems = [...new Set(titles), unknown.length > 0 && `no result: ${unknown.join(', ')}`, ...warnings].filter(Boolean);
+  return {
+    state: worst([...open.map(({ verdict }) => verdict), warnings.length > 0 ? 'warn' : 'ok']),
+    line: problems.length > 0 ? problems.join('; ') : `${run.checks.length - open.length} of ${run.checks.length} checks passed`,
+    details: [labelled('warning', warnings), doctorRunText({ ...run, checks: open })],
+  };
 }
 
 function couldNotRun({ measured, findings, gaps }: CheckReport): boolean {

@@ -92,7 +92,8 @@ export function loadInputOf({ definition, args, options, env, isDaemon, skipsCon
     maintenanceFlags: hasTask(traits, 'maintain'),
     endpointsFlag: traits.takesEndpointsWithFile === true,
     ...(uses !== undefined && { uses }),
-  };
+    clusterScope: uses !== undefined ? 'selected' : options['once'] === true ? 'selected-or-all' : 'all',
+  } as const;
   if (!skipsConfig) return { ...needs, flags: withoutOwnFlags(definition, options), env };
   const withoutDefaultFile = { ...realFiles, stat: () => undefined };
   return { ...needs, flags: {}, env: {}, files: withoutDefaultFile };
@@ -113,7 +114,7 @@ function findsLocalEtcd({ definition, args, options }: CommandRequest): boolean 
   return traitsOf(definition.name).requestsEtcd?.(callOf({ args, options })) === true;
 }
 
-function callOf({ args, options }: Pick<CommandRequest, 'args' | 'options'>): Call {
+export function callOf({ args, options }: Pick<CommandRequest, 'args' | 'options'>): Call {
   const givenKeys = Object.keys(options).filter((key) => options[key] !== false);
   return { args, flags: new Set(givenKeys.map((key) => `--${flagOf(key)}`)) };
 }
@@ -126,7 +127,7 @@ function withConfigFlag(options: Options, file: string | undefined): Options {
 
 function loadWithStores({ definition, options, env, output }: CommandRequest, { local }: LoadedConfig): LoadedConfig | undefined {
   try {
-    return loadConfig({ flags: withoutOwnFlags(definition, options), env, uses: ['etcd', 'stores'], local });
+    return loadConfig({ flags: withoutOwnFlags(definition, options), env, uses: ['etcd', 'stores'], clusterScope: 'selected', local });
   } catch (error) {
     printNote(output, `cannot look for a recovery in the stores: ${asError(error).message}`, 'warning');
     return undefined;

@@ -5,12 +5,12 @@ import type { Suggestions } from '../../suggest/current-flags.ts';
 import { asError, ERRORS } from '../../errors.ts';
 import { type Logger, observeCreatedStores, silentLogger, waitLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
-import { describeFailure, printFailure } from '../output/failure.ts';
+import { type CommandFailure, describeFailure, printFailure } from '../output/failure.ts';
 import { jsonText } from '../output/json.ts';
 import { type ProgressLine, progressLine } from '../output/progress.ts';
 import { terminalPrompt } from '../output/prompt.ts';
 import { type Output, printNote } from '../output/terminal.ts';
-import { render } from '../output/text.ts';
+import { render, type Text } from '../output/text.ts';
 import type { CommandConfig } from './configure.ts';
 import type { CommandRequest } from './request.ts';
 
@@ -18,6 +18,8 @@ export class Reporter {
   readonly logger: Logger;
   readonly suggestions: Suggestions;
   readonly progress: ProgressLine;
+  /** The log that the operator has requested, or the silent one. */
+  readonly #log: Logger;
   readonly #request: CommandRequest;
   readonly #config: CommandConfig;
   /** One line for each store that the command has created. Its path may be a mistake. */
@@ -32,17 +34,25 @@ export class Reporter {
     return new Reporter(request, config, logger, suggestions);
   }
 
-  private constructor(request: CommandRequest, config: CommandConfig, logger: Logger, suggestions: Suggestions) {
+  private constructor(request: CommandRequest, config: CommandConfig, logger: Logger, suggestions: Suggestions, showsProgress = true) {
     this.#request = request;
     this.#config = config;
+    this.#log = logger;
     const hasLog = logger !== silentLogger;
     const commandLogger = hasLog ? logger : waitLogger((message) => printNote(this.commandOutput(), message, 'warning'));
     const onCreated = (path: string): void => void this.#created.add(`created the store directory ${path}`);
     this.logger = request.isDaemon ? logger : observeCreatedStores(commandLogger, onCreated);
     this.suggestions = suggestions;
     // A log already reports the progress, and its lines would break the live line.
-    const quiet = request.options['quiet'] === true || hasLog;
+    const quiet = request.options['quiet'] === true || hasLog || !showsProgress;
     this.progress = progressLine(request.output, { quiet });
+  }
+
+  /** Returns the reporter for one of several clusters. */
+  async forCluster(config: CommandConfig, { err, showsProgress }: Pick<Output, 'err'> & { showsProgress: boolean }): Promise<Reporter> {
+    const request = { ...this.#request, output: { ...this.#request.output, err } };
+    const suggestions = await loadSuggestions({ ...request, options: config.options }, config.loaded);
+    return new Reporter(request, config, this.#log, suggestions, showsProgress);
   }
 
   /** Prints a warning once. */
@@ -91,14 +101,14 @@ export class Reporter {
     this.progress.end();
     if (json && document !== undefined) output.out(jsonText(document));
     if (json || text === undefined) this.#noteCreatedStores();
-    else output.out(render([this.#target, text, [...this.#created]], output.width, this.suggestions.addFlags, output.paint).trimEnd());
+    else output.out(this.render([this.#target, text, [...this.#created]]));
     if (exitCode !== 0) this.#explainUnusedLocalEtcd();
     return exitCode;
   }
 
   /** @returns the exit code */
   reportFailure(error: unknown): number {
-    const { output, options, json, isDaemon } = this.#request;
+    const { options, json, isDaemon } = this.#request;
     this.progress.end();
     const failure = describeFailure(error);
     if (!json) this.#noteCreatedStores();
@@ -106,11 +116,28 @@ export class Reporter {
       const message = options['once'] === true ? 'the run cannot continue' : 'the daemon cannot continue';
       this.logger.error({ error: asError(error) }, message);
     } else {
-      printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
+      this.printFailure(failure);
     }
     if (failure.exitCode !== ERRORS.usage.exit) this.#noteTarget();
     if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
     return failure.exitCode;
+  }
+
+  /** Ends the progress line, for a caller that prints the result itself. */
+  endWork(): void {
+    this.progress.end();
+    this.#noteCreatedStores();
+  }
+
+  /** Formats a text for standard output, and completes its suggested commands. */
+  render(text: Text): string {
+    const { width, paint } = this.#request.output;
+    return render(text, width, this.suggestions.addFlags, paint).trimEnd();
+  }
+
+  printFailure(failure: CommandFailure): void {
+    const { output, json } = this.#request;
+    printFailure({ ...failure, text: this.suggestions.addFlags(failure.text) }, output, json);
   }
 
   /** Returns an output that keeps the command's own text apart from the progress line. */

@@ -1,24 +1,24 @@
 /** Runs one command: loads its configuration, calls it, and reports its outcome. */
+import type { Coverage } from '../../all-clusters/plan.ts';
 import { traitsOf } from '../../config/command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
-import { asError, usageError, WardenError } from '../../errors.ts';
+import { asError, usageError } from '../../errors.ts';
 import { setRefusalPolicy } from '../../store/refused-connections.ts';
-import type { CommandResult, Invocation, NamedCommand } from '../command.ts';
-import { COMMANDS } from '../commands.ts';
-import type { Flags } from '../options.ts';
+import type { NamedCommand } from '../command.ts';
 import { describeFailure } from '../output/failure.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import type { CommandConfig } from './configure.ts';
 import { withFileHint } from './file-hint.ts';
+import { causeOf, invoke } from './invoke.ts';
 import { Reporter } from './reporter.ts';
 import type { CommandRequest } from './request.ts';
 import { stopOnSignals } from './signals.ts';
 
 /**
- * @param onLoggedFailure gets an error of the configuration that is logged instead of thrown
+ * @param onEarlyFailure gets an error that ends the command before its work, if it is reported here instead of thrown
  * @returns the exit code
  */
-export async function runCommand(request: CommandRequest, onLoggedFailure: (error: unknown) => Promise<void>): Promise<number> {
+export async function runCommand(request: CommandRequest, onEarlyFailure: (error: unknown) => Promise<void>): Promise<number> {
   const { definition } = request;
   // This import is lazy, so that `--help` and `--version` do not wait for it.
   const { loadCommandConfig } = await import('./configure.ts');
@@ -27,7 +27,7 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
     config = await loadCommandConfig(request);
   } catch (error) {
     if (!expectsJsonLog(request)) throw error;
-    await onLoggedFailure(error);
+    await onEarlyFailure(error);
     return logInvalidConfig(error);
   }
   if (traitsOf(definition.name).takesClusterPrefix !== true) refusePrefix(definition, config.loaded);
@@ -45,15 +45,12 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
   try {
     if (definition.changesEtcd?.(request.args, request.options) === true)
       await (await import('./target.ts')).reportTarget(request, config.loaded, reporter, stop.signal);
-    reporter.reportWaiting();
+    const coverage = coverageOf(request, config.loaded);
+    if (coverage === undefined) reporter.reportWaiting();
     await warnOfNewStores(config.loaded, reporter, stop.signal);
-    const { withLinkWarnings } = await import('../../util/link-warnings.ts');
-    const invocation = invocationOf(request, config, reporter, stop.signal);
-    const result = await withLinkWarnings(
-      (message) => reporter.warn(message),
-      () => runWithinHeadroom(request, invocation),
-    );
-    return reporter.reportResult(result);
+    if (coverage === undefined) return reporter.reportResult(await invoke(request, config, reporter, stop.signal));
+    const { runOnAllClusters } = await import('../all-clusters/run-all.ts');
+    return await runOnAllClusters({ request, config, reporter, signal: stop.signal }, coverage, onEarlyFailure);
   } catch (error) {
     return reporter.reportFailure(await withFileHint(causeOf(error, stop.signal), request));
   } finally {
@@ -62,13 +59,10 @@ export async function runCommand(request: CommandRequest, onLoggedFailure: (erro
   }
 }
 
-async function runWithinHeadroom({ definition, args, options }: CommandRequest, invocation: Invocation<Flags>): Promise<CommandResult> {
-  const { withRestoreHeadroom, withScratchHeadroom } = await import('../../platform/headroom/rule.ts');
-  const { config, selected } = invocation.loaded;
-  const run = (): Promise<CommandResult> => definition.run(invocation);
-  return definition.mayRestore?.(args, options) === true
-    ? withRestoreHeadroom(config, run)
-    : withScratchHeadroom(config, selected.cluster, run);
+/** Returns undefined if the command works on one cluster. */
+function coverageOf({ definition, args, options }: CommandRequest, { byCluster, selected }: LoadedConfig): Coverage | undefined {
+  const hasSeveralClusters = byCluster !== undefined;
+  return hasSeveralClusters && selected.cluster === undefined ? definition.allClusters?.(args, options) : undefined;
 }
 
 async function warnOfNewStores({ config, newStoreWarnings = [] }: LoadedConfig, reporter: Reporter, signal: AbortSignal): Promise<void> {
@@ -100,34 +94,4 @@ function refusePrefix({ name }: NamedCommand, { config: { storePrefix }, selecte
     `${name} does not accept a prefix in --cluster`,
     `append the prefix to the address of the store: --from STORE/${storePrefix} --cluster ${cluster}`,
   );
-}
-
-function invocationOf(request: CommandRequest, config: CommandConfig, reporter: Reporter, signal: AbortSignal): Invocation<Flags> {
-  return {
-    arguments: request.args,
-    options: config.options,
-    loaded: config.loaded,
-    loadWithStores: config.loadWithStores,
-    warnOfUncheckedSignatures: (cluster) => reporter.warn(config.findSignatureWarning(cluster)),
-    output: reporter.commandOutput(),
-    json: request.json,
-    commands: COMMANDS,
-    definition: request.definition,
-    inPod: (request.env['KUBERNETES_SERVICE_HOST'] ?? '') !== '',
-    prompt: reporter.commandPrompt(signal),
-    context: {
-      config: config.loaded.config,
-      logger: reporter.logger,
-      signal,
-      progress: (event) => reporter.progress.update(event),
-      now: () => new Date(),
-      ...(!request.isDaemon && { flagsFor: reporter.suggestions.flagsFor }),
-    },
-  };
-}
-
-/** After a signal, the signal is the cause. But if the command reports the interruption itself, its message is more specific. */
-function causeOf(error: unknown, signal: AbortSignal): unknown {
-  const reportsInterruption = error instanceof WardenError && error.code === 'interrupted';
-  return signal.aborted && !reportsInterruption ? signal.reason : error;
 }

@@ -12,23 +12,34 @@ const COVERED_BY_NOTES: ReadonlySet<FindingCode> = new Set<FindingCode>(['store-
 
 /** @param steps the next steps for the operator */
 export function findingsText(findings: readonly Finding[], faults: readonly Fault[], steps: readonly Step[] = []): Text {
-  const explaining = new Set(faults.flatMap(({ codes }) => codes));
-  const others = findings.filter(({ code }) => !explaining.has(code) && !COVERED_BY_NOTES.has(code));
-  const reasons = faults.flatMap(({ codes, otherwise }) => {
-    const found = findings.filter(({ code }) => codes.includes(code)).map(headline);
-    return found.length === 0 ? [otherwise] : found;
-  });
+  const { others, reasons } = sortFindings(findings, faults);
   return [
     labelled(
       'warning',
       others.map((finding) => `${findingTextOf(finding).title}: ${finding.measured}`),
     ),
     nextText(steps),
-    reasons.length > 0 && colored('red', `exit code 1: ${[...new Set(reasons)].join('; ')}`),
+    reasons.length > 0 && colored('red', `exit code 1: ${reasons.join('; ')}`),
   ];
 }
 
-function headline(finding: Finding): string {
+/** Returns the reasons for exit code 1, and the titles of all other findings. */
+export function headlinesOf(findings: readonly Finding[], faults: readonly Fault[]): Record<'reasons' | 'warnings', string[]> {
+  const { reasons } = sortFindings(findings, faults);
+  return { reasons, warnings: [...new Set(findings.map(headline))].filter((each) => !reasons.includes(each)) };
+}
+
+function sortFindings(findings: readonly Finding[], faults: readonly Fault[]): { others: Finding[]; reasons: string[] } {
+  const explaining = new Set(faults.flatMap(({ codes }) => codes));
+  const others = findings.filter(({ code }) => !explaining.has(code) && !COVERED_BY_NOTES.has(code));
+  const reasons = faults.flatMap(({ codes, otherwise }) => {
+    const found = findings.filter(({ code }) => codes.includes(code)).map(headline);
+    return found.length === 0 ? [otherwise] : found;
+  });
+  return { others, reasons: [...new Set(reasons)] };
+}
+
+export function headline(finding: Finding): string {
   const { subject } = finding;
   const { title } = findingTextOf(finding);
   return subject === undefined ? title : `${title} (${subject})`;

@@ -14,6 +14,7 @@ import type { StatusInvocation } from './flags.ts';
 import { clusterFactsOf, gatherStatus, type StatusFacts } from './gather.ts';
 import { statusJson, type StatusReport, statusText } from './report.ts';
 import { readScheduleView } from './schedule.ts';
+import { statusSummaryOf } from './summary.ts';
 
 /** Gathers the facts, assesses them and adds advice. Only the faults of `doctor/assessment/faults.ts` cause exit code 1. */
 export async function status(invocation: StatusInvocation): Promise<CommandResult> {
@@ -31,7 +32,12 @@ export async function status(invocation: StatusInvocation): Promise<CommandResul
     daemon: await describeDaemon(loaded, facts, context.signal),
     hasWatched: hasWatched(loaded),
   };
-  return { exitCode: report.faults.length === 0 ? 0 : 1, json: statusJson(report), text: statusText(report) };
+  return {
+    exitCode: report.faults.length === 0 ? 0 : 1,
+    json: statusJson(report),
+    text: statusText(report),
+    summary: statusSummaryOf(report),
+  };
 }
 
 function etcdFaults(assessment: Assessment, { etcd }: StatusFacts): Fault[] {

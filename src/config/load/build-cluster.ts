@@ -183,7 +183,10 @@ function checkAuthentication(name: string, section: Section, endpoints: readonly
   if (secrets.length === 0 && section.context.check) {
     const onHost = `use --password-file on the command line, ETCDCTL_PASSWORD without a configuration file, or the systemd credential ${name}.etcd-password`;
     const hasSecret = isImageInPod(section.context.env) && !section.context.fileless;
-    section.problem('user', 'passwordFile as well', { suggestion: hasSecret ? secretKeyHint(`${name}.etcd-password`) : onHost });
+    section.problem('user', 'passwordFile as well', {
+      suggestion: hasSecret ? secretKeyHint(`${name}.etcd-password`) : onHost,
+      isUnreadable: true,
+    });
   }
   const unencrypted = endpoints.filter((endpoint) => endpoint.startsWith('http:') && !isLoopback(endpoint));
   if (unencrypted.length > 0) section.warn('user', `the password will be sent unencrypted to ${unencrypted.join(', ')}`);

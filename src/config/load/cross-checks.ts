@@ -128,12 +128,11 @@ function sameFlagFor(stores: Config['stores'], flag: string): string | undefined
 }
 
 /** A deployment may treat the state directory as temporary, but the change log may not have been uploaded yet. */
-export function warnAboutChangesDirectory({ warnings }: LoadContext, clusters: Config['clusters'], stateDir: string): void {
-  for (const { name, changes } of Object.values(clusters))
-    if (changes.keepMs !== undefined && `${changes.folder ?? ''}/`.startsWith(`${stateDir}/`))
-      warnings.push(
-        `clusters.${name}.changes.folder: choose a directory outside of stateDir: clearing its caches would also delete changes that are not uploaded yet`,
-      );
+export function warnAboutChangesDirectory(warnings: string[], { name, changes }: ClusterConfig, stateDir: string): void {
+  if (changes.keepMs !== undefined && `${changes.folder ?? ''}/`.startsWith(`${stateDir}/`))
+    warnings.push(
+      `clusters.${name}.changes.folder: choose a directory outside of stateDir: clearing its caches would also delete changes that are not uploaded yet`,
+    );
 }
 
 /** With two names for one location, one copy would count as two. */

@@ -8,6 +8,7 @@ import { addRecipientsVariable } from './build-encryption.ts';
 import { buildStore } from './build-store.ts';
 import { chooseFile, type ChosenFile } from './choose-file.ts';
 import { blameClusterDefaults, CLUSTER_DEFAULTS, INHERITABLE_OPTIONS } from './cluster-defaults.ts';
+import { affectedClustersOf, type ClusterNotes, clusterOfPath, type ClusterScope, usedClustersOf } from './cluster-scope.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import { checkFileAccess, checkWithFile, checkWithoutFile, warnAboutChangesDirectory, warnAboutTypos } from './cross-checks.ts';
 import { realFiles, type FileAccess } from './file-access.ts';
@@ -56,6 +57,8 @@ export interface LoadInput {
   readonly followsSchedule?: boolean;
   /** Default: all. */
   readonly uses?: readonly Use[];
+  /** Default: all. */
+  readonly clusterScope?: ClusterScope;
   /** The etcd of this host, which replaces the default endpoint. Only for a configuration without `hasConnection`. */
   readonly local?:
     | { readonly endpoints: readonly string[]; readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string }
@@ -72,7 +75,10 @@ export interface LoadedConfig {
   readonly origins: Readonly<Record<string, Origin>>;
   /** Identifies the content of the configuration file. */
   readonly fileDigest?: string;
+  /** With several clusters, those about a cluster are included only if the command uses it. */
   readonly warnings: readonly string[];
+  /** Set if the file has several clusters. */
+  readonly byCluster?: ReadonlyMap<string, ClusterNotes>;
   readonly newStoreWarnings?: readonly NewStoreWarning[];
   /** Whether a file, a flag or the environment sets endpoints, TLS or a user. */
   readonly hasConnection: boolean;
@@ -110,6 +116,8 @@ interface LoadContext {
   readonly followsSchedule: boolean;
   readonly problems: ConfigProblem[];
   readonly warnings: string[];
+  /** Has an entry for each cluster, if there are several. */
+  readonly clusterWarnings: Map<string, string[]>;
   readonly entries: Entry[];
   readonly local: LoadInput['local'];
 }
@@ -156,19 +164,57 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
 
   crossCheck(loading, file, config, cluster);
   const newStoreWarnings = checkStoreSlips(loading, input.createsStores === true ? destinationsOf(selection) : []);
-  if (loading.problems.length > 0) throw configErrorOf(loading, file);
+  const used = usedClustersOf(config, input.clusterScope ?? 'all', cluster?.name);
+  const notes = sortByCluster(loading, file, config, { clusters: used, stores: [...selection.from, ...selection.to] });
 
   return {
     ...scopeToPrefix(config, cluster?.prefix),
     entries: loading.entries,
     origins: Object.fromEntries(loading.entries.map((entry) => [entry.path, entry.origin])),
     ...(content !== undefined && { fileDigest: fileDigestOf(content) }),
-    warnings: warningsOf(loading),
+    ...notes,
     ...(newStoreWarnings.length > 0 && { newStoreWarnings }),
     hasConnection: file !== undefined || hasConnectionOptions(loading),
     ...(input.local !== undefined && { local: input.local }),
     selected: { cluster: cluster?.name, from: selection.from, to: selection.to },
   };
+}
+
+/**
+ * Sets aside the warnings and the unreadable files of clusters that the command does not use.
+ * @throws ConfigError with all other errors
+ */
+function sortByCluster(
+  loading: LoadContext,
+  file: ConfigFile | undefined,
+  config: Config,
+  used: Readonly<Record<'clusters' | 'stores', readonly string[]>>,
+): Pick<LoadedConfig, 'warnings' | 'byCluster'> {
+  const { problems, clusterWarnings } = loading;
+  if (clusterWarnings.size === 0) {
+    if (problems.length > 0) throw configErrorOf(loading, file);
+    return { warnings: warningsOf(loading) };
+  }
+  const affected = new Map(problems.map((problem) => [problem, affectedClustersOf(problem, config, used.stores)]));
+  const errorFor = (clusters: readonly string[]): ConfigError | undefined => {
+    const usesAll = clusters.length === clusterWarnings.size;
+    const found = problems.filter((problem) => usesAll || (affected.get(problem)?.some((name) => clusters.includes(name)) ?? true));
+    return found.length === 0 ? undefined : configErrorOf({ ...loading, problems: found }, file);
+  };
+  const error = errorFor(used.clusters);
+  if (error !== undefined) throw error;
+
+  const entries = Map.groupBy(loading.entries, ({ path }) => clusterOfPath(path));
+  const byCluster = new Map<string, ClusterNotes>();
+  for (const [name, warnings] of clusterWarnings)
+    byCluster.set(name, { warnings: warningsOf({ ...loading, warnings, entries: entries.get(name) ?? [] }), error: errorFor([name]) });
+  const general = warningsOf({ ...loading, entries: entries.get(undefined) ?? [] });
+  return { warnings: unique([...general, ...used.clusters.flatMap((name) => byCluster.get(name)?.warnings ?? [])]), byCluster };
+}
+
+/** Returns the context in which the warnings about a cluster are collected. */
+function contextOfCluster(loading: LoadContext, name: string): LoadContext {
+  return { ...loading, warnings: loading.clusterWarnings.get(name) ?? loading.warnings };
 }
 
 function overridableOptionsOf({ maintenanceFlags, endpointsFlag, flags }: LoadInput): readonly Option[] {
@@ -193,6 +239,7 @@ function createContext(input: LoadInput): LoadContext {
     followsSchedule: input.followsSchedule === true,
     problems: [],
     warnings: [],
+    clusterWarnings: new Map(),
     entries: [],
     local: input.local,
   };
@@ -211,7 +258,8 @@ function isReadable({ text, content }: ConfigFile): boolean {
 /** Checks what no single option shows. */
 function crossCheck(loading: LoadContext, file: ConfigFile | undefined, config: Config, cluster: ClusterSelection | undefined): void {
   warnAboutTypos(loading, file === undefined);
-  warnAboutChangesDirectory(loading, config.clusters, config.stateDir);
+  for (const each of Object.values(config.clusters))
+    warnAboutChangesDirectory(contextOfCluster(loading, each.name).warnings, each, config.stateDir);
   if (file === undefined) {
     checkWithoutFile(loading, config.stores);
     return;
@@ -392,7 +440,8 @@ function loadClusters(
       for (const [path, value] of overrides) given.set(path, value);
       addRecipientsVariable(given, loading.env);
     }
-    const opened = openSection(loading, 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
+    if (sections.size > 1) loading.clusterWarnings.set(name, []);
+    const opened = openSection(contextOfCluster(loading, name), 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
     clusters[name] = buildCluster(name, opened, selection.stores, skippedStoresOf(section, selection, content));
     pushAll(loading.entries, opened.entries.values());
   }

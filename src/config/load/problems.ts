@@ -19,6 +19,8 @@ export interface ConfigProblem {
   readonly suggestion?: string | undefined;
   /** The file that this user may not read. */
   readonly deniedFile?: string | undefined;
+  /** The option is valid, but its file or secret is missing or unusable on this host. */
+  readonly isUnreadable?: true | undefined;
   /** The file belongs to another program, so it must not be corrected. */
   readonly isForeignFile?: true | undefined;
 }
@@ -41,7 +43,7 @@ export class ConfigError extends WardenError {
     const { message, hint } = denial ?? describeProblems(problems, isUsage, file);
     super(isUsage ? 'usage' : 'config-invalid', message, { hint });
     this.name = 'ConfigError';
-    this.problems = problems.map((problem) => ({ ...problem, deniedFile: undefined, isForeignFile: undefined }));
+    this.problems = problems.map((problem) => ({ ...problem, deniedFile: undefined, isUnreadable: undefined, isForeignFile: undefined }));
   }
 }
 

@@ -71,11 +71,12 @@ export function resolveSecret(request: SecretRequest, context: SecretContext): S
   } catch (error) {
     context.problems.push(
       error instanceof UnusableSecret
-        ? { path, origin, expected: `${error.expected} in ${secret.origin}` }
+        ? { path, origin, expected: `${error.expected} in ${secret.origin}`, isUnreadable: true }
         : {
             path,
             origin,
             expected: 'a readable secret',
+            isUnreadable: true,
             suggestion: (error as Error).message,
             ...(error instanceof DeniedSecret && { deniedFile: error.file }),
           },

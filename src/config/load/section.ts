@@ -8,6 +8,8 @@ import { fieldOf, type Schedule, type Secret, type TimeWindow, type Values } fro
 
 export type Entries = Map<string, Entry>;
 
+type ProblemDetail = 'value' | 'suggestion' | 'deniedFile' | 'isUnreadable';
+
 export interface BuildContext extends SecretContext {
   /** The name of the cluster or store; undefined for the top level. */
   readonly name: string | undefined;
@@ -71,7 +73,7 @@ export class Section {
     if (entry.value === undefined && value !== undefined) this.entries.set(path, { ...entry, value });
   }
 
-  problem(path: string, expected: string, more: Pick<ConfigProblem, 'value' | 'suggestion' | 'deniedFile'> = {}): void {
+  problem(path: string, expected: string, more: Pick<ConfigProblem, ProblemDetail> = {}): void {
     const { path: fullPath, origin } = this.entry(path);
     this.context.problems.push({ path: fullPath, origin, expected, ...more });
   }
@@ -97,11 +99,12 @@ export class Section {
     if (!check || typeof file !== 'string') return;
     const found = files.stat(file);
     const value = JSON.stringify(file);
-    if (mayBePastedSecret(this.entry(path), files))
-      this.problem(path, 'a readable file', { suggestion: `there is no such file (${HIDDEN_PATH_NOTE})` });
-    else if (found === undefined) this.problem(path, 'a readable file', { value, suggestion: 'there is no such file' });
-    else if (found.kind === 'directory') this.problem(path, 'a readable file', { value, suggestion: 'it is a directory' });
-    else if (found.kind === 'unknown') this.problem(path, 'a readable file', { value, ...unreadable(file, found.error) });
+    const report = (details: Pick<ConfigProblem, ProblemDetail>): void =>
+      this.problem(path, 'a readable file', { ...details, isUnreadable: true });
+    if (mayBePastedSecret(this.entry(path), files)) report({ suggestion: `there is no such file (${HIDDEN_PATH_NOTE})` });
+    else if (found === undefined) report({ value, suggestion: 'there is no such file' });
+    else if (found.kind === 'directory') report({ value, suggestion: 'it is a directory' });
+    else if (found.kind === 'unknown') report({ value, ...unreadable(file, found.error) });
   }
 
   /** Resolves a secret. Its systemd credential may be specific to this cluster or store, or shared by all. */

@@ -72,6 +72,7 @@ export const definition = defineCommand({
   outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
   ignoresFlags: (_, { prune }) =>
     prune === true ? undefined : { flags: [...RETENTION_FLAGS, 'max-removals'], when: 'on old backups without --prune' },
+  allClusters: () => ({ load: 'heavy', output: 'each', needsBackups: true }),
   async run(invocation) {
     const { loaded, context, output } = invocation;
     const cluster = await selectCluster(invocation);
@@ -158,6 +159,7 @@ function backupCommandResult(
   prune: PruneResult | Error | undefined,
   { options }: BackupInvocation,
 ): CommandResult {
+  const shortcomings = runShortcomingsOf(result, prune);
   return {
     exitCode: exitCodeOfBackup(result, prune),
     json: {
@@ -170,6 +172,7 @@ function backupCommandResult(
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
       options.prune === true && prune === undefined && '  not pruned, because the new backup is not on every store',
     ],
+    summary: { state: shortcomings.length === 0 ? 'ok' : 'bad', line: shortcomings.join('; ') },
   };
 }
 

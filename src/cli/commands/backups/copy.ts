@@ -22,6 +22,8 @@ export const definition = defineCommand({
   shows: ['from', 'to'],
   hasSideEffects: true,
   createsStores: () => true,
+  allClusters: ([id], { missing }) =>
+    id === undefined && missing === true ? { load: 'heavy', output: 'each', needsBackups: true } : undefined,
   async run(invocation) {
     const { arguments: args, options, context, loaded, output } = invocation;
     const [id] = args;

@@ -13,6 +13,7 @@ import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { LIST_FLAGS } from '../../list/flags.ts';
+import { listSummaryOf } from '../../list/summary.ts';
 import { firstGiven, type ParsedFlags } from '../../options.ts';
 
 /**
@@ -23,7 +24,7 @@ export async function describeMissingBackups(cluster: string, stores: readonly S
   const { clusters: all, unreachable } = await listClusters(stores, { signal });
   const listed = stores.filter(({ name }) => !unreachable.some(({ store }) => store === name));
   const locations = listed.map(({ location }) => location);
-  const clusters = all.filter((name) => name !== cluster);
+  const clusters = all.filter((name) => name !== cluster && !Object.hasOwn(config.clusters, name));
   const [other] = clusters;
   const hints =
     other === undefined
@@ -49,6 +50,7 @@ export const definition = defineCommand({
   options: LIST_FLAGS,
   shows: ['include-deleted'],
   ignoresConfig: (_, options) => usesKubectl(options),
+  allClusters: () => ({ load: 'light', output: 'overview' }),
   async run(invocation) {
     if (usesKubectl(invocation.options)) return (await import('../../list/in-pod.ts')).listThroughKubectl(invocation);
     return withCatalog(
@@ -77,6 +79,8 @@ export const definition = defineCommand({
           unreachable: catalog.unreachable.map(({ store }) => store),
         }));
         const rules = settings === undefined ? [] : rulesByStore(settings.retention);
+        const absence = rows.length === 0 && (await describeMissingBackups(cluster, stores, invocation.context));
+        const notes = [...catalogNotes(catalog), ...changeLogNotes(catalog, changes, now.getTime())];
         return {
           json: {
             cluster,
@@ -93,11 +97,13 @@ export const definition = defineCommand({
             ...(window && { window: windowJson(window) }),
           },
           text: [
-            rows.length === 0 ? await describeMissingBackups(cluster, stores, invocation.context) : table(BACKUP_COLUMNS, rows),
+            absence,
+            table(BACKUP_COLUMNS, rows),
             rules.map(({ store, rules: text }) => `retention on ${store}: ${text}`),
             windowText(window),
-            labelled('note', [...catalogNotes(catalog), ...changeLogNotes(catalog, changes, now.getTime())]),
+            labelled('note', notes),
           ],
+          summary: listSummaryOf({ catalog, settings, notes, absence, nowMs: now.getTime() }),
         };
       },
       { quick: true, hidden: true },

@@ -48,6 +48,7 @@ export const definition = defineCommand({
   options: FLAGS,
   shows: ['identity-file'],
   hasSideEffects: true,
+  allClusters: ([id], { store }) => (id === undefined ? { load: 'heavy', output: 'each', needsBackups: true, store } : undefined),
   async run(invocation) {
     const { options } = invocation;
     const [reference] = invocation.arguments;

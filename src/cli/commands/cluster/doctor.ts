@@ -17,5 +17,7 @@ export const definition = defineCommand({
   // Its test of a store writes an object.
   createsStores: () => true,
   ignoresConfig: (_, { log }) => log !== undefined,
+  // The check for an upgrade reads snapshots.
+  allClusters: (_, { upgrade }) => ({ load: upgrade === undefined ? 'light' : 'heavy', output: 'overview' }),
   run: async (invocation) => (await import('../../doctor/doctor.ts')).doctor(invocation),
 });

@@ -14,5 +14,6 @@ export const definition = defineCommand({
     ['etcd-warden status --endpoints 127.0.0.1:2379 --cluster-only', 'show only the cluster'],
   ],
   options: STATUS_FLAGS,
+  allClusters: (_, { watched }) => (watched === true ? undefined : { load: 'light', output: 'overview' }),
   run: async (invocation) => (await import('../../status/status.ts')).status(invocation),
 });

@@ -26,6 +26,7 @@ export const definition = defineCommand({
   ],
   shows: ['identity-file', 'signing-trusted', 'drill-folder', 'drill-sample', 'drill-timeout'],
   hasSideEffects: true,
+  allClusters: ([id], { store }) => (id === undefined ? { load: 'heavy', output: 'each', needsBackups: true, store } : undefined),
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       const { arguments: args, options, context, loaded } = invocation;

@@ -1,0 +1,53 @@
+/** Decides which clusters a command without `--cluster` works on. */
+import { usesStore } from '../config/load/cluster-scope.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
+import { usageError } from '../errors.ts';
+import type { Load } from './pace.ts';
+
+/** How a command covers all clusters. */
+export interface Coverage {
+  readonly load: Load;
+  /** `overview`: a line for each cluster, and details only where something is wrong. `each`: the whole output of each cluster. */
+  readonly output: 'overview' | 'each';
+  /** The command skips clusters with `backup.enabled: false`. */
+  readonly needsBackups?: true;
+  /** The command skips clusters that do not use this store. */
+  readonly store?: string | undefined;
+}
+
+export interface PlannedCluster {
+  readonly name: string;
+  /** Why the command skips the cluster. */
+  readonly notRun: string | undefined;
+}
+
+/** These describe one cluster, or a file that does. */
+const FLAGS_OF_ONE_CLUSTER: ReadonlySet<string> = new Set(['--endpoints', '--encryption-config', '--metrics-file']);
+
+/**
+ * @param flags the given flags, with their dashes
+ * @throws WardenError `usage` for a flag that needs `--cluster`, or if every cluster would be skipped
+ */
+export function planClusters({ clusters }: Pick<Config, 'clusters'>, coverage: Coverage, flags: Iterable<string>): PlannedCluster[] {
+  const misplaced = [...flags].find(needsOneCluster);
+  if (misplaced !== undefined)
+    throw usageError(
+      `${misplaced} applies to one cluster, but the configuration has several clusters: ${Object.keys(clusters).join(', ')}`,
+      'choose one with --cluster',
+    );
+  const planned = Object.values(clusters).map((cluster) => ({ name: cluster.name, notRun: reasonToSkip(cluster, coverage) }));
+  if (planned.some(({ notRun }) => notRun === undefined)) return planned;
+  const reasons = new Set(planned.map(({ notRun }) => notRun));
+  throw usageError(`every cluster would be skipped: ${[...reasons].join(', or ')}`, '`etcd-warden config print` shows their settings');
+}
+
+/** An operator accepts a risk after looking at one cluster, so no acceptance applies to all. */
+function needsOneCluster(flag: string): boolean {
+  return flag.startsWith('--accept-') || FLAGS_OF_ONE_CLUSTER.has(flag);
+}
+
+function reasonToSkip(cluster: ClusterConfig, { needsBackups, store }: Coverage): string | undefined {
+  if (needsBackups === true && !cluster.backup.enabled) return 'backup.enabled is false';
+  if (store !== undefined && !usesStore(cluster, store)) return `it does not use store ${store}`;
+  return undefined;
+}
