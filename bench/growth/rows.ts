@@ -129,11 +129,12 @@ export const ROWS: readonly Row[] = [
   ...inDirectory('log lines', [{ call: 'doctor --log LOG', exitCodes: [15] }]),
   ...inDirectory('config keys', [{ call: 'config check --config UNKNOWN_KEYS', exitCodes: [2] }]),
 
-  ...inBothStores('clusters', ['list --cluster default', { ...assessing('status --watched'), watches: true }]),
+  ...inBothStores('clusters', ['list', { ...assessing('status --watched'), watches: true }]),
   ...inDirectory('clusters', [
     'config check',
     'config print',
-    assessing('status --cluster default'),
+    assessing('status'),
+    'list --json',
     { call: 'dismiss team-1 --reason moved', watches: true },
   ]),
   { dimension: 'clusters', store: 'S3', call: 'run' },
