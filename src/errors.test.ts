@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { expectGenerated } from '../test/support/generated-page.ts';
+import { EXIT_CODES_WORST_FIRST } from './all-clusters/ranking.ts';
 import { asError, ERRORS, WardenError, withRetryNote } from './errors.ts';
 
 function renderDocument(): string {
@@ -13,6 +14,8 @@ function renderDocument(): string {
     '|---|---|',
     '| 0 | success |',
     ...exits.map((exit) => `| ${exit} | ${EXIT_CODE_LABELS[exit]} |`),
+    '',
+    `A command that covers [all clusters](clusters.md) exits with the code of the worst one. The order, from the worst: ${EXIT_CODES_WORST_FIRST.join(', ')}. Code 2 of one cluster means that nothing was started for that cluster.`,
     '',
     '| code | exit code | meaning |',
     '|---|---|---|',

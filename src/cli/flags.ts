@@ -53,3 +53,7 @@ export const ACCEPT_CLUSTER = ['--accept-cluster', 'continue even if the cluster
 export const REASON = ['--reason <text>', 'the reason, which the stores record'] as const;
 export const CLUSTER_ID = ['--cluster-id <id>', 'after a recovery: the cluster to keep, even if it is superseded'] as const;
 export const PREVIEW_ACCEPTANCE = ['--dry-run', 'show which writes would be given up, without changing anything'] as const;
+
+/** The last paragraph in the help of a command that covers all clusters. */
+export const COVERS_ALL_CLUSTERS =
+  'If the configuration has several clusters, it covers all of them unless you add --cluster (docs/clusters.md).';

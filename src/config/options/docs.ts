@@ -32,7 +32,7 @@ Flags override environment variables, environment variables override the file, a
 
 With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
 
-With a file, \`--cluster NAME\` selects one of its clusters. Cluster and store flags are then errors, and their environment variables are ignored with a warning. Only \`ETCD_WARDEN_RECIPIENTS\` applies, to each cluster without recipients. These flags override the file:
+With a file, \`--cluster NAME\` selects one of its clusters; without that flag, [some commands](clusters.md) cover all. Beside a file, cluster and store flags are errors, and their environment variables are ignored with a warning. Only \`ETCD_WARDEN_RECIPIENTS\` applies, to each cluster without recipients. These flags override the file:
 
 | flags | commands |
 |---|---|

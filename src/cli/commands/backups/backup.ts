@@ -11,7 +11,15 @@ import { asError, errorDetails, explained } from '../../../errors.ts';
 import { isShortfall, shortfallsOf } from '../../../format/backup-warnings.ts';
 import { describeNeeds } from '../../../kubernetes/encryption/needed-keys.ts';
 import { clusterOf } from '../../../store/stores.ts';
-import { ACCEPT_CLUSTER, RECEIVER_FLAGS, RETENTION_FLAGS, YES, TERMINATION_MESSAGE, NAMES_CLUSTER } from '../../flags.ts';
+import {
+  ACCEPT_CLUSTER,
+  RECEIVER_FLAGS,
+  RETENTION_FLAGS,
+  YES,
+  TERMINATION_MESSAGE,
+  NAMES_CLUSTER,
+  COVERS_ALL_CLUSTERS,
+} from '../../flags.ts';
 import { hintLine } from '../../output/hint.ts';
 import { indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
@@ -33,8 +41,7 @@ const FLAGS = [
 type BackupInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
-  description:
-    'Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.\nIf `notify` has receivers, they are told about a failure, and about the next success.',
+  description: `Takes an etcd snapshot and saves it to every store. All data is verified, and its hash is compared with the hash of a member (the proof). Computing the hash blocks writes on that member; --no-proof skips the comparison.\nIf another process is taking a backup, the command waits. It then takes its own backup, unless the other backup already has all data written before the command started.\nOld backups are kept unless you add --prune.\nIf \`notify\` has receivers, they are told about a failure, and about the next success.\n${COVERS_ALL_CLUSTERS}`,
   exitCodes: {
     0: 'the backup is on every store, and has all that was configured',
     3: 'some stores lack the backup; it falls short of the configuration, such as by a missing signature or host file; or --prune could not remove every expired backup',

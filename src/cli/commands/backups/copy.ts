@@ -6,10 +6,10 @@ import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
 import { resolveCluster, storesHiddenByTo, withCopyStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 
 export const definition = defineCommand({
-  description:
-    'Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what `prune` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.',
+  description: `Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what \`prune\` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
   exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists', 14: 'refused: the backup is not encrypted' },
   examples: [
     ['etcd-warden copy --missing --to s3 --config /etc/etcd-warden/config.yaml', 'every backup that the store named s3 lacks'],

@@ -12,6 +12,7 @@ import { labelled } from '../../output/text.ts';
 import { changeLogNotes, windowText } from '../../output/recovery-window.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
+import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { LIST_FLAGS } from '../../list/flags.ts';
 import { listSummaryOf } from '../../list/summary.ts';
 import { firstGiven, type ParsedFlags } from '../../options.ts';
@@ -40,8 +41,7 @@ function usesKubectl(options: ParsedFlags<typeof LIST_FLAGS>): boolean {
 }
 
 export const definition = defineCommand({
-  description:
-    'Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups-reference.md explains the columns.',
+  description: `Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups-reference.md explains the columns.\n${COVERS_ALL_CLUSTERS}`,
   examples: [
     ['etcd-warden list --from /var/backups/etcd', 'without a configuration file'],
     ['etcd-warden list --cluster prod --json', 'for scripts'],

@@ -5,7 +5,7 @@ import { count } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
 import { RECOMMENDED_FLAGS } from '../../../retention/recommended.ts';
-import { ETCD_FLAGS, RETENTION_FLAGS } from '../../flags.ts';
+import { ETCD_FLAGS, RETENTION_FLAGS, COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { withWarnings } from '../../output/json.ts';
 import { type Column, table } from '../../output/table.ts';
 import type { Text } from '../../output/text.ts';
@@ -13,8 +13,7 @@ import { withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
-  description:
-    'Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed. A store with its own rules follows those.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots. A backup that another store lacks and would keep stays until space runs short.',
+  description: `Removes backups that no retention rule keeps, and shows the reason for each backup. Without a rule, nothing is removed. A store with its own rules follows those.\nThe last verified backup on each store is always kept. So are held backups, the newest verified backup of each earlier generation, backups that the change log needs for point-in-time recovery, and undated imported snapshots. A backup that another store lacks and would keep stays until space runs short.\n${COVERS_ALL_CLUSTERS}`,
   exitCodes: {
     1: 'a backup could not be removed',
     2: 'a period such as 6m is ambiguous, so nothing was removed',

@@ -17,6 +17,7 @@ import { type Column, table } from '../../output/table.ts';
 import { labelled, type Text } from '../../output/text.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
+import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { isArchivedOn } from '../../../catalog/lifecycle/retired.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const;
@@ -33,8 +34,7 @@ const FLAGS = [
 type VerifyInvocation = Invocation<typeof FLAGS>;
 
 export const definition = defineCommand({
-  description:
-    'Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is `content`.\nWithout an ID, the command also verifies the change log and its base backups. Damaged segments are marked, and no longer count for the recovery window.\nID can also be a file, such as ./snapshot.db.',
+  description: `Re-reads backups from their stores, verifies them, and records the result in the stores. There are three levels:\nstored: checks the checksum of the stored file. This needs no encryption key.\ncontent: also checks the checksum of the decrypted and decompressed snapshot.\nproved: also checks every page and record of the database, and compares its hash (HashKV) with the hash that members reported when the backup was taken. Without a recorded hash, the result is \`content\`.\nWithout an ID, the command also verifies the change log and its base backups. Damaged segments are marked, and no longer count for the recovery window.\nID can also be a file, such as ./snapshot.db.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
   exitCodes: {
     1: 'not verified, not verified on every store, or not verified to the level that --level requires',
     12: 'the key for encrypted backups is wrong, or missing even though --level needs it; only the stored bytes were checked',

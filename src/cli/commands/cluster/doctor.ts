@@ -1,9 +1,9 @@
 import { defineCommand } from '../../command.ts';
+import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { DOCTOR_FLAGS } from '../../doctor/flags.ts';
 
 export const definition = defineCommand({
-  description:
-    'Troubleshoots a cluster: checks the members, their disks and network, quotas, certificates and backups. For each problem, it shows the measurements, why the problem matters and how to fix it, with commands for this cluster.\nIt changes nothing, apart from writing and deleting a small object in each store.',
+  description: `Troubleshoots a cluster: checks the members, their disks and network, quotas, certificates and backups. For each problem, it shows the measurements, why the problem matters and how to fix it, with commands for this cluster.\nIt changes nothing, apart from writing and deleting a small object in each store.\n${COVERS_ALL_CLUSTERS}`,
   exitCodes: {
     15: 'a serious problem was found; with --strict, also a warning or a check without a result',
   },
