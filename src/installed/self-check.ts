@@ -92,7 +92,7 @@ async function checkHostFiles({ backup, endpoints }: ClusterConfig, signal: Abor
   if (backup.files.length === 0) return [];
   const { paths, failure } = await selectFiles(backup.files, endpoints, signal);
   const reader = new FilesReader(signal);
-  // Only the problems of the reading matter, so the archive is discarded.
+  // Only the problems of the reading matter, so the entries are discarded.
   for await (const _ of reader.read(paths)) signal.throwIfAborted();
   const problems = reader.problems.filter(({ kind }) => kind === 'unread').map((each) => `${each.path}: ${reasonWithAdvice(each)}`);
   return failure === undefined ? problems : [`cannot read the flags of the control plane: ${failure}`, ...problems];

@@ -10,6 +10,7 @@ import type { StoredFiles } from '../../format/types.ts';
 import { release } from '../../store/release-buffer.ts';
 import { crcHex } from '../../store/spool-reader.ts';
 import { pushAll } from '../../util/arrays.ts';
+import { writeTar } from '../../archive/tar.ts';
 import { FilesReader, type FileObserver, type FileProblem, type ReadLimits } from './read.ts';
 
 export interface ArchivedFiles {
@@ -53,7 +54,7 @@ export async function archiveFiles(
       compressor.done(frame);
       used = 0;
     };
-    for await (const bytes of reader.read(paths)) {
+    for await (const bytes of writeTar(reader.read(paths))) {
       for (let at = 0; at < bytes.length;) {
         const copied = bytes.copy(block, used, at);
         at += copied;

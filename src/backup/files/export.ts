@@ -11,7 +11,7 @@ import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { readStoredFiles } from '../../verify/stored-files.ts';
 import { READ_LIMITS } from './read.ts';
-import { unpackFiles, type FileEntry, type UnpackResult, type UnpackOptions } from './unpack.ts';
+import { unpackFiles, type UnpackResult, type UnpackOptions } from './unpack.ts';
 import { filesOnlyStoresOf } from '../../catalog/host-files.ts';
 
 export interface FilesArchive {
@@ -67,7 +67,7 @@ export async function openFiles(
 }
 
 export function unpackArchive({ stream }: FilesArchive, directory: string, options: UnpackOptions): Promise<UnpackResult> {
-  return unpackFiles((): AsyncIterable<FileEntry> => readTar(stream(), READ_LIMITS.bytes), directory, options);
+  return unpackFiles(() => readTar(stream(), READ_LIMITS.bytes), directory, options);
 }
 
 async function* once(body: Buffer): AsyncGenerator<Buffer> {

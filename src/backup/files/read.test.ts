@@ -14,7 +14,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { readTar } from '../../archive/tar.ts';
+import { readTar, writeTar, type TarEntry } from '../../archive/tar.ts';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import { FilesReader, READ_LIMITS, type FileProblem, type ReadLimits } from './read.ts';
 
@@ -36,7 +36,7 @@ interface Archive {
 
 async function read(paths: readonly string[], limits?: Partial<ReadLimits>): Promise<Archive> {
   const reader = new FilesReader(signal, { ...READ_LIMITS, ...limits });
-  const found = await Array.fromAsync(readTar(reader.read(paths), READ_LIMITS.bytes));
+  const found = await Array.fromAsync(readTar(writeTar(reader.read(paths)), READ_LIMITS.bytes));
   const entries = found.map(({ name, type, target, content }) => {
     const short = name === directory.slice(1) ? '.' : name.replace(`${directory.slice(1)}/`, '');
     return [short, type === 'link' ? `-> ${target}` : type === 'folder' ? '/' : content.toString()] as const;
@@ -104,7 +104,7 @@ describe('reading the files of a backup', () => {
     const [first, second, third] = ['a', 'b', 'c'].map((name) => join(directory, name)) as [string, string, string];
     for (const path of [first, second, third]) writeFileSync(path, 'old');
     const reader = new FilesReader(signal);
-    const parts: Buffer[] = [];
+    const parts: TarEntry[] = [];
     for await (const part of reader.read([first, second, third])) {
       // The list of files is complete by the time the first file is read.
       if (parts.length === 0) {
@@ -171,7 +171,7 @@ describe('reading the files of a backup', () => {
     writeFileSync(join(directory, 'a'), 'a');
     const reader = new FilesReader(signal, { ...READ_LIMITS, ms: 1 });
     await delay(20);
-    expect(await Array.fromAsync(readTar(reader.read([join(directory, 'a')]), 10))).toEqual([]);
+    expect(await Array.fromAsync(reader.read([join(directory, 'a')]))).toEqual([]);
     expect(reader.problems).toEqual([{ path: join(directory, 'a'), reason: 'the files were not read within 0.001 s', kind: 'unread' }]);
   });
 
@@ -188,7 +188,7 @@ describe('reading the files of a backup', () => {
     writeFileSync(path, 'k');
     chmodSync(path, 0o440);
     utimesSync(path, 1_700_000_000, 1_700_000_000);
-    const [entry] = await Array.fromAsync(readTar(new FilesReader(signal).read([path]), 10));
+    const [entry] = await Array.fromAsync(new FilesReader(signal).read([path]));
     expect(entry).toMatchObject({ mode: 0o440, uid: process.getuid!(), gid: process.getgid!(), modifiedNs: 1_700_000_000_000_000_000n });
     expect(readFileSync(path, 'utf8')).toBe(entry!.content.toString());
   });

@@ -1,17 +1,16 @@
 /**
- * Reads the files and directories listed in `backup.files` into a tar archive. A file that cannot be read is reported,
+ * Reads the files and directories listed in `backup.files`, for a tar archive. A file that cannot be read is reported,
  * and the others are still stored. Only regular files are opened.
  */
 import { constants, type BigIntStats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, type FileHandle } from 'node:fs/promises';
 import { join, sep } from 'node:path';
-import { TAR_END, tarHeader, tarPadding, type TarEntry } from '../../archive/tar.ts';
+import type { TarEntry } from '../../archive/tar.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { errnoOf } from '../../util/errno.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError, explained } from '../../errors.ts';
-import { release } from '../../store/release-buffer.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';
 import { readHostMounts } from '../../platform/record/observe.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
@@ -31,7 +30,7 @@ export const READ_LIMITS: ReadLimits = { bytes: 16 * 2 ** 20, entries: 10_000, m
 
 const REPLACED_REASON = 'the host has replaced it since it was mounted: restart the service or the pod';
 
-/** Called for each file as it is stored. The content is valid only until the callback returns. */
+/** Called for each file as it is stored. */
 export type FileObserver = (path: string, content: Buffer) => void;
 
 export interface FileProblem {
@@ -81,11 +80,10 @@ export class FilesReader {
   }
 
   /**
-   * Yields the archive. Each chunk is valid only until the next one is requested. Afterwards, the public fields
-   * describe the contents.
+   * Yields the entries of the archive. Afterwards, the public fields describe them.
    * @throws only when the signal aborts
    */
-  async *read(paths: readonly string[]): AsyncGenerator<Buffer> {
+  async *read(paths: readonly string[]): AsyncGenerator<TarEntry> {
     this.#signal.throwIfAborted();
     this.#requested = paths;
     const found = new Map<string, FoundEntry>();
@@ -96,7 +94,6 @@ export class FilesReader {
     for (const each of found.values()) yield* this.#entry(each);
     // What was found includes the targets of symbolic links.
     await this.#reportStaleMounts([...paths, ...found.keys()]);
-    yield TAR_END;
   }
 
   async #reportStaleMounts(paths: readonly string[]): Promise<void> {
@@ -160,12 +157,12 @@ export class FilesReader {
     return succeeds(this.#abortable(lstat(join(directory, 'member', 'snap', 'db'))));
   }
 
-  async *#entry({ path, stats, target }: FoundEntry): AsyncGenerator<Buffer> {
+  async *#entry({ path, stats, target }: FoundEntry): AsyncGenerator<TarEntry> {
     const name = path.slice(sep.length);
     if (name === '') return;
     if (!stats.isFile()) {
       const type = target === undefined ? 'folder' : 'link';
-      yield tarHeader({ ...attributes(name, stats), type, ...(target === undefined ? {} : { target }) });
+      yield { ...attributes(name, stats), type, ...(target !== undefined && { target }), content: Buffer.alloc(0) };
     } else {
       let read: { readonly stats: BigIntStats; readonly content: Buffer };
       try {
@@ -174,13 +171,10 @@ export class FilesReader {
         this.#fail(path, error);
         return;
       }
-      const { length } = read.content;
-      this.#onFile?.(path, read.content);
-      yield tarHeader({ ...attributes(name, read.stats), type: 'file' }, length);
-      yield read.content;
-      release(read.content);
-      yield tarPadding(length);
-      this.bytes += length;
+      const { content } = read;
+      this.#onFile?.(path, content);
+      yield { ...attributes(name, read.stats), type: 'file', content };
+      this.bytes += content.length;
     }
     this.count += 1;
   }
@@ -252,7 +246,7 @@ async function readAll(handle: FileHandle, size: number): Promise<Buffer> {
   return content.subarray(0, length);
 }
 
-function attributes(name: string, { mode, uid, gid, mtimeNs }: BigIntStats): Omit<TarEntry, 'type'> {
+function attributes(name: string, { mode, uid, gid, mtimeNs }: BigIntStats): Omit<TarEntry, 'type' | 'content'> {
   return { name, mode: Number(mode & 0o7777n), uid: Number(uid), gid: Number(gid), modifiedNs: mtimeNs };
 }
 

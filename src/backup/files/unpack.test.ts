@@ -2,7 +2,8 @@ import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync,
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { unpackFiles, type FileEntry, type UnpackResult } from './unpack.ts';
+import { unpackFiles, type UnpackResult } from './unpack.ts';
+import type { TarEntry } from '../../archive/tar.ts';
 
 const { signal } = new AbortController();
 const [uid, gid] = [process.getuid!(), process.getgid!()];
@@ -14,11 +15,11 @@ beforeEach(() => {
 
 afterEach(() => removeDirectory(directory));
 
-function entry(name: string, fields: Partial<FileEntry> = {}): FileEntry {
+function entry(name: string, fields: Partial<TarEntry> = {}): TarEntry {
   return { name, type: 'file', mode: 0o600, uid, gid, modifiedNs: 1_700_000_000_500_000_000n, content: Buffer.from(name), ...fields };
 }
 
-function unpack(entries: readonly FileEntry[], force = false, keepSetuid = false): Promise<UnpackResult> {
+function unpack(entries: readonly TarEntry[], force = false, keepSetuid = false): Promise<UnpackResult> {
   return unpackFiles(
     async function* () {
       yield* entries;

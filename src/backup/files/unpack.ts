@@ -14,8 +14,6 @@ import { shortList } from '../../util/plural.ts';
 import { READ_LIMITS } from './read.ts';
 import { refuseSpecialFile } from '../../disk/special-file.ts';
 
-export type FileEntry = TarEntry & { readonly content: Buffer };
-
 export interface UnpackOptions {
   /** Replace existing files. */
   readonly force: boolean;
@@ -44,7 +42,7 @@ const MAX_LISTED_FILES = 5;
  *   `force` is false
  */
 export async function unpackFiles(
-  entries: () => AsyncIterable<FileEntry>,
+  entries: () => AsyncIterable<TarEntry>,
   directory: string,
   { force, keepSetuid, signal }: UnpackOptions,
 ): Promise<UnpackResult> {
@@ -95,7 +93,7 @@ export async function unpackFiles(
 }
 
 /** @throws WardenError `refused` */
-async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: boolean): Promise<void> {
+async function checkAll(entries: AsyncIterable<TarEntry>, root: string, force: boolean): Promise<void> {
   const kinds = new Map<string, TarEntry['type']>();
   const present: string[] = [];
   let bytes = 0;
@@ -138,7 +136,7 @@ async function checkAll(entries: AsyncIterable<FileEntry>, root: string, force: 
 }
 
 /** With `force`, the old file stays until the new one is complete. */
-async function writeFile(path: string, entry: FileEntry, force: boolean, complete: ApplyAttributes): Promise<void> {
+async function writeFile(path: string, entry: TarEntry, force: boolean, complete: ApplyAttributes): Promise<void> {
   const part = force ? `${path}.part` : path;
   if (force) await unlink(part).catch(ignoreErrno('ENOENT', 'ENOTDIR'));
   const handle = await open(part, constants.O_CREAT | constants.O_EXCL | constants.O_WRONLY | constants.O_NOFOLLOW, 0o600);

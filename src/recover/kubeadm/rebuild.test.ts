@@ -2,14 +2,13 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { Readable } from 'node:stream';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { boltFile, inMemory } from '../../../test/support/database/bolt-file.ts';
 import { recordsOf } from '../../../test/support/database/records.ts';
 import { memoryScratch } from '../../../test/support/database/history.ts';
 import { configurationText, encryptedValue, type TestKey, testKey } from '../../../test/support/kubernetes/encrypted-values.ts';
 import { createCa } from '../../../test/support/network/certificates.ts';
-import { tarHeader, tarPadding } from '../../archive/tar.ts';
+import { writeTar } from '../../archive/tar.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { dataReaderOf } from './cluster-data.ts';
 import { type FileSet, readArchive } from './file-sets.ts';
@@ -234,14 +233,11 @@ test('an address is replaced only where it stands alone', () => {
 
 test('stored files are also found through the symlinks that were stored with them', async () => {
   const owner = { mode: 0o600, uid: 0, gid: 0, modifiedNs: 0n };
-  const blocks = [
-    tarHeader({ ...owner, name: 'etc/kubernetes/pki', type: 'link', target: 'ssl' }, 0),
-    tarHeader({ ...owner, name: 'etc/kubernetes/ssl/ca.key', type: 'file' }, 3),
-    Buffer.from('key'),
-    tarPadding(3),
-    Buffer.alloc(1024),
-  ];
-  expect((await readArchive('backup', Readable.from(blocks))).files.get(`${PKI}/ca.key`)?.content.toString()).toBe('key');
+  const tar = writeTar([
+    { ...owner, name: 'etc/kubernetes/pki', type: 'link', target: 'ssl', content: Buffer.alloc(0) },
+    { ...owner, name: 'etc/kubernetes/ssl/ca.key', type: 'file', content: Buffer.from('key') },
+  ]);
+  expect((await readArchive('backup', tar)).files.get(`${PKI}/ca.key`)?.content.toString()).toBe('key');
 });
 
 test("of kubeadm's preflight errors, only those that stop a control plane refuse the recovery", () => {
