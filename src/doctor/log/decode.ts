@@ -1,9 +1,10 @@
 /**
- * Opens a log that is plain, compressed with gzip or zstd, or encoded as UTF-16. The text is returned as latin1, one
- * character per byte, because that is several times faster than UTF-8. Relevant lines are decoded later.
+ * Opens a log that may be compressed with gzip or zstd, and may start with a byte order mark. The text is returned as
+ * latin1, one character per byte, because that is several times faster than UTF-8. Relevant lines are decoded later.
  */
 import { Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { skippableLength } from '../../archive/zstd/frame-header.ts';
 import { splitAtFrames } from '../../archive/zstd/split-stream.ts';
 import { usageError } from '../../errors.ts';
@@ -21,18 +22,14 @@ const CHUNK_BYTES = 1024 * 1024;
 
 /** @throws WardenError `usage` if the file is not text */
 export async function openLog(input: Readable, signal: AbortSignal): Promise<LogBytes> {
-  let bytes = await peek(input.iterator() as AsyncIterator<Buffer>);
+  const file = await peek(input.iterator() as AsyncIterator<Buffer>);
+  const compression = compressionOf(file.head);
   let damage: string | undefined;
-  // Scripts sometimes compress a file twice by mistake.
-  for (let layer = 0; layer < 2; layer += 1) {
-    const compression = compressionOf(bytes.head);
-    if (compression === undefined) break;
-    bytes = await peek(decompress(bytes.all, compression, signal, (reason) => (damage = reason)));
-  }
+  const bytes = compression === undefined ? file : await peek(decompress(file.all, compression, signal, (reason) => (damage = reason)));
   const format = formatOf(bytes.head);
   if (format !== undefined) throw usageError(`this is not an etcd log, but ${format.name}`, format.hint);
-  const encoding = encodingOf(bytes.head);
-  return { text: encoding === undefined ? plain(bytes.all) : recode(bytes.all, encoding), damage: () => damage };
+  const encoding = getBOMEncoding(bytes.head);
+  return { text: encoding === null ? plain(bytes.all) : recode(bytes.all, encoding), damage: () => damage };
 }
 
 interface Peeked {
@@ -94,16 +91,6 @@ async function* decompress(
   } finally {
     source.destroy();
   }
-}
-
-function encodingOf(head: Buffer): 'utf-16le' | 'utf-16be' | undefined {
-  if (head[0] === 0xff && head[1] === 0xfe) return 'utf-16le';
-  if (head[0] === 0xfe && head[1] === 0xff) return 'utf-16be';
-  // The tail of a file from Windows has no byte order mark, but each ASCII character still has a zero byte.
-  const sample = head.subarray(0, HEAD_BYTES);
-  const zeros = (from: number): number => sample.filter((byte, index) => index % 2 === from && byte === 0).length;
-  const threshold = sample.length * 0.4;
-  return sample.length < 16 ? undefined : zeros(1) > threshold ? 'utf-16le' : zeros(0) > threshold ? 'utf-16be' : undefined;
 }
 
 async function* plain(bytes: AsyncIterable<Buffer>): AsyncGenerator<string, void, undefined> {

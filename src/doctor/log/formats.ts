@@ -8,6 +8,7 @@ export interface Format {
 }
 
 const USAGE_HINT = 'for example: journalctl -u etcd | etcd-warden doctor --log -';
+const UTF_16_HINT = 'for UTF-16: iconv -f UTF-16LE -t UTF-8 FILE | etcd-warden doctor --log -';
 
 /** Formats that are identified by magic bytes at an offset. */
 const MAGIC: readonly (readonly [offset: number, bytes: string, format: Format])[] = [
@@ -53,7 +54,7 @@ const TEXTS: readonly (readonly [pattern: RegExp, format: Format])[] = [
  */
 export function textFormat(sample: string): Format {
   const zeros = sample.split('\0').length - 1;
-  if (zeros > sample.length / 20) return { name: 'binary data', hint: USAGE_HINT };
+  if (zeros > sample.length / 20) return { name: 'binary data, or UTF-16 without a byte order mark', hint: UTF_16_HINT };
   const known = TEXTS.find(([pattern]) => pattern.test(sample))?.[1] ?? { name: 'text without etcd log lines' };
   return { hint: USAGE_HINT, ...known };
 }

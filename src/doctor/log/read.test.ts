@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { electionCauseOf } from './elections.ts';
 import { type LogReport, readLog } from './read.ts';
 import { reasonOf } from './election-reasons.ts';
+import type { WardenError } from '../../errors.ts';
 
 const SAMPLES = join(import.meta.dirname, '../../../test/fixtures/etcd-logs');
 const NOW = new Date('2026-12-22T00:00:00Z');
@@ -161,6 +162,8 @@ describe('log wrappers and encodings', () => {
     gzip: gzipSync(plain),
     Windows: each((line) => `${line}\r`),
     PowerShell: Buffer.from(`\ufeff${plain}`, 'utf16le'),
+    'UTF-16BE': Buffer.from(`\ufeff${plain}`, 'utf16le').swap16(),
+    'UTF-8 with a byte order mark': `\ufeff${plain}`,
   };
 
   it.each(Object.keys(wrapped))('reads lines from %s', async (name) => {
@@ -186,9 +189,6 @@ describe.each(['elections-3.6', 'elections-3.5', 'elections-3.4', 'elections-3.7
     'in overlapping files': [...lines.slice(half - 30), ...lines.slice(0, half)],
     shuffled: lines.map((_, index) => lines[(index * 53) % lines.length]!),
     sorted: lines.toSorted(),
-    'wrapped at 80 columns': onScreen.flatMap((line) => wrap(line, 80)),
-    'copied from a terminal': onScreen.flatMap((line) => wrap(`Dec 21 05:39:20 cp1 etcd[812]: ${line}`, 132).map((part) => part.trimEnd())),
-    'wrapped at words': onScreen.flatMap((line) => line.match(/.{1,100}$|.{1,99} |.{100}/gu) ?? []),
     'in a German journal': prefixed(() => 'Dez 21 05:39:20 cp1 etcd[812]: '),
     'in a Chinese journal': prefixed(() => '12月 21 05:39:20 cp1 etcd[812]: '),
     'from grep -Hn': prefixed((index) => `/var/log/etcd.log:${index}:`),
@@ -202,6 +202,20 @@ describe.each(['elections-3.6', 'elections-3.5', 'elections-3.4', 'elections-3.7
     const leaders = ({ elections }: LogReport): string[] => elections.kept.map(({ term, from, to }) => `${term} ${from} ${to}`);
     const report = await read(forms[form]!.join('\n'));
     expect([leaders(report), report.gaps]).toEqual([leaders(await read(sample(name))), []]);
+  });
+
+  const wrappedForms: Record<string, readonly string[]> = {
+    'wrapped at 80 columns': onScreen.flatMap((line) => wrap(line, 80)),
+    'copied from a terminal': onScreen.flatMap((line) => wrap(`Dec 21 05:39:20 cp1 etcd[812]: ${line}`, 132).map((part) => part.trimEnd())),
+    'wrapped at words': onScreen.flatMap((line) => line.match(/.{1,100}$|.{1,99} |.{100}/gu) ?? []),
+  };
+
+  it.each(Object.keys(wrappedForms))('names wrapping as the reason why it cannot be read whole, %s', async (form) => {
+    const explanation = await read(wrappedForms[form]!.join('\n')).then(
+      ({ gaps }) => gaps.join('\n'),
+      (error: WardenError) => error.hint,
+    );
+    expect(explanation).toContain('cuts or wraps lines');
   });
 });
 
@@ -277,6 +291,13 @@ describe('bad input', () => {
     const { elections, gaps } = await read(gzipSync(text).subarray(0, -500));
     expect(elections.count).toBeGreaterThan(0);
     expect(gaps).toEqual(['the gzip file is truncated, so the rest of the log is unknown']);
+  });
+
+  it.each([
+    ['UTF-16 without a byte order mark', Buffer.from(sample('elections-3.6'), 'utf16le'), 'iconv'],
+    ['gzip', gzipSync(gzipSync(sample('elections-3.6'))), 'gzip'],
+  ])('names %s if it cannot read it, and the command that helps', async (cause, bytes, command) => {
+    await expect(read(bytes)).rejects.toMatchObject({ message: expect.stringContaining(cause), hint: expect.stringContaining(command) });
   });
 
   it('bounds memory use for an overlong line', async () => {

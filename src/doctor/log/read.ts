@@ -55,7 +55,7 @@ const SAMPLE_BYTES = 64 * 1024;
 const MAX_SORTED_EVENTS = 100_000;
 /** What shows that a line that was not understood is from etcd. */
 const FRAGMENT = /"(?:caller|level)\\?": ?\\?"|raft\.node|(?:elected|changed|lost) leader|Msg(?:Pre)?Vote|at term \d/;
-const CUT_ADVICE = 'save the log without a pager, as with `journalctl --no-pager -u etcd > etcd.log`';
+const CUT_ADVICE = 'save the log without a pager or terminal that cuts or wraps lines, as with `journalctl --no-pager -u etcd > etcd.log`';
 /** A log may be cut at both ends. */
 const MAX_FRAGMENTS = 2;
 

@@ -1,19 +1,6 @@
-/** Rejoins log lines that a terminal, a mail client or a pretty-printer has spread over several lines. */
-import { utf8 } from '../../etcd/log/values.ts';
-
+/** Rejoins JSON log entries that a pretty-printer, such as `jq .`, has spread over several lines. */
 const SAMPLE_LENGTH = 64 * 1024;
 const MAX_LINE_LENGTH = 64 * 1024;
-const [MIN_WIDTH, MAX_WIDTH] = [40, 500];
-const TAB_WIDTH = 8;
-
-/** How log lines start: with etcd's JSON, a collector's JSON, an early time of day, or the output of a crash. */
-const START =
-  /^(?:[^"]*\{"level":|\{ ?"(?:log|__\w+|@\w+|caller|ts|time|stream|level|MESSAGE)"|[^"{]{0,60}\d\d:\d\d:\d\d[\d.,:+Z-]*\s|panic: |goroutine |-- )/;
-
-interface Joiner {
-  /** Whether a line continues the previous one, and with what between them. */
-  glueOf(previous: string, line: string): string | undefined;
-}
 
 /** Passes other text through unchanged, at full speed. */
 export async function* rejoinLines(text: AsyncIterable<string>): AsyncGenerator<string, void, undefined> {
@@ -28,48 +15,24 @@ export async function* rejoinLines(text: AsyncIterable<string>): AsyncGenerator<
     yield sample;
     yield* { [Symbol.asyncIterator]: () => chunks };
   }
-  const joiner = joinerFor(sample.slice(0, SAMPLE_LENGTH));
-  yield* joiner === undefined ? all() : join(all(), joiner);
+  const indent = entryIndentOf(sample.slice(0, SAMPLE_LENGTH));
+  yield* indent === undefined ? all() : join(all(), indent);
 }
 
-function joinerFor(sample: string): Joiner | undefined {
-  // `jq .` indents everything between the braces of an entry. JSON from other tools can be an array of entries.
-  const indent = /^( *)\{\r?\n +"/m.exec(sample)?.[1];
-  if (indent !== undefined && /^ +"(?:msg|log|line|MESSAGE|message|textPayload)":/m.test(sample))
-    return { glueOf: (_, line) => (line.startsWith(`${indent} `) || line.startsWith(`${indent}}`) ? '' : undefined) };
-  const lines = sample.split(/\r?\n/);
-  const widths = lines.map(widthOf).sort((a, b) => b - a);
-  // A few lines may be longer, such as a heading that someone added.
-  const width = widths[Math.floor(lines.length / 50)] ?? 0;
-  if (width < MIN_WIDTH || width > MAX_WIDTH) return undefined;
-  const joiner: Joiner = {
-    glueOf(previous, line) {
-      const used = widthOf(previous);
-      const firstWord = /^\S*/.exec(line)![0];
-      const hadRoom = used + 1 + Math.max(firstWord.length, line.startsWith('\t') ? TAB_WIDTH : 0) < width;
-      if (line === '' || hadRoom || used > width + TAB_WIDTH || START.test(line)) return undefined;
-      // One entry ends, and one with its fields in another order starts.
-      if (previous.endsWith('}') && /^[^"]*\{"/.test(line)) return undefined;
-      // Wrapping at a word, and copying from a terminal, drop the space at the end.
-      return used >= width || /[\s-]$/.test(previous) || line.startsWith('\t') ? '' : ' ';
-    },
-  };
-  const continued = lines.filter((line, index) => index > 0 && joiner.glueOf(lines[index - 1]!, line) !== undefined);
-  return continued.length >= Math.max(2, lines.length / 20) ? joiner : undefined;
+/** Returns what precedes the braces of each entry, which are indented in an array. Undefined unless the log is pretty-printed. */
+function entryIndentOf(sample: string): string | undefined {
+  const hasMessageField = /^ +"(?:msg|log|line|MESSAGE|message|textPayload)":/m.test(sample);
+  return hasMessageField ? /^( *)\{\r?\n +"/m.exec(sample)?.[1] : undefined;
 }
 
-function widthOf(line: string): number {
-  const [first = '', ...rest] = utf8(line).split('\t');
-  return rest.reduce((width, part) => width - (width % TAB_WIDTH) + TAB_WIDTH + part.length, first.length);
-}
-
-async function* join(text: AsyncIterable<string>, joiner: Joiner): AsyncGenerator<string, void, undefined> {
-  let [rest, previous] = ['', ''];
+async function* join(text: AsyncIterable<string>, indent: string): AsyncGenerator<string, void, undefined> {
+  let rest = '';
   let isFirst = true;
   const joined = (line: string): string => {
-    const glue = isFirst ? '' : (joiner.glueOf(previous, line) ?? '\n');
-    [previous, isFirst] = [line, false];
-    return glue + line;
+    const continuesEntry = line.startsWith(`${indent} `) || line.startsWith(`${indent}}`);
+    const separator = isFirst || continuesEntry ? '' : '\n';
+    isFirst = false;
+    return separator + line;
   };
   for await (const chunk of text) {
     const lines = (rest + chunk).split(/\r?\n/);
