@@ -2,6 +2,7 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { GetBucketLifecycleConfigurationCommand, LifecycleRule } from '@aws-sdk/client-s3';
+import { descendantsOf, findElements, parseXml, type XmlElement } from './xml.ts';
 
 export interface RuleExtensions {
   /** The rule leaves objects without tags alone if their keys start with one of these. */
@@ -15,7 +16,7 @@ export interface RuleExtensions {
 /** @returns a function that adds the extensions to the rules of the response, once the command has run */
 export function watchExtensions(
   command: GetBucketLifecycleConfigurationCommand,
-): (rules: readonly LifecycleRule[]) => (LifecycleRule & RuleExtensions)[] {
+): (rules: readonly LifecycleRule[]) => Promise<(LifecycleRule & RuleExtensions)[]> {
   let xml = '';
   command.middlewareStack.add(
     (next) => async (args) => {
@@ -28,22 +29,22 @@ export function watchExtensions(
     },
     { step: 'deserialize', priority: 'low', name: 'watchExtensions' },
   );
-  return (rules) => {
-    const sources = contentsOf(xml, 'Rule');
-    return rules.map((rule, index) => ({ ...rule, ...extensionsOf(sources[index] ?? '', rule) }));
+  return async (rules) => {
+    const sources = findElements(await parseXml(xml), 'Rule');
+    return rules.map((rule, index) => ({ ...rule, ...extensionsOf(sources[index], rule) }));
   };
 }
 
 /** Alibaba OSS excludes objects with `Not`, and Tencent COS with `PrefixNotEquals`. */
-function extensionsOf(xml: string, parsed: LifecycleRule): RuleExtensions {
+function extensionsOf(source: XmlElement | undefined, parsed: LifecycleRule): RuleExtensions {
+  if (source === undefined) return { isIncomplete: true };
   // An exclusion with a tag spares only objects that have both the prefix and the tag.
-  const exclusions = contentsOf(xml, 'Not').filter((exclusion) => !hasTag(exclusion));
-  const prefixes = [...exclusions.flatMap((exclusion) => contentsOf(exclusion, 'Prefix')), ...contentsOf(xml, 'PrefixNotEquals')];
-  const sentElements = xml.match(/<\w/g)?.length ?? 0;
+  const exclusions = findElements(source, 'Not').filter((exclusion) => !needsTag(exclusion));
+  const prefixes = [...exclusions.flatMap((exclusion) => findElements(exclusion, 'Prefix')), ...findElements(source, 'PrefixNotEquals')];
   return {
-    excludedPrefixes: prefixes.filter((prefix) => prefix !== '').map(unescapeXml),
-    needsTag: hasTag(xml.replaceAll(elements('Not'), '')),
-    isIncomplete: countElements(parsed) !== sentElements,
+    excludedPrefixes: prefixes.map(({ text }) => text).filter((prefix) => prefix !== ''),
+    needsTag: needsTag(source),
+    isIncomplete: countElements(parsed) !== descendantsOf(source).length,
   };
 }
 
@@ -54,20 +55,8 @@ function countElements(value: unknown): number {
   return children.reduce<number>((count, child) => count + 1 + countElements(child), 0);
 }
 
-const elements = (name: string): RegExp => new RegExp(`<${name}(?:\\s[^>]*)?>([^]*?)</${name}>`, 'g');
-
-function contentsOf(xml: string, name: string): string[] {
-  return Array.from(xml.matchAll(elements(name)), ([, content]) => content!);
-}
-
-function hasTag(xml: string): boolean {
-  return contentsOf(xml, 'Tag').some((tag) => contentsOf(tag, 'Key').some((key) => key !== ''));
-}
-
-const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
-
-function unescapeXml(text: string): string {
-  return text.replaceAll(/&(?:#(x[\da-f]{1,5}|\d{1,6})|(\w+));/gi, (entity, number?: string, name?: string) =>
-    number === undefined ? (ENTITIES[name!] ?? entity) : String.fromCodePoint(Number(`0${number}`)),
-  );
+/** The tags of the exclusions inside the element do not count. */
+function needsTag(element: XmlElement): boolean {
+  if (element.name === 'Tag') return findElements(element, 'Key').some(({ text }) => text !== '');
+  return element.children.filter(({ name }) => name !== 'Not').some(needsTag);
 }

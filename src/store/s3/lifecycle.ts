@@ -42,7 +42,7 @@ export function lifecycleRequest({ Bucket }: Bucket): Attempt<Lifecycle> {
     const command = new GetBucketLifecycleConfigurationCommand({ Bucket });
     const addExtensions = watchExtensions(command);
     const { Rules = [], TransitionDefaultMinimumObjectSize } = await send(command);
-    return { rules: addExtensions(Rules), movesSmallObjects: TransitionDefaultMinimumObjectSize === 'varies_by_storage_class' };
+    return { rules: await addExtensions(Rules), movesSmallObjects: TransitionDefaultMinimumObjectSize === 'varies_by_storage_class' };
   };
 }
 

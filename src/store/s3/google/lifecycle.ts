@@ -2,34 +2,28 @@
 import { minimum } from '../../../util/arrays.ts';
 import { DAY_MS } from '../../../util/units.ts';
 import type { Expiry, SampleObject } from '../../types.ts';
+import { descendantsOf, findElements, type XmlElement } from '../xml.ts';
 
 /** The values of each condition of a rule that deletes, by the name of its element. One of the values must match. */
 export type DeleteRule = ReadonlyMap<string, readonly string[]>;
 
-const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 const STORAGE_CLASSES = ['STANDARD', 'NEARLINE', 'COLDLINE', 'ARCHIVE'];
 /** These conditions may have an element for each value. */
 const CONDITION_OF_ITEM: Readonly<Record<string, string>> = { Prefix: 'MatchesPrefix', Suffix: 'MatchesSuffix' };
 
-export function parseDeleteRules(xml: string): DeleteRule[] {
-  const rules = xml.match(/<Rule>.*?<\/Rule>/gs) ?? [];
-  return rules.filter((rule) => /<Delete\s*\/?>/.test(rule)).map(conditionsOf);
+export function deleteRulesOf(document: XmlElement): DeleteRule[] {
+  const deleting = findElements(document, 'Rule').filter((rule) => findElements(rule, 'Delete').length > 0);
+  return deleting.map(conditionsOf);
 }
 
-function conditionsOf(rule: string): DeleteRule {
-  const [, elements = ''] = /<Condition>(.*)<\/Condition>/s.exec(rule) ?? [];
+function conditionsOf(rule: XmlElement): DeleteRule {
+  const elements = findElements(rule, 'Condition').flatMap(descendantsOf);
   const conditions = new Map<string, string[]>();
-  for (const [, element = '', text = ''] of elements.matchAll(/<(\w+)>([^<]*)<\/\1>/g)) {
-    const name = CONDITION_OF_ITEM[element] ?? element;
-    conditions.set(name, [...(conditions.get(name) ?? []), unescaped(text)]);
+  for (const element of elements.filter(({ children }) => children.length === 0)) {
+    const name = CONDITION_OF_ITEM[element.name] ?? element.name;
+    conditions.set(name, [...(conditions.get(name) ?? []), element.text]);
   }
   return conditions;
-}
-
-function unescaped(text: string): string {
-  return text.replaceAll(/&(?:#(x[\da-f]+|\d+)|(\w+));/gi, (entity, number: string | undefined, name: string) =>
-    number === undefined ? (ENTITIES[name] ?? entity) : String.fromCodePoint(Number(`0${number}`)),
-  );
 }
 
 /**

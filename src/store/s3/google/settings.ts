@@ -4,7 +4,8 @@ import { WardenError } from '../../../errors.ts';
 import { orUndefined } from '../../../util/fallback.ts';
 import type { Bucket } from '../bucket.ts';
 import { querySetting } from '../query-setting.ts';
-import { parseDeleteRules, removesOldVersions, type DeleteRule } from './lifecycle.ts';
+import { parseXml } from '../xml.ts';
+import { deleteRulesOf, removesOldVersions, type DeleteRule } from './lifecycle.ts';
 
 export interface GoogleSettings {
   /** What happens to a deleted object. Soft delete does not count, because it expires automatically. */
@@ -43,7 +44,7 @@ export async function fetchFateOfOldVersions(bucket: Bucket, signal: AbortSignal
 
 export async function fetchDeleteRules(bucket: Bucket, signal: AbortSignal): Promise<readonly DeleteRule[] | 'denied'> {
   const response = await fetchDocument(bucket, 'lifecycle rules', { query: { lifecycle: '' } }, signal);
-  return response === 'denied' ? response : parseDeleteRules(response.text);
+  return response === 'denied' ? response : deleteRulesOf(await parseXml(response.text));
 }
 
 /** Only the JSON API, which has the same host, shows the retention policy and the default hold. */
