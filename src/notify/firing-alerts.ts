@@ -11,13 +11,13 @@ import { post, requireSuccess } from './post.ts';
 import type { Condition, Notice } from './types.ts';
 
 /** Enough for several thousand alerts. */
-const MAX_REPLY_LENGTH = 4 * 1024 * 1024;
+const MAX_REPLY_BYTES = 4 * 1024 * 1024;
 
 /** @throws WardenError if the receiver does not list alerts, for example behind a proxy that allows only POST */
 export async function fetchFiringAlerts({ url }: Receiver, signal: AbortSignal): Promise<Notice[]> {
   const address = new URL(alertsAddress(url.read()));
   address.searchParams.append('filter', `alertname=~"${ALERT_NAME_PREFIX}.+"`);
-  const reply = await post({ url: address.href, body: undefined, maxReplyLength: MAX_REPLY_LENGTH }, signal);
+  const reply = await post({ url: address.href, body: undefined, maxReplyBytes: MAX_REPLY_BYTES }, signal);
   requireSuccess(reply, address.host);
   const alerts = tryParseJson(reply.body);
   if (!Array.isArray(alerts)) throw new WardenError('failed', `${address.host} did not respond with a list of alerts`);

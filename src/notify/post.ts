@@ -10,6 +10,8 @@ import { ALLOW_PARTIAL_CHAIN, expireSystemCas, trustSystemCas } from '../util/ne
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 import { certificateFaultOf } from '../util/net/tls-faults.ts';
 import { TransientFailure } from './retry.ts';
+import { sendRequest } from '../util/net/http-request.ts';
+import { parseRetryAfter } from '../util/net/retry-after.ts';
 
 export interface OutgoingRequest {
   readonly url: string;
@@ -17,7 +19,7 @@ export interface OutgoingRequest {
   readonly body: unknown;
   readonly token?: string;
   /** A longer response is cut off. */
-  readonly maxReplyLength?: number;
+  readonly maxReplyBytes?: number;
 }
 
 export interface Reply {
@@ -27,7 +29,7 @@ export interface Reply {
 }
 
 const TIMEOUT_MS = 10_000;
-const MAX_REPLY_LENGTH = 64 * 1024;
+const MAX_REPLY_BYTES = 64 * 1024;
 const MAX_REDIRECTS = 3;
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
@@ -90,12 +92,6 @@ export function requireSuccess({ status, headers }: Reply, responder: string): v
   throw new TransientFailure('failed', message, { isRateLimit: status === 429, retryAfterMs: parseRetryAfter(headers['retry-after']) });
 }
 
-/** The header holds seconds or a date. */
-function parseRetryAfter(value = ''): number | undefined {
-  const ms = /^\d+(\.\d+)?$/.test(value) ? Number(value) * 1000 : Date.parse(value) - Date.now();
-  return ms > 0 ? ms : undefined;
-}
-
 /** After a rejected certificate, it also lets the next attempt use the current CAs. */
 async function explainFailure(url: URL, error: unknown, limited: AbortSignal): Promise<WardenError> {
   const { host } = url;
@@ -128,33 +124,20 @@ async function openClient(url: URL): Promise<{ readonly request: typeof httpRequ
 
 async function requestOnce(
   url: URL,
-  { body, token, maxReplyLength = MAX_REPLY_LENGTH }: OutgoingRequest,
+  { body, token, maxReplyBytes = MAX_REPLY_BYTES }: OutgoingRequest,
   signal: AbortSignal,
 ): Promise<Reply> {
-  const { request, agent } = await openClient(url);
+  const { agent } = await openClient(url);
   const text = body === undefined ? undefined : JSON.stringify(body);
-  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
-  const outgoing = request(url, {
-    agent,
-    signal,
-    method: text === undefined ? 'GET' : 'POST',
-    headers: {
-      ...(text === undefined ? {} : { 'Content-Type': 'application/json; charset=utf-8', 'Content-Length': Buffer.byteLength(text) }),
-      ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
-    },
-  });
-  outgoing.once('response', resolve).on('error', reject);
-  outgoing.end(text);
+  const method = text === undefined ? 'GET' : 'POST';
+  const headers = {
+    ...(text === undefined ? {} : { 'Content-Type': 'application/json; charset=utf-8', 'Content-Length': Buffer.byteLength(text) }),
+    ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
+  };
   try {
-    const response = await promise;
-    let responseBody = '';
-    for await (const chunk of response.setEncoding('utf8')) {
-      responseBody += chunk as string;
-      if (responseBody.length > maxReplyLength) break;
-    }
-    return { status: response.statusCode ?? 0, body: responseBody, headers: response.headers };
+    const response = await sendRequest(url, { agent, signal, method, headers, body: text, maxBytes: maxReplyBytes });
+    return { status: response.status, body: response.body.toString(), headers: response.headers };
   } finally {
-    outgoing.destroy();
     agent.destroy();
   }
 }

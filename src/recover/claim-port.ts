@@ -3,15 +3,15 @@
  * uses no TLS: a claim holds no secret, and a forged one can only make a recovery refuse.
  */
 import { once } from 'node:events';
-import type { IncomingMessage } from 'node:http';
 import { asError, WardenError } from '../errors.ts';
-import { parseEndpoint } from '../etcd/transport/endpoint.ts';
+import { hostAndPort, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { type Claim, CLAIM_MAX_BYTES, decodeClaim, encodeClaim } from '../format/claim.ts';
 import { type UsedSettings, settingOf } from '../platform/settings.ts';
+import { sendRequest } from '../util/net/http-request.ts';
 import { abortAfter } from '../util/timeouts.ts';
 
 // Importing node:http would load undici.
-const { createServer, get } = process.getBuiltinModule('node:http');
+const { createServer } = process.getBuiltinModule('node:http');
 
 const PATH = '/etcd-warden/claim';
 const DEFAULT_LISTEN_URL = 'http://localhost:2380';
@@ -43,19 +43,12 @@ export async function serveClaim(claim: Claim, launch: UsedSettings): Promise<()
 
 /** @returns undefined if anything else listens there, such as etcd */
 export async function fetchClaim(peerUrl: string, signal: AbortSignal): Promise<Claim | undefined> {
-  const { host, port } = parseEndpoint(peerUrl, false);
-  const request = get({ host, port, path: PATH, agent: false, signal: abortAfter(FETCH_TIMEOUT_MS, signal) });
+  const url = `http://${hostAndPort(parseEndpoint(peerUrl, false))}${PATH}`;
+  const options = { signal: abortAfter(FETCH_TIMEOUT_MS, signal), maxBytes: CLAIM_MAX_BYTES };
   try {
-    const [response] = (await once(request, 'response')) as [IncomingMessage];
-    let body = Buffer.alloc(0);
-    for await (const chunk of response) {
-      body = Buffer.concat([body, chunk as Buffer]);
-      if (body.length > CLAIM_MAX_BYTES) return undefined;
-    }
-    return decodeClaim(body);
+    const { body, isTooLarge } = await sendRequest(url, options);
+    return isTooLarge ? undefined : decodeClaim(body);
   } catch {
     return undefined;
-  } finally {
-    request.on('error', () => undefined).destroy();
   }
 }

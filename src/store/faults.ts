@@ -4,6 +4,7 @@ import type { Route } from './http-agent.ts';
 import { proxyFailureOf, proxyFaultText, type ProxyDetails } from './proxy-faults.ts';
 import { StoreFull } from '../disk/store-full.ts';
 import { withoutNodeAdvice } from '../util/net/tls-faults.ts';
+import { parseRetryAfter } from '../util/net/retry-after.ts';
 
 export type Fault =
   /** A retry may help, but the server may already have processed the request. */
@@ -147,8 +148,7 @@ export function diagnosisOf(response: ErrorResponse, fault: Fault, header: (name
 }
 
 function retryAfterMsOf(header: string | undefined): number {
-  const seconds = Number(header ?? 0);
-  return seconds > 0 ? Math.min(seconds * 1000, MAX_RETRY_AFTER_MS) : 0;
+  return Math.min(parseRetryAfter(header) ?? 0, MAX_RETRY_AFTER_MS);
 }
 
 /** Service-specific text for a fault, which overrides the general text. */

@@ -1,10 +1,10 @@
 /** Reads a JSON page from a member's client port. Sends no password and follows no redirects. */
-import type { IncomingMessage } from 'node:http';
+import { sendRequest } from '../../util/net/http-request.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
 
-const MAX_RESPONSE_LENGTH = 4 * 2 ** 20;
+const MAX_RESPONSE_BYTES = 4 * 2 ** 20;
 
 export interface JsonResponse {
   readonly status: number | undefined;
@@ -23,32 +23,13 @@ export async function fetchJson(
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
 ): Promise<JsonResponse | undefined> {
   const address = credentialsOf(access).parse(endpoint);
-  const options = { agent: false, signal: abortAfter(timeoutMs, signal) } as const;
-  // Importing node:http would also load fetch, which takes 70 ms.
-  const { request: send } = process.getBuiltinModule(address.secure ? 'node:https' : 'node:http');
-  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   try {
     const tls = address.secure ? credentialsOf(access).tls.connectOptions(address) : {};
-    const request = send(`${address.url}${path}`, { ...options, ...tls }, resolve);
-    request.on('error', reject).end();
-    try {
-      return await readResponse(await promise);
-    } finally {
-      request.destroy();
-    }
+    const options = { ...tls, signal: abortAfter(timeoutMs, signal), maxBytes: MAX_RESPONSE_BYTES };
+    const { status, body, isTooLarge } = await sendRequest(`${address.url}${path}`, options);
+    return status !== 200 || isTooLarge ? { status } : { status, body: JSON.parse(body.toString()) };
   } catch {
     signal.throwIfAborted();
     return undefined;
   }
-}
-
-async function readResponse(response: IncomingMessage): Promise<JsonResponse> {
-  const status = response.statusCode;
-  if (status !== 200) return { status };
-  let text = '';
-  for await (const chunk of response.setEncoding('utf8') as AsyncIterable<string>) {
-    text += chunk;
-    if (text.length > MAX_RESPONSE_LENGTH) return { status };
-  }
-  return { status, body: JSON.parse(text) };
 }

@@ -1,15 +1,14 @@
 /** A minimal client of the Kubernetes API, because a node may have no kubectl. It authenticates with kubeadm's client certificates. */
-import { request } from 'node:https';
 import { isIP } from 'node:net';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import type { TLSSocket } from 'node:tls';
 import { asError, WardenError } from '../../errors.ts';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
 import { readText } from '../../platform/instances/files.ts';
 import { parseYaml } from '../../platform/settings.ts';
 import { canonicalHostOf } from '../../util/net/host.ts';
+import { sendRequest } from '../../util/net/http-request.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
 
 export const KUBERNETES_DIRECTORY = '/etc/kubernetes';
@@ -73,14 +72,15 @@ export async function readKubeconfig(path: string, root: string): Promise<Kubeco
 }
 
 /** Each request opens its own connection, so a load balancer chooses a server each time. */
-export function send(connection: Connection, { path, patch, create }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
+export async function send(connection: Connection, { path, patch, create }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
   const { server, via, ca, cert, key } = connection;
   const name = canonicalHostOf(server);
   const limited = abortAfter(REQUEST_TIMEOUT_MS, signal);
   const options = {
     method: (patch && 'PATCH') ?? (create && 'POST') ?? 'GET',
     headers: { accept: 'application/json, */*', 'content-type': patch ? 'application/merge-patch+json' : 'application/json' },
-    agent: false,
+    body: JSON.stringify(patch ?? create),
+    maxBytes: MAX_RESPONSE_BYTES,
     ca,
     cert,
     key,
@@ -89,25 +89,17 @@ export function send(connection: Connection, { path, patch, create }: ApiRequest
     ...(via !== undefined && { checkServerIdentity: (): undefined => undefined }),
     signal: limited,
   };
-  return new Promise<ApiResponse>((done, fail) => {
-    const sent = request(new URL(path, via ?? server), options, (response) => {
-      const fingerprint = (response.socket as TLSSocket).getPeerCertificate().fingerprint256;
-      const chunks: Buffer[] = [];
-      let bytes = 0;
-      response.on('data', (chunk: Buffer) => {
-        bytes += chunk.length;
-        if (bytes > MAX_RESPONSE_BYTES) sent.destroy(new Error(`the response to ${path} is too large`));
-        else chunks.push(chunk);
-      });
-      response.on('error', fail);
-      response.on('end', () => done({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString(), fingerprint }));
-    });
-    sent.on('error', fail).end(JSON.stringify(patch ?? create));
-  }).catch((error: unknown) => {
+  try {
+    const url = new URL(path, via ?? server);
+    if (url.protocol !== 'https:') throw new Error('the address must start with https://');
+    const { status, body, isTooLarge, fingerprint } = await sendRequest(url, options);
+    if (isTooLarge) throw new Error(`the response to ${path} is too large`);
+    return { status, body: body.toString(), fingerprint: fingerprint! };
+  } catch (error) {
     signal.throwIfAborted();
     const reason = isTimeUp(limited) ? 'no response in time' : asError(error).message || String((error as NodeJS.ErrnoException).code);
     throw new WardenError('failed', `${via ?? server}: ${reason}`, { cause: error });
-  });
+  }
 }
 
 /** @returns undefined if the object does not exist */

@@ -1,4 +1,5 @@
 import { WardenError, usageError } from '../../../errors.ts';
+import { sendRequest } from '../../../util/net/http-request.ts';
 import { abortAfter } from '../../../util/timeouts.ts';
 import { defineCommand } from '../../command.ts';
 
@@ -13,23 +14,14 @@ export const definition = defineCommand({
     if (listen === undefined) throw usageError('http.listen is off, so the daemon serves no /healthz', 'set http.listen');
     const { localUrlOf } = await import('../../../http/address.ts');
     const url = localUrlOf(listen, '/healthz');
-    const status = await fetchStatus(url, abortAfter(TIMEOUT_MS, context.signal)).catch(async (cause: unknown) => {
-      context.signal.throwIfAborted();
-      const hint = await (await import('../../../init/installed-service.ts')).readStartAdvice(loaded.config.file);
-      throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint, cause });
-    });
+    const { status } = await sendRequest(url, { signal: abortAfter(TIMEOUT_MS, context.signal), maxBytes: 0 }).catch(
+      async (cause: unknown) => {
+        context.signal.throwIfAborted();
+        const hint = await (await import('../../../init/installed-service.ts')).readStartAdvice(loaded.config.file);
+        throw new WardenError('unreachable', `the daemon does not respond at ${url}`, { hint, cause });
+      },
+    );
     const ok = status === 200;
     return { exitCode: ok ? 0 : 1, json: { status }, text: ok ? 'alive' : `the daemon responded with HTTP status ${status}` };
   },
 });
-
-/** Avoids `fetch`, which would use the proxy from the environment when NODE_USE_ENV_PROXY is set. */
-function fetchStatus(url: string, signal: AbortSignal): Promise<number | undefined> {
-  const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
-  const request = process.getBuiltinModule('node:http').get(url, { agent: false, signal }, (response) => {
-    response.resume();
-    resolve(response.statusCode);
-  });
-  request.on('error', reject);
-  return promise;
-}
