@@ -376,10 +376,10 @@ describe('the configuration', () => {
       }
     });
 
-    test('Asia/Beijing is unknown, and the error suggests Asia/Shanghai', async () => {
-      const { code, errLines } = await call(['config', 'check', '--config', zoned('Asia/Beijing')]);
+    test('China/Shanghai is unknown, and the error suggests Asia/Shanghai', async () => {
+      const { code, errLines } = await call(['config', 'check', '--config', zoned('China/Shanghai')]);
       expect(code).toBe(2);
-      expect(errLines[0]).toContain('got "Asia/Beijing"; did you mean Asia/Shanghai?');
+      expect(errLines[0]).toContain('got "China/Shanghai"; did you mean Asia/Shanghai?');
     });
   });
 

@@ -49,42 +49,6 @@ const AMBIGUOUS: Readonly<Record<string, readonly string[]>> = {
   SST: ['Asia/Singapore', 'Pacific/Pago_Pago', 'Pacific/Guadalcanal'],
 };
 
-/** Other cities, countries and Windows names ("China Standard Time") of zones, in lower case without spaces. */
-const ALIASES: Readonly<Record<string, string>> = {
-  'Africa/Cairo': 'alexandria egypt',
-  'Africa/Casablanca': 'rabat morocco',
-  'Africa/Johannesburg': 'capetown pretoria durban southafrica',
-  'Africa/Lagos': 'abuja nigeria',
-  'America/Chicago': 'dallas houston austin central',
-  'America/Denver': 'saltlakecity mountain',
-  'America/Edmonton': 'calgary',
-  'America/Guayaquil': 'quito',
-  'America/Los_Angeles': 'sanfrancisco sanjose sandiego seattle lasvegas siliconvalley california pacific',
-  'America/New_York': 'washington boston miami atlanta philadelphia eastern',
-  'America/Sao_Paulo': 'brasilia riodejaneiro rio brazil esouthamerica',
-  'America/Toronto': 'ottawa',
-  'Asia/Dubai': 'abudhabi arabian uae',
-  'Asia/Ho_Chi_Minh': 'hanoi danang vietnam',
-  'Asia/Karachi': 'islamabad lahore pakistan',
-  'Asia/Kolkata': 'delhi newdelhi mumbai bombay bangalore bengaluru chennai hyderabad pune india',
-  'Asia/Seoul': 'busan korea southkorea',
-  'Asia/Shanghai': 'beijing peking shenzhen guangzhou hangzhou chengdu nanjing tianjin wuhan xian china',
-  'Asia/Tokyo': 'osaka kyoto',
-  'Europe/Amsterdam': 'rotterdam thehague eindhoven netherlands',
-  'Europe/Berlin': 'munich frankfurt hamburg cologne stuttgart germany weurope',
-  'Europe/Istanbul': 'ankara izmir',
-  'Europe/London': 'edinburgh manchester cambridge oxford uk england britain gmt',
-  'Europe/Madrid': 'barcelona valencia spain',
-  'Europe/Moscow': 'saintpetersburg stpetersburg russia russian',
-  'Europe/Paris': 'lyon marseille toulouse france romance',
-  'Europe/Rome': 'milan turin naples italy',
-  'Europe/Stockholm': 'gothenburg sweden',
-  'Europe/Vienna': 'graz salzburg austria',
-  'Europe/Warsaw': 'krakow cracow gdansk wroclaw poland centraleuropean',
-  'Europe/Zurich': 'geneva basel bern lausanne switzerland',
-  'Pacific/Auckland': 'wellington christchurch newzealand',
-};
-
 /** The most populous zone for each UTC offset, ignoring daylight saving time. */
 const BY_OFFSET: Readonly<Record<string, string>> = {
   '-10': 'Pacific/Honolulu',
@@ -141,9 +105,7 @@ export function ambiguousZone(name: string): string | undefined {
 export function suggestZone(name: string): string | undefined {
   const known = byOffset(name) ?? (ABBREVIATIONS[name.toUpperCase()] ?? AMBIGUOUS[name.toUpperCase()])?.[0];
   if (known !== undefined) return known;
-  const location = locationOf(name).replace(/standardtime$/, '');
-  const city = Object.entries(ALIASES).find(([, aliases]) => aliases.split(' ').includes(location))?.[0];
-  if (city !== undefined) return city;
+  const location = locationOf(name);
   const zones = Intl.supportedValuesOf('timeZone').map((zone) => RENAMED[zone] ?? zone);
   const area = name.slice(0, name.indexOf('/') + 1).toLowerCase();
   const near = area === '' ? zones : zones.filter((zone) => zone.toLowerCase().startsWith(area));
