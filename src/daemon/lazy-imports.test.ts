@@ -23,11 +23,11 @@ describe('the memory of an idle daemon', () => {
     const packages = listLoadedPackages('./daemon.ts');
     expect(packages).toContain('croner');
     expect(
-      packages.filter((name) => /^(@aws-sdk|@smithy|@grpc|@bufbuild|protobufjs|age-encryption|hash-wasm|convict|yaml)/.test(name)),
+      packages.filter((name) => /^(@aws-sdk|@smithy|@grpc|@bufbuild|protobufjs|age-encryption|fast-xml-parser|modern-tar|hash-wasm|convict|yaml)/.test(name)),
     ).toEqual([]);
   });
 
-  test('a job loads packages only once it knows its kind', () => {
-    expect(listLoadedPackages('./jobs/serve-job.ts')).toEqual([]);
+  test('a job loads only the text decoder before it knows its kind', () => {
+    expect(listLoadedPackages('./jobs/serve-job.ts')).toEqual(['@exodus/bytes']);
   });
 });

@@ -1,7 +1,6 @@
 /** Manages the daemon's two listeners: one for probes and metrics, and one for the API. */
 import { readFileSync } from 'node:fs';
 import { isLoopback } from '../config/formats/endpoint.ts';
-import { toUtf8 } from '../config/load/file-access.ts';
 import { UnusableSecret } from '../config/load/secret.ts';
 import type { Config, Secret } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
@@ -10,6 +9,7 @@ import { parseAddress, type Address } from './address.ts';
 import { listen, type Listener, type Service, type Tls } from './listener.ts';
 import { acceptedHosts, apiRoutes, probeRoutes } from './routes.ts';
 import type { ApiSource, ProbeSource } from './types.ts';
+import { decodeText } from '../util/decode-text.ts';
 
 type Name = 'probes' | 'api';
 type Settings = Pick<Config, 'http' | 'api'>;
@@ -198,7 +198,7 @@ export function checkApi(api: Config['api']): void {
 function readTls({ certFile, keyFile }: Config['api']): Tls | undefined {
   if (certFile === undefined || keyFile === undefined) return undefined;
   try {
-    const tls = { cert: toUtf8(readFileSync(certFile)).toString(), key: toUtf8(readFileSync(keyFile)).toString() };
+    const tls = { cert: decodeText(readFileSync(certFile)), key: decodeText(readFileSync(keyFile)) };
     process.getBuiltinModule('node:tls').createSecureContext(tls);
     return tls;
   } catch (error) {

@@ -19,6 +19,8 @@ const COMMON = [
  * which node:http loads, 70 ms.
  */
 const LARGE = /^(?:@|yaml$|pino$|age-encryption$|node:https?2?$|node:tls$)/;
+/** Each of these loads in one or two milliseconds. */
+const SMALL = new Set(['@exodus/bytes/encoding-lite.js', '@scure/base', 'damerau-levenshtein', 'get-east-asian-width']);
 
 test('no source file has a `using` declaration, because Node 22 cannot parse it and an installation from git runs the source', () => {
   const newer = sources.filter(({ text }) => /^\s*(?:await )?using \w+ =/m.test(text));
@@ -26,9 +28,9 @@ test('no source file has a `using` declaration, because Node 22 cannot parse it 
 });
 
 describe('command startup', () => {
-  test('loads no package but commander, even for the help of a command', () => {
+  test('loads only commander and small packages, even for the help of a command', () => {
     const packages = [...loadedWith(sources, ['cli/main.ts', ...commands])].filter((name) => !name.startsWith('node:'));
-    expect(packages).toEqual(['commander']);
+    expect(packages.filter((name) => !SMALL.has(name))).toEqual(['commander']);
   });
 
   test.each([
@@ -43,7 +45,7 @@ describe('command startup', () => {
     ['export', ['restore/export/backup.ts', 'restore/export/file.ts']],
   ])('%s loads nothing large before it is needed', (command, work) => {
     const loaded = [...loadedWith(sources, [...COMMON, commands.find((path) => path.endsWith(`/${command}.ts`))!, ...work])];
-    expect(loaded.filter((name) => LARGE.test(name))).toEqual([]);
+    expect(loaded.filter((name) => LARGE.test(name) && !SMALL.has(name))).toEqual([]);
   });
 
   test('only the S3 and Azure SDKs load undici', () => {

@@ -3,10 +3,10 @@
  * because stored files are encrypted. The contents never leave the memory of this process.
  */
 import { basename } from 'node:path';
-import { toUtf8 } from '../../config/load/file-access.ts';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { pathsInManifests } from '../../platform/encryption-config.ts';
 import type { FlagFile } from '../../platform/instances/flag-files.ts';
+import { decodeText } from '../../util/decode-text.ts';
 
 interface ControlPlaneFile {
   readonly path: string;
@@ -39,7 +39,7 @@ export class ControlPlaneFiles {
   add(path: string, content: Buffer): void {
     this.#paths.add(path);
     if (content.length > MAX_FILE_BYTES) return;
-    const text = toUtf8(content).toString();
+    const text = decodeText(content);
     const file = { path, text };
     if (CA_PATH.test(path) && !this.#isOtherCa(path)) this.caCertificates.push(file);
     else if (SERVICE_ACCOUNT_KEY_PATH.test(path)) this.accountKeys.push(file);

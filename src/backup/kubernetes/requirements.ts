@@ -7,7 +7,6 @@ import { hostname } from 'node:os';
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { createScratch } from '../../archive/scratch.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { toUtf8 } from '../../config/load/file-access.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
@@ -30,6 +29,7 @@ import type { AttemptResult } from '../take/snapshot/attempt.ts';
 import { FilesReader } from '../files/read.ts';
 import type { ControlPlaneFiles } from './control-plane.ts';
 import type { Warn } from '../../format/backup-warnings.ts';
+import { decodeText } from '../../util/decode-text.ts';
 
 export interface RequirementsOptions {
   readonly cluster: Pick<ClusterConfig, 'kubernetes' | 'encryption'>;
@@ -222,9 +222,7 @@ async function readConfigured(
   signal: AbortSignal,
 ): Promise<readonly { readonly path: string; readonly text: string }[] | string> {
   const found: { path: string; text: string }[] = [];
-  const reader = new FilesReader(signal, CONFIGURATION_LIMITS, (real, content) =>
-    found.push({ path: real, text: toUtf8(content).toString() }),
-  );
+  const reader = new FilesReader(signal, CONFIGURATION_LIMITS, (real, content) => found.push({ path: real, text: decodeText(content) }));
   for await (const _ of reader.read([path]));
   if (found.length === 1) return found;
   const copy = await readKeysCredential(path);

@@ -1,5 +1,6 @@
 /** Human-readable text. Line breaks depend on the terminal width, so they are added at print time. */
 import { stripVTControlCharacters } from 'node:util';
+import { eastAsianWidth } from 'get-east-asian-width';
 import { maximum } from '../../util/arrays.ts';
 
 /**
@@ -98,13 +99,10 @@ function fittingIn(characters: readonly string[], maxWidth: number): number {
   return beyond === -1 ? characters.length : beyond;
 }
 
-/** Chinese, Japanese and Korean characters, and emoji. */
-const WIDE =
-  /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/u;
 /** Combining marks and format characters have no width of their own. */
 const MARKS = /[\p{Mn}\p{Me}\p{Cf}]/u;
 
 function columnsOf(character: string): number {
   if (character <= '~') return 1;
-  return WIDE.test(character) ? 2 : MARKS.test(character) ? 0 : 1;
+  return MARKS.test(character) ? 0 : eastAsianWidth(character.codePointAt(0)!);
 }

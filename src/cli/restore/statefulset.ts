@@ -5,7 +5,7 @@
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
-import { readFailure, toUtf8 } from '../../config/load/file-access.ts';
+import { readFailure } from '../../config/load/file-access.ts';
 import { flagName } from '../../config/options/option.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -30,6 +30,7 @@ import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
 import { backupsReadBy, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
 import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
+import { decodeText } from '../../util/decode-text.ts';
 
 export interface GivenStatefulSet {
   /** The StatefulSet as `NAMESPACE/NAME`. */
@@ -135,7 +136,7 @@ async function readManifestText(file: string, signal: AbortSignal): Promise<stri
       `${file} is larger than ${MAX_MANIFEST_BYTES / 2 ** 20} MiB`,
       'pass only the etcd StatefulSet: kubectl get statefulset NAME -n NAMESPACE -o yaml',
     );
-  return toUtf8(Buffer.concat(chunks)).toString();
+  return decodeText(Buffer.concat(chunks));
 }
 
 export function membersFor(restoreOptions: RestoreOptions, set: EtcdStatefulSet): FoundMembers {

@@ -1,6 +1,7 @@
 /** File access for loading the configuration. Tests replace it. */
 import { X509Certificate } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { decodeText } from '../../util/decode-text.ts';
 import { errnoMessageOf, errnoOf, isErrno } from '../../util/errno.ts';
 
 export interface FileAccess {
@@ -48,7 +49,7 @@ export function readSmallFile(path: string, what: string, maxBytes = MAX_FILE_BY
 
 export const realFiles: FileAccess = {
   read(path) {
-    return toUtf8(readSmallFile(path, 'a configuration or a secret')).toString();
+    return decodeText(readSmallFile(path, 'a configuration or a secret'));
   },
   stat(path) {
     try {
@@ -70,27 +71,13 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /**
- * Converts a text file that was saved on Windows to plain UTF-8. PowerShell's `>` and `Out-File` write UTF-16, and
- * editors put a byte order mark before UTF-8. Bytes without a mark are returned unchanged.
- */
-export function toUtf8(bytes: Buffer): Buffer {
-  const [first, second, third] = bytes;
-  if (first === 0xef && second === 0xbb && third === 0xbf) return bytes.subarray(3);
-  const littleEndian = first === 0xff && second === 0xfe;
-  if (!littleEndian && !(first === 0xfe && second === 0xff)) return bytes;
-  // A trailing odd byte is dropped. swap16 works in place, so it gets a copy.
-  const codeUnits = Buffer.from(bytes.subarray(2, bytes.length - (bytes.length % 2)));
-  return Buffer.from((littleEndian ? codeUnits : codeUnits.swap16()).toString('utf16le'));
-}
-
-/**
  * Reads a PEM or DER certificate file and returns it as PEM.
  * @throws the file system error, or an error if the file contains no certificate: OpenSSL would ignore that and trust
  *   no server
  */
 export function readCertificates(path: string): string {
-  const bytes = toUtf8(readSmallFile(path, 'certificates', 4 * MAX_FILE_BYTES));
-  const text = bytes.toString('latin1');
+  const bytes = readSmallFile(path, 'certificates', 4 * MAX_FILE_BYTES);
+  const text = decodeText(bytes);
   if (/-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/.test(text)) return text;
   try {
     return new X509Certificate(bytes).toString();

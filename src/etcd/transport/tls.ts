@@ -8,13 +8,14 @@ import { isIP } from 'node:net';
 import { checkServerIdentity, type ConnectionOptions, createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
 import type { ChannelOptions } from '@grpc/grpc-js';
 import { asError, WardenError } from '../../errors.ts';
-import { readCertificates, toUtf8 } from '../../config/load/file-access.ts';
+import { readCertificates } from '../../config/load/file-access.ts';
 import { ALLOW_PARTIAL_CHAIN, trustSystemCas } from '../../util/net/ca-certificates.ts';
 import { type CertificateFault, clientCertificateFault } from '../../util/net/client-certificate.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { ClusterAccess } from '../types.ts';
 import { permissionHintFor } from '../../util/permission.ts';
+import { decodeText } from '../../util/decode-text.ts';
 
 type TlsAccess = NonNullable<ClusterAccess['tls']>;
 
@@ -146,7 +147,8 @@ function readFileStamp(file: string | undefined): string {
 }
 
 function readText(file: string): Buffer {
-  return toUtf8(readFileSync(file));
+  // Node would ignore an empty string, but rejects an empty buffer.
+  return Buffer.from(decodeText(readFileSync(file)));
 }
 
 function read<T>(what: string, file: string | undefined, reader: (file: string) => T): T | undefined {

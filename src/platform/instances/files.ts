@@ -1,13 +1,13 @@
 /** Reads the files that describe instances. Any of them can be missing or unreadable, which is not an error. */
 import { constants, open, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { toUtf8 } from '../../config/load/file-access.ts';
 import { isErrno } from '../../util/errno.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { succeeds } from '../../util/waiting.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import type { FileView } from './types.ts';
+import { decodeText } from '../../util/decode-text.ts';
 
 /** Units, manifests and configuration files have a few KiB. */
 export const MAX_FILE_BYTES = 1024 * 1024;
@@ -21,7 +21,7 @@ export async function readText(path: string): Promise<string | undefined> {
   // A masked unit is /dev/null. Reading another device, such as the terminal behind /dev/stdin, may never end.
   if (stats.isCharacterDevice()) return '';
   const bytes = await readFile(path).catch(() => undefined);
-  return bytes && orUndefined(() => toUtf8(bytes).toString());
+  return bytes && orUndefined(() => decodeText(bytes));
 }
 
 export async function listNames(directory: string): Promise<string[]> {
