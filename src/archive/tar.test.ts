@@ -11,7 +11,7 @@ const ENTRIES: readonly TarEntry[] = [
   { ...common, name: 'etc/pki', type: 'folder', mode: 0o2750, content: Buffer.alloc(0) },
   { ...common, name: 'etc/pki/ca.key', type: 'file', content: Buffer.from('key') },
   { ...common, name: 'etc/pki/leer', type: 'file', modifiedNs: 1_766_300_000_000_000_000n, content: Buffer.alloc(0) },
-  { ...common, name: LONG, type: 'file', content: Buffer.alloc(512, 7) },
+  { ...common, name: LONG, type: 'file', uid: 3_000_000_000, content: Buffer.alloc(512, 7) },
   { ...common, name: 'etc/line\nbreak', type: 'link', target: `../${LONG}`, content: Buffer.alloc(0) },
   { ...common, name: 'etc/plain', type: 'link', target: '/var/lib/x', uid: 5, gid: 6, content: Buffer.alloc(0) },
 ];
@@ -72,7 +72,7 @@ describe('tar archives', () => {
       'drwxr-s--- 0/4000000000 0 2025-12-21 06:53:20.123456789 etc/pki/',
       '-rw-r----- 0/4000000000 3 2025-12-21 06:53:20.123456789 etc/pki/ca.key',
       '-rw-r----- 0/4000000000 0 2025-12-21 06:53:20 etc/pki/leer',
-      `-rw-r----- 0/4000000000 512 2025-12-21 06:53:20.123456789 ${LONG}`,
+      `-rw-r----- 3000000000/4000000000 512 2025-12-21 06:53:20.123456789 ${LONG}`,
       String.raw`lrw-r----- 0/4000000000 0 2025-12-21 06:53:20.123456789 etc/line\nbreak -> ../${LONG}`,
       'lrw-r----- 5/6 0 2025-12-21 06:53:20.123456789 etc/plain -> /var/lib/x',
     ]);
