@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { hasData } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
+import { sendRequest } from '../../util/net/http-request.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { CHANGES_PATH, POD_KINDS, type PodKind, type SidecarPod } from './pod.ts';
 import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
@@ -29,7 +30,7 @@ export const VOLUME_FILES = { id: 'volume-id', founders: 'founders', consent: 'n
 export const NEW_VOLUME_MARKER = join(CHANGES_PATH, '.new-volume');
 
 const TIMEOUT_MS = 3_000;
-const MAX_RESPONSE_CHARS = 16_384;
+const MAX_RESPONSE_BYTES = 16_384;
 
 export function volumeFile(dataDir: string, file: keyof typeof VOLUME_FILES): string {
   return join(dirname(dataDir), VOLUME_FILES[file]);
@@ -89,21 +90,10 @@ export function parseVolumeReport(text: string, pod: string): VolumeReport | und
 }
 
 /** Returns the body for any status. Unlike `fetch`, this ignores the proxy in the environment. */
-export function fetchText(url: string, signal: AbortSignal): Promise<string> {
-  const { get } = process.getBuiltinModule('node:http');
-  return withTimeout(
-    TIMEOUT_MS,
-    signal,
-    (inner) =>
-      new Promise<string>((resolve, reject) => {
-        get(url, { agent: false, signal: inner }, (response) => {
-          let text = '';
-          response.setEncoding('utf8').on('data', (chunk: string) => {
-            text += chunk;
-            if (text.length > MAX_RESPONSE_CHARS) response.destroy(new Error(`the response of ${url} is too long`));
-          });
-          response.on('end', () => resolve(text)).on('error', reject);
-        }).on('error', reject);
-      }),
+export async function fetchText(url: string, signal: AbortSignal): Promise<string> {
+  const { body, isTooLarge } = await withTimeout(TIMEOUT_MS, signal, (inner) =>
+    sendRequest(url, { signal: inner, maxBytes: MAX_RESPONSE_BYTES }),
   );
+  if (isTooLarge) throw new Error(`the response of ${url} is too long`);
+  return body.toString();
 }
