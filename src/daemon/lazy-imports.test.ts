@@ -23,7 +23,9 @@ describe('the memory of an idle daemon', () => {
     const packages = listLoadedPackages('./daemon.ts');
     expect(packages).toContain('croner');
     expect(
-      packages.filter((name) => /^(@aws-sdk|@smithy|@grpc|@bufbuild|protobufjs|age-encryption|fast-xml-parser|modern-tar|hash-wasm|convict|yaml)/.test(name)),
+      packages.filter((name) =>
+        /^(@aws-sdk|@smithy|@grpc|@bufbuild|protobufjs|age-encryption|fast-xml-parser|modern-tar|hash-wasm|convict|yaml)/.test(name),
+      ),
     ).toEqual([]);
   });
 
