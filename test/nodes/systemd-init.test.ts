@@ -35,7 +35,9 @@ test('the service can write to a directory anywhere, whatever the umask', async 
   expect(text).toContain('probed etcd-warden.service in its sandbox');
   await host.sh(text.trim().split('\n').at(-1)!);
   await untilReady(host);
-  expect((await backUpAsService(host)).match(/stored and confirmed/g)).toHaveLength(stores.length);
+  await host.sh('touch /run/mark');
+  await backUpAsService(host);
+  for (const store of stores) expect(await host.sh(['find', store, '-name', '*.r[0-9]*.json', '-newer', '/run/mark']), store).not.toBe('');
 });
 
 test('on a share that squashes root, the hint of init works, and the service can write', async () => {
@@ -51,7 +53,7 @@ test('on a share that squashes root, the hint of init works, and the service can
 
   expect(await host.sh(squashed)).toContain('first');
   await host.sh('systemctl daemon-reload');
-  expect(await backUpAsService(host)).toContain('stored and confirmed');
+  expect(await backUpAsService(host)).toMatch(/backup:? +done/);
   await host.sh(squashed);
 });
 

@@ -66,13 +66,13 @@ test('the timer tests the keys, a lost file costs no backup, and the advice for 
 
   await host.sh(['rm', KEYS]);
   const withoutFile = await runUnit(host);
-  expect(withoutFile).toContain('stored and confirmed');
+  expect(withoutFile).toMatch(/backup:? +done/);
   expect(withoutFile).toContain('were not tested');
 
   await loseKey(host);
   await host.sh('rm /etc/systemd/system/*.d/keys.conf');
   const withOldUnits = await runUnit(host);
-  expect(withOldUnits).toContain('stored and confirmed');
+  expect(withOldUnits).toMatch(/backup:? +done/);
   const advised = withOldUnits.match(/\w+Credential=[^`]+/g) ?? [];
   await host.write('/etc/systemd/system/etcd-warden-once.service.d/override.conf', ['[Service]', ...advised].join('\n'));
   expect(await runUnit(host)).toContain(KEY_MISSING);
