@@ -6,7 +6,7 @@ import { withRecovery } from '../store/recovery.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
 import { announcementsIn } from './generations/announcements.ts';
-import { decodeFact } from './generations/facts.ts';
+import { decodeFact, factsOfKind } from './generations/facts.ts';
 import { scanStore, type ScanOptions, type StoreScan } from './scan.ts';
 import { signedObjects, trustedScans } from './signing/trust.ts';
 import type { Catalog, Trust } from './types.ts';
@@ -51,11 +51,12 @@ export async function readCatalog(
     }
     if (trust === undefined) return assembleCatalog(cluster, scans, unreachable);
     const signed = signedObjects(scans, cluster, trust);
+    const everyFact = scans.flatMap(({ acceptances }) => acceptances.map(decodeFact));
     return {
       ...assembleCatalog(cluster, trustedScans(scans, cluster, trust, signed), unreachable),
       trust,
       signedObjects: signed,
-      everyRestore: announcementsIn(scans.flatMap(({ acceptances }) => acceptances.map(decodeFact))),
+      everyRestore: [...announcementsIn(everyFact), ...factsOfKind(everyFact, 'succession')],
     };
   }
 

@@ -30,7 +30,7 @@ test('a record reaches each store once, and a store that is down is only reporte
       { store: 'disk' },
       { store: 'bucket', error: DOWN },
     ]);
-  expect([...disk.objects.keys()].map((key) => key.split('-')[1])).toEqual(['restore', 'succession']);
+  expect([...disk.objects.keys()].map((key) => key.split('-')[1])).toEqual(['succession']);
   await publishSuccessions([disk], record.cluster, [{ ...record, withdrawn: true }], context);
   await publishSuccessions([disk], record.cluster, [record], context);
   expect(await listSuccessions([disk, bucket], 'prod', context)).toEqual({

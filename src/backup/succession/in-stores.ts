@@ -1,5 +1,4 @@
 /** Reads and writes the succession records in the stores. A store that is down is a result, never an error. */
-import { announcementsIn } from '../../catalog/generations/announcements.ts';
 import { type FactOutcome, writeGenerationFact } from '../../catalog/facts.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
@@ -8,10 +7,8 @@ import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { checksPrefix } from '../../format/object-keys.ts';
 import { isKnownTo, mergeSuccessions, type Succession } from '../../format/succession.ts';
-import { linkOf } from '../../format/succession-graph.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';
@@ -74,15 +71,6 @@ async function publishTo(store: Store, cluster: string, records: readonly Succes
     if (present.trust !== undefined && facts.signer === undefined)
       throw new WardenError('refused', 'this host has no signing.key, so the record would be ignored');
     const clusterId = succession.successor;
-    const isAnnounced = announcementsIn(present.facts).some((each) => each.clusterId === clusterId);
-    // Releases that do not know successions accept the new cluster by this fact.
-    if (!isAnnounced && linkOf(succession).state === 'in-force')
-      await writeGenerationFact(
-        [store],
-        cluster,
-        { kind: 'restore-without-record', sourceGenerationId: IMPORTED_GENERATION, clusterId },
-        facts,
-      );
     [outcome] = await writeGenerationFact([store], cluster, { kind: 'succession', clusterId, record: succession }, facts);
   }
   return outcome ?? { store: store.name, error: undefined };

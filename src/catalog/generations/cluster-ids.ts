@@ -1,9 +1,11 @@
 /** Tells other commands which clusters the generations stand for: their IDs and their sizes. */
+import { graphOf } from '../../format/succession-graph.ts';
 import { newestFor } from '../choice/selectors.ts';
 import type { Catalog } from '../types.ts';
 import { announcementsIn, isAnnounced, isRestore } from './announcements.ts';
 import { generationFor } from './owner.ts';
 import { isAccepted, isClone } from './states.ts';
+import { successionsOf } from './successions.ts';
 import type { Generation } from './types.ts';
 
 type Known = Pick<Catalog, 'backups' | 'generations' | 'facts'>;
@@ -21,12 +23,15 @@ export function relatedClusterIds(catalog: Pick<Catalog, 'generations' | 'facts'
   return [...accepted, ...named].map(({ clusterId }) => clusterId);
 }
 
-/** Returns the cluster ID of each accepted generation, oldest first, and then those of later restores that have no backup yet. */
+/** Returns the cluster ID of each accepted generation, oldest first, and then those of later restores and recoveries that have no backup yet. */
 export function acceptedClusterIds(catalog: Known): string[] {
   const accepted = catalog.generations.filter((each) => isAccepted(each) && each.state !== 'imported');
   const last = accepted.at(-1);
   const newest = catalog.backups.findLast(({ generationId }) => generationId === last?.id);
-  const announcedSince = announcementsIn(catalog.facts).filter(({ time }) => newest === undefined || Date.parse(time) > newest.timeMs);
+  const recoveries = graphOf(successionsOf(catalog)).linksIn('in-force');
+  const successors = recoveries.map(({ record }) => ({ clusterId: record.successor, time: record.time }));
+  const announced = [...announcementsIn(catalog.facts), ...successors].toSorted((a, b) => a.time.localeCompare(b.time));
+  const announcedSince = announced.filter(({ time }) => newest === undefined || Date.parse(time) > newest.timeMs);
   return [...accepted, ...clonesRestoredFrom(last, catalog), ...announcedSince].map(({ clusterId }) => clusterId);
 }
 

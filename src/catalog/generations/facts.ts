@@ -22,10 +22,7 @@ type Meaning =
     }
   /** `restore` has created the cluster. It may replace its source, or run beside it as a clone. */
   | { readonly kind: 'restore'; readonly sourceGenerationId: string; readonly record: RestoreRecord }
-  /**
-   * The same without details. `recover` stores it for releases that do not know successions, and a restore record of a
-   * newer schema reads like this too.
-   */
+  /** The same without details. Older stores have one beside each succession, and a restore record of a newer schema reads like this too. */
   | { readonly kind: 'restore-without-record'; readonly sourceGenerationId: string }
   /** `recover` has created the cluster in place of another. */
   | { readonly kind: 'succession'; readonly record: Succession }

@@ -11,7 +11,7 @@ import { retentionView } from '../retention-view.ts';
 import type { Catalog } from '../types.ts';
 import { currentGeneration, isAccepted } from './states.ts';
 import { detectGeneration } from './continuity.ts';
-import { votersBeforeRestore, votersReached } from './cluster-ids.ts';
+import { acceptedClusterIds, votersBeforeRestore, votersReached } from './cluster-ids.ts';
 import { backupsOfCluster } from './owner.ts';
 
 const GENERATIONS = { a: GENERATION_ONE, b: GENERATION_TWO, c: '33333333333333ab' };
@@ -40,6 +40,12 @@ const latestOf = (catalog: Catalog, reference = 'latest'): string | undefined =>
 const pinsOf = (catalog: Catalog): unknown[] => retentionView(catalog, 'disk').pins.map(({ id }) => findBackup(catalog, id).manifest.label);
 
 describe('after a recovery', () => {
+  test('the successor is accepted before its first backup, unless the recovery was undone', async () => {
+    expect(acceptedClusterIds(await catalogOf(['a10'], [ab]))).toEqual(['a', 'b']);
+    expect(acceptedClusterIds(await catalogOf(['a10', 'b12'], [ab]))).toEqual(['a', 'b']);
+    expect(acceptedClusterIds(await catalogOf(['a10'], [ab, { ...ab, withdrawn: true }]))).toEqual(['a']);
+  });
+
   test('later backups of the old cluster never become latest, and cast no doubt on any timestamp', async () => {
     const catalog = await catalogOf(['a10', 'b12', 'a13', 'a14'], [ab]);
     expect([latestOf(catalog), latestOf(catalog, '2026-11-22T13:30'), latestOf(catalog, '2026-11-22T10:30')]).toEqual([
