@@ -1,6 +1,5 @@
 /** Combines the scans of several stores into one catalog. */
 import { dataKey } from '../format/object-keys.ts';
-import { timeOfId } from '../format/ids.ts';
 import { comparableWith, countLaterFields } from '../format/later-fields.ts';
 import type { Acceptance, StoredCheck, Manifest, Proof } from '../format/types.ts';
 import { maximum, pushAll } from '../util/arrays.ts';
@@ -8,7 +7,6 @@ import { decodeFact, type GenerationFact } from './generations/facts.ts';
 import { sortIntoGenerations } from './generations/generations.ts';
 import { ASSUMED_OWNER, withOwner } from './generations/owner.ts';
 import { successionsOf } from './generations/successions.ts';
-import { evaluateDifference, namedMembers } from './majority.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Backup, Catalog, Copy, Leftover, Anomaly } from './types.ts';
 import { isKnownTo, type Succession } from '../format/succession.ts';
@@ -16,6 +14,7 @@ import { lastingDrillKeysOf, recordedDrillsOf } from './checks/drills.ts';
 import { type LocatedCheck, locatedChecksOf } from './checks/located.ts';
 import { verdictOf } from './checks/verdict.ts';
 import { type FilesHolders, filesHoldersOf, filesStateOf } from './host-files.ts';
+import { type Upgrade, upgradeAmong } from './upgrade.ts';
 
 export function assembleCatalog(cluster: string, scans: readonly StoreScan[], unreachable: Catalog['unreachable']): Catalog {
   const anomalies = scans.flatMap((scan) => [...scan.anomalies, ...dataWithoutManifest(scan)]);
@@ -25,23 +24,21 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
   const lastingKeys = lastingDrillKeysOf({ drills });
   const filesHolders = filesHoldersOf(scans);
   const ids = [...new Set(scans.flatMap(({ manifests }) => [...manifests.keys()]))].sort();
-  const named = namedMembers(scans.flatMap((scan) => [...scan.manifests.values()].flatMap(({ manifest }) => manifest ?? [])));
+  const fullest = ids.flatMap((id) => fullestManifestOf(id, scans) ?? []);
+  const upgrade = upgradeAmong(fullest);
   const discreditedIds = new Set<string>();
-  const found = ids.flatMap((id) => {
-    const manifests = scans.flatMap((scan) => scan.manifests.get(id)?.manifest ?? []);
-    const maxLaterFields = maximum(manifests.map(countLaterFields));
-    const manifest = manifests.find((each) => countLaterFields(each) === maxLaterFields);
-    if (manifest === undefined) return [];
+  const found = fullest.map((manifest) => {
+    const { id } = manifest;
     const differing = scans.flatMap((scan) => differenceOf(scan, manifest));
     pushAll(anomalies, differing);
-    const backupFacts = { facts: facts.get(id) ?? [], filesHolders, members: named.get(manifest.lineage)?.size ?? 0 };
+    const backupFacts = { facts: facts.get(id) ?? [], filesHolders, upgrade };
     const assemble = (counted: readonly LocatedCheck[]): Omit<Backup, 'asOfMs'> =>
       assembleBackup(manifest, scans, { ...backupFacts, facts: counted, differs: differing.length > 0 }, unreachable);
     const backup = assemble(backupFacts.facts);
     const trustedFacts = backupFacts.facts.filter(({ isUntrusted }) => isUntrusted !== true);
     const hasUntrustedFacts = trustedFacts.length < backupFacts.facts.length;
     if (hasUntrustedFacts && !isVerified(backup) && isVerified(assemble(trustedFacts))) discreditedIds.add(id);
-    return [backup];
+    return backup;
   });
   const generationFacts = distinct(scans.flatMap(({ acceptances }) => acceptances)).map(decodeFact);
   return {
@@ -56,6 +53,13 @@ export function assembleCatalog(cluster: string, scans: readonly StoreScan[], un
     ...archivedIn(scans),
     ...(discreditedIds.size > 0 && { discreditedIds }),
   };
+}
+
+/** A copy of a manifest may lack optional fields. */
+function fullestManifestOf(id: string, scans: readonly StoreScan[]): Manifest | undefined {
+  const manifests = scans.flatMap((scan) => scan.manifests.get(id)?.manifest ?? []);
+  const maxLaterFields = maximum(manifests.map(countLaterFields));
+  return manifests.find((each) => countLaterFields(each) === maxLaterFields);
 }
 
 function isVerified({ copies }: Pick<Backup, 'copies'>): boolean {
@@ -78,14 +82,14 @@ function archivedIn(scans: readonly StoreScan[]): Pick<Catalog, 'archived'> {
  */
 export function withNewBackup(catalog: Catalog, manifest: Manifest, facts: readonly GenerationFact[], isSigned = false): Catalog {
   const { id, cluster, lineage: generationId, stores, proof, keyCount } = manifest;
-  const assessment = evaluateDifference(manifest, { suspect: manifest.suspect, proof }, 0);
-  const { suspect } = assessment;
+  const upgraded = upgradeAmong([manifest])(manifest, { suspect: manifest.suspect, proof });
+  const { suspect } = upgraded;
   const verified = suspect === undefined && (proof !== undefined || keyCount !== undefined);
   const copies = stores.map((store): Copy => {
     return { store, manifest: 'present', data: 'present', check: undefined, intactMs: {}, verified };
   });
-  const known = { unasked: [], held: undefined, ...assessment, proof, drills: [], ...(isSigned && { signedLater: true as const }) };
-  const backup = { id, cluster, generationId, timeMs: timeOfId(id)!, manifest, copies, state: 'complete', ...known } as const;
+  const known = { unasked: [], held: undefined, ...upgraded, proof, drills: [], ...(isSigned && { signedLater: true as const }) };
+  const backup = { id, cluster, generationId, manifest, copies, state: 'complete', ...known } as const;
   const combined = { ...catalog, ...sortIntoGenerations([...catalog.backups, backup], [...catalog.facts, ...facts]) };
   return catalog.owner.kind === 'assumed' ? combined : withOwner(combined, generationId);
 }
@@ -105,20 +109,19 @@ interface BackupFacts {
   readonly filesHolders: FilesHolders;
   /** The stores have different manifests for the backup. Any of them may be wrong, so no copy counts as verified. */
   readonly differs: boolean;
-  /** The number of members named by the backups of this generation. */
-  readonly members: number;
+  readonly upgrade: Upgrade;
 }
 
 function assembleBackup(
   manifest: Manifest,
   scans: readonly StoreScan[],
-  { facts, filesHolders, differs, members }: BackupFacts,
+  { facts, filesHolders, differs, upgrade }: BackupFacts,
   unreachable: Catalog['unreachable'],
 ): Omit<Backup, 'asOfMs'> {
   const { id, cluster, stores } = manifest;
   const proof = manifest.proof ?? proofIn(facts);
-  const assessment = evaluateDifference(manifest, { suspect: manifest.suspect ?? suspicionIn(facts), proof }, members);
-  const { suspect } = assessment;
+  const upgraded = upgrade(manifest, { suspect: manifest.suspect ?? suspicionIn(facts), proof });
+  const { suspect } = upgraded;
   const intactStores = new Set<string>();
   const copies = scans.flatMap((scan): Copy[] => {
     const { store } = scan;
@@ -154,7 +157,6 @@ function assembleBackup(
     id,
     cluster,
     generationId: manifest.lineage,
-    timeMs: timeOfId(id)!,
     manifest,
     copies,
     state: intactStores.size === 0 ? 'damaged' : isComplete ? 'complete' : 'partial',
@@ -163,7 +165,7 @@ function assembleBackup(
     unasked,
     ...(facts.some(({ check }) => check?.objects !== undefined && check.signature !== undefined) && { signedLater: true }),
     held: holdIn(facts),
-    ...assessment,
+    ...upgraded,
     proof,
     drills: drillsIn(facts),
   };

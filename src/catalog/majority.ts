@@ -1,9 +1,5 @@
-/**
- * Evaluates backups that were taken while members had different data. A backup with the data of a majority of the
- * voters is good. Earlier versions marked such backups as suspect, in the manifest or in a later check. Those objects
- * are not rewritten: the same rule is applied when they are read.
- */
-import { divergedWarningOf, hasLoadBalancerWarning, parseLegacyDisagreement } from '../format/stored-texts.ts';
+/** Describes backups that were taken while members had different data. A backup with the data of a majority of the voters is good. */
+import { divergedWarningOf, hasLoadBalancerWarning } from '../format/stored-texts.ts';
 import type { Manifest, Proof } from '../format/types.ts';
 
 export interface Difference {
@@ -21,35 +17,13 @@ export function memberLabel({ id, name }: NonNullable<Manifest['member']>): stri
   return name || id;
 }
 
-/** Returns the members named by the backups of each generation. Older manifests do not record the number of voters. */
-export function namedMembers(manifests: readonly Manifest[]): ReadonlyMap<string, ReadonlySet<string>> {
-  const named = new Map<string, Set<string>>();
-  for (const manifest of manifests) {
-    const names = named.get(manifest.lineage) ?? new Set();
-    for (const name of holdersOf(manifest)) names.add(name);
-    for (const name of othersOf(manifest)) names.add(name);
-    named.set(manifest.lineage, names);
-  }
-  return named;
-}
-
 /**
- * @param suspect the reason from the manifest, or from a later check
  * @param proof the proof of the same backup, which may also come from a later check
- * @param voters the number of members that the backups name
+ * @param others the members with different data
  */
-export function evaluateDifference(
-  manifest: Manifest,
-  { suspect, proof }: { readonly suspect: string | undefined; readonly proof: Proof | undefined },
-  voters: number,
-): { readonly suspect: string | undefined; readonly difference?: Difference } {
-  const { disagreement } = manifest;
-  if (suspect === undefined ? disagreement?.wrong === undefined : parseLegacyDisagreement(suspect) === undefined) return { suspect };
-  const holders = holdersOf(manifest, proof);
-  const others = othersOf(manifest, suspect);
-  if (suspect !== undefined && holders.length * 2 <= Math.max(voters, holders.length + others.length)) return { suspect };
-  const wrong = disagreement?.wrong ?? others.map((name) => ({ name }));
-  return { suspect: undefined, difference: { remark: divergedWarningOf(manifest) ?? differenceNote(others, holders), wrong } };
+export function differenceOf(manifest: Manifest, proof: Proof | undefined, others: readonly string[]): Difference {
+  const remark = divergedWarningOf(manifest) ?? differenceNote(others, holdersOf(manifest, proof));
+  return { remark, wrong: manifest.disagreement?.wrong ?? others.map((name) => ({ name })) };
 }
 
 /**
@@ -68,12 +42,7 @@ export function currentDisagreement(
 }
 
 /** Returns the members that have the snapshot's data. These include the source member, unless a load balancer chose the source. */
-function holdersOf({ member, proof, warnings }: Manifest, later: Proof | undefined = proof): string[] {
+export function holdersOf({ member, warnings }: Manifest, proof: Proof | undefined): string[] {
   const isBalanced = hasLoadBalancerWarning({ warnings });
-  return [...new Set([...(member === undefined || isBalanced ? [] : [memberLabel(member)]), ...(later?.members ?? [])])];
-}
-
-/** Returns the members with different data. A check records them only in the text of its reason. */
-function othersOf({ disagreement }: Manifest, suspect = ''): readonly string[] {
-  return disagreement?.members ?? parseLegacyDisagreement(suspect) ?? [];
+  return [...new Set([...(member === undefined || isBalanced ? [] : [memberLabel(member)]), ...(proof?.members ?? [])])];
 }

@@ -36,10 +36,12 @@ export interface Backup {
   readonly cluster: string;
   /** The generation that the backup belongs to. Manifests and JSON call it `lineage`. */
   readonly generationId: string;
-  /** The start time of the backup, by the clock of the host that took it. For imported backups, see src/catalog/history/import-times.ts. */
+  /** The start time of the backup, by the clock of the host that took it. For imported backups, see upgrade.ts. */
   readonly timeMs: number;
   /** It is unknown when this imported snapshot was taken, so `timeMs` is meaningless. */
   readonly undated?: boolean;
+  /** The host that took the backup, if the manifest names one. */
+  readonly host?: string;
   /** The time of the data. It equals `timeMs` unless other backups show that a clock was wrong. */
   readonly asOfMs: number;
   /** The uncertainty of a timestamp that contradicts the content of other backups. The name `doubt` is part of the JSON output. */
@@ -188,6 +190,6 @@ export interface Catalog {
   readonly signedObjects?: ReadonlySet<string>;
   /** The backups that have no verified copy only because of records without a trusted signature. Absent if there are none. */
   readonly discreditedIds?: ReadonlySet<string>;
-  /** Set with `trust`: all restore records, including those without a trusted signature. They are used for warnings. */
+  /** Set with `trust`: the records of all restores and recoveries, including those without a trusted signature. They are used for warnings. */
   readonly everyRestore?: readonly GenerationFact[];
 }

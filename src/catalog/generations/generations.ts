@@ -46,7 +46,6 @@
  * and their change log by src/changes/retention.ts. src/retention applies the rules.
  */
 import { graphOf } from '../../format/succession-graph.ts';
-import { withImportTimes } from '../history/import-times.ts';
 import { withLaggingMarked } from '../history/lagging.ts';
 import { sortByDataAge } from '../history/order.ts';
 import type { Backup, Catalog } from '../types.ts';
@@ -75,7 +74,7 @@ function inOrder(listed: readonly Listed[], facts: readonly GenerationFact[]): B
   const wasEverClone = new Set([...cloneIdsOf(listed, facts), ...factsOfKind(facts, 'clone').map(({ generationId }) => generationId)]);
   const ranBesideOther = (backup: Listed): boolean =>
     wasEverClone.has(backup.generationId) || records.some((record) => isAfterRecovery(backup, record));
-  return sortByDataAge(withImportTimes(withConcurrentStartsMerged(listed)), ranBesideOther);
+  return sortByDataAge(withConcurrentStartsMerged(listed), ranBesideOther);
 }
 
 /** Each mark depends on those before it: a superseded backup, for example, makes no later one look emptied. */

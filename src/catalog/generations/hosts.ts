@@ -18,8 +18,6 @@ export function describeHosts({ backups }: Pick<Catalog, 'backups'>, clusterId: 
     .join('; ');
 }
 
-/** Manifests of 1.5.0 and earlier name a host only with its files. */
-export function hostTextOf({ manifest }: Backup): string {
-  const host = manifest.host ?? manifest.files?.host;
+export function hostTextOf({ host }: Backup): string {
   return host === undefined ? 'an unrecorded host' : `host ${host}`;
 }

@@ -1,11 +1,12 @@
 /**
  * Determines when imported snapshots were taken. A file's modification time is meaningless if it was set by copying,
- * which shows as several files with the same time. Earlier releases recognized only two name patterns and otherwise
- * trusted the modification time, so their imports are re-evaluated.
+ * which shows as several files with the same time. Older manifests have that time even if the name has a better
+ * one, and lack `undated`.
  */
+import { timeOfId } from '../../format/ids.ts';
+import type { Manifest } from '../../format/types.ts';
 import { partitionPoint } from '../../util/values.ts';
 import { parseTimeInName } from './snapshot-names.ts';
-import type { Backup } from '../types.ts';
 
 /** Copies of large files finish minutes apart. */
 const COPY_WINDOW_MS = 10 * 60_000;
@@ -22,27 +23,30 @@ function isCopyTime(timeMs: number, times: readonly number[]): boolean {
   return second !== undefined && isSameCopy(timeMs, second);
 }
 
-/** Corrects `timeMs`, and marks backups whose time is unknown. */
-export function withImportTimes<T extends Pick<Backup, 'manifest' | 'timeMs' | 'undated'>>(backups: readonly T[]): T[] {
-  const named = new Map<T, Date | undefined>();
+type ImportTime = { readonly timeMs: number } | { readonly undated: true };
+
+/** Returns, by backup ID, the imports that were taken at another time than their ID says, or at an unknown time. */
+export function importTimesOf(manifests: readonly Manifest[]): ReadonlyMap<string, ImportTime> {
+  const corrected = new Map<string, ImportTime>();
   /** The modification times of files that have no timestamp in their names. */
   const fileTimes: number[] = [];
-  for (const backup of backups) {
-    const { imported, time } = backup.manifest;
-    if (imported?.undated === true) fileTimes.push(Date.parse(imported.modified));
-    // A time that differs from the modification time came from the file name, or from `--time`.
-    else if (imported?.modified === time) {
-      const name = parseTimeInName(imported.name, new Date(imported.modified));
-      named.set(backup, name);
-      if (name === undefined) fileTimes.push(Date.parse(time));
+  const datedByFileIds: string[] = [];
+  for (const { id, imported, time } of manifests) {
+    if (imported === undefined) continue;
+    if (imported.undated === true) {
+      corrected.set(id, { undated: true });
+      fileTimes.push(Date.parse(imported.modified));
+      continue;
     }
+    // A time that differs from the modification time came from the file name, or from `--time`.
+    if (imported.modified !== time) continue;
+    const named = parseTimeInName(imported.name, new Date(imported.modified));
+    if (named === undefined) {
+      datedByFileIds.push(id);
+      fileTimes.push(Date.parse(time));
+    } else corrected.set(id, { timeMs: named.getTime() });
   }
   fileTimes.sort((a, b) => a - b);
-  return backups.map((backup) => {
-    if (backup.manifest.imported?.undated === true) return { ...backup, undated: true };
-    if (!named.has(backup)) return backup;
-    const time = named.get(backup);
-    if (time !== undefined) return { ...backup, timeMs: time.getTime() };
-    return isCopyTime(backup.timeMs, fileTimes) ? { ...backup, undated: true } : backup;
-  });
+  for (const id of datedByFileIds) if (isCopyTime(timeOfId(id)!, fileTimes)) corrected.set(id, { undated: true });
+  return corrected;
 }

@@ -9,10 +9,10 @@ import { type ManifestFields, sampleAcceptance, sampleManifest } from './manifes
 /** A backup at this hour of 2026-11-22. */
 export function backupAt(hour: number, fields: ManifestFields = {}): Backup {
   const manifest = sampleManifest({ time: `2026-11-22T${String(hour).padStart(2, '0')}:00:00.000Z`, ...fields });
-  const { id, cluster, lineage: generationId, suspect } = manifest;
+  const { id, cluster, lineage: generationId, suspect, host } = manifest;
   const timeMs = Date.parse(manifest.time);
   const unset = { copies: [], unasked: [], drills: [], held: undefined, proof: undefined };
-  return { id, cluster, generationId, timeMs, asOfMs: timeMs, manifest, state: 'complete', suspect, ...unset };
+  return { id, cluster, generationId, timeMs, asOfMs: timeMs, manifest, state: 'complete', suspect, ...(host !== undefined && { host }), ...unset };
 }
 
 /** @param fields those of the stored object */
