@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { effectiveRunOf } from './decide/progress.ts';
-import { withMode } from './journal.ts';
+import { upgradeJournal } from './journal.ts';
 
 const other = { name: 'n2', peerUrls: ['https://n2:2380'], state: 'responds' };
 
 /** A journal of format version 1 has no mode. */
 function releasedJournal(fields: object) {
-  return withMode({ schema: 1, state: 'running', ...fields } as never);
+  return upgradeJournal({ schema: 1, state: 'running', ...fields } as never);
 }
 
 const rebuildAfter = (done: string[], members = [other]) => releasedJournal({ done, rebuild: { clusters: [{ members }] } });

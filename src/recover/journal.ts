@@ -36,7 +36,7 @@ interface JournalBase extends RunProgress {
   readonly movedBefore: readonly string[];
   /** Each file that was changed, with the copy of the original. A file that was created has none. */
   files: { readonly path: string; readonly copy: string | undefined }[];
-  /** What the last screen said is given up. It is set before the first step; journals of earlier releases lack it. */
+  /** What the last screen said is given up. It is set before the first step. Older journals lack it. */
   loss?: LossAccount;
   /** When its clients were first started, in epoch milliseconds. */
   clientsStartedMs?: number;
@@ -46,8 +46,8 @@ interface JournalBase extends RunProgress {
 
 export interface RebuildJournal extends JournalBase, PastRebuild {
   readonly rebuild: Rebuild;
-  /** What is missing in the raft log of the source. Journals of earlier releases lack it. */
-  readonly raftLogLoss?: readonly Omission[];
+  /** What is missing in the raft log of the source. */
+  readonly raftLogLoss: readonly Omission[];
   restoreRecord?: RestoreRecord;
   /** How many of its keys are etcd-warden's own. */
   ownKeyCount?: number;
@@ -79,13 +79,27 @@ export async function newJournal(member: LocalMember, earlier: readonly Successi
   return { schema: SCHEMA, stamp: stampOf(now), member, earlier, movedBefore, done: [], state: 'running', files: [] };
 }
 
-/** A journal without a mode recorded a change only after its step, so the step that was due counts as begun. Pure. */
-export function withMode(stored: SavedJournal | Omit<RebuildJournal, 'mode'> | Omit<JoinJournal, 'mode'>): SavedJournal {
-  if ('mode' in stored) return stored;
-  if ('joining' in stored) return { ...stored, mode: 'join', wasStopped: true };
+/** Older journals lack `mode` and `raftLogLoss`. The other fields that they lack stay optional, because nothing can supply them. */
+type StoredJournal = Lacking<RebuildJournal, 'mode' | 'raftLogLoss'> | Lacking<JoinJournal, 'mode'>;
+type Lacking<T, Field extends keyof T> = Omit<T, Field> & Partial<Pick<T, Field>>;
+
+/** `dropsLog` says only this about the raft log. */
+const DROPPED_LOG: Omission = { certainty: 'lost', message: 'the last raft log entries, which no etcd binary could apply' };
+
+/**
+ * Supplies what an older journal lacks. A journal without a mode recorded a change only after its step, so the step that
+ * was due counts as begun. Pure.
+ */
+export function upgradeJournal(stored: StoredJournal): SavedJournal {
+  const hasMode = stored.mode !== undefined;
+  if ('joining' in stored) return { ...stored, mode: 'join', ...(!hasMode && { wasStopped: true }) };
+
   const { done, rebuild, wasStopped = false } = stored;
+  const raftLogLoss = stored.raftLogLoss ?? (rebuild.dropsLog ? [DROPPED_LOG] : []);
+  const journal: RebuildJournal = { ...stored, mode: 'rebuild', raftLogLoss };
+  if (hasMode) return journal;
   const wasWaiting = othersOf(rebuild.clusters).length > 0 && !done.includes(WAITING_STEP);
-  return { ...stored, mode: 'rebuild', wasStopped: wasStopped || !wasWaiting, mayHaveServed: done.includes('check') };
+  return { ...journal, wasStopped: wasStopped || !wasWaiting, mayHaveServed: done.includes('check') };
 }
 
 type Owner = Pick<LocalMember, 'platform' | 'unit'>;
@@ -98,9 +112,9 @@ export function copiesDirectoryOf({ stamp }: Journal): string {
 /** @throws WardenError `disk-failed`, `newer-schema` */
 export async function readJournal(owner: Owner): Promise<SavedJournal | undefined> {
   const path = journalPathOf(owner);
-  let journal: Parameters<typeof withMode>[0];
+  let journal: StoredJournal;
   try {
-    journal = (await readJournalFile(path)) as typeof journal;
+    journal = (await readJournalFile(path)) as StoredJournal;
   } catch (error) {
     if (isErrno(error, 'ENOENT')) return undefined;
     throw new WardenError('disk-failed', `cannot read the record of an earlier recovery, ${path}: ${asError(error).message}`, {
@@ -108,7 +122,7 @@ export async function readJournal(owner: Owner): Promise<SavedJournal | undefine
       cause: error,
     });
   }
-  if (journal.schema === SCHEMA) return withMode(journal);
+  if (journal.schema === SCHEMA) return upgradeJournal(journal);
   throw new WardenError('newer-schema', `${path} has schema ${journal.schema}, and this release knows only ${SCHEMA}`, {
     hint: 'use the release of etcd-warden that started that recovery',
   });

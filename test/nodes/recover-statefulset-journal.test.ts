@@ -1,15 +1,19 @@
 /** What happens to a StatefulSet between two runs of `recover`. The tests build on each other. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { CLAIM_SCHEMA, encodeClaim } from '../../src/format/claim.ts';
 import { claimKey } from '../../src/format/object-keys.ts';
+import { command } from '../../src/util/quote.ts';
+import { isRecord } from '../../src/util/values.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { addBaseImage, EtcdPods, IMAGE } from '../support/nodes/etcd-pods.ts';
 import type { Release } from '../support/nodes/product.ts';
 import { S3 } from '../support/nodes/services.ts';
 import { useCluster } from '../support/nodes/shared.ts';
+import { LAST_RELEASE } from '../support/releases.ts';
 
-/** Release 1.1.0. */
-const EARLIER = '509779f9';
+const OLD_JOURNAL = JSON.parse(readFileSync(join(import.meta.dirname, '../fixtures/release-1.1.0/pod-journal.json'), 'utf8'));
 const RIVAL = '1234567890abcdef';
 /** With the prefix of the chart's example. */
 const STORE = `${S3.root}/${S3.bucket}/main`;
@@ -22,21 +26,30 @@ let earlier: Release;
 
 const readJournal = async () => JSON.parse(await cluster.paste(`${pods.kubectl} get configmap etcd-recover -o 'jsonpath={.data.journal}'`));
 
+/** The saved journal belongs to volumes that are gone, so a live one takes its shape. */
+function withFieldsOf(saved: unknown, live: unknown): unknown {
+  if (!isRecord(saved) || !isRecord(live)) return live;
+  return Object.fromEntries(Object.keys(saved).map((field) => [field, withFieldsOf(saved[field], live[field])]));
+}
+
 beforeAll(async () => {
   cluster = await useCluster({ workloadsOnly: true });
-  earlier = await cluster.addRelease(EARLIER);
+  earlier = await cluster.addRelease(LAST_RELEASE);
   await addBaseImage(cluster);
   pods = await EtcdPods.fromOurChart(cluster, 'late', `--set-string=image.tag=${earlier.tag}`);
   await pods.etcdctl('put first 1');
   await pods.backUp();
 }, 1_200_000);
 
-test('a recovery of the earlier release is resumed beside its sidecar, but only once a rival is declared lost', async () => {
+test('a journal with the fields of 1.1.0 is resumed beside sidecars of the last release, but only once a rival is declared lost', async () => {
   const env = { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: 'recover-copy' };
   const first = [earlier.command, 'recover', '--yes', '--latest', '--statefulset', 'late/etcd'];
   expect(await cluster.workstation.attempt(first, { env, timeoutMs: 480_000 })).toMatchObject({ code: 137 });
   await pods.endLock();
-  const { rebuild, successor } = await readJournal();
+  const journal = await readJournal();
+  const patch = JSON.stringify({ data: { journal: JSON.stringify(withFieldsOf(OLD_JOURNAL, journal)) } });
+  await cluster.paste(`${pods.kubectl} ${command('patch', 'configmap', 'etcd-recover', '-p', patch)}`);
+  const { rebuild, successor } = journal;
   const claim = {
     schema: CLAIM_SCHEMA,
     successor: RIVAL,

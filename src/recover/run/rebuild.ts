@@ -1,7 +1,7 @@
 /** Prepares and runs a rebuild on this host, or the rest of one. */
 import { asError, refused } from '../../errors.ts';
 import { accountOf } from '../../restore/loss/account/account.ts';
-import type { LossAccount, Omission } from '../../restore/loss/account/types.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { findLaterObstacles, type Proposal } from '../assess.ts';
 import { hasConfiguredStore, type RecoverContext } from '../context.ts';
@@ -24,9 +24,6 @@ import { readHistories, readRebuildHistories } from '../loss.ts';
 import { gathered } from '../plan.ts';
 import { type RebuildRequest, rebuildSteps } from '../rebuild.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
-
-/** Journals of earlier releases say only this about the raft log. */
-const DROPPED_LOG: Omission = { certainty: 'lost', message: 'the last raft log entries, which no etcd binary could apply' };
 
 export interface Rebuilt {
   readonly journal: RebuildJournal;
@@ -140,7 +137,7 @@ async function readResumeLoss({ context, readings }: HostRun, journal: RebuildJo
     oldData: member.hasData ? ((await locateOldData(journal)) ?? member) : undefined,
     clusters: rebuild.clusters,
     probe: gathered(readings, 'probe'),
-    raftLogLoss: journal.raftLogLoss ?? (rebuild.dropsLog ? [DROPPED_LOG] : []),
+    raftLogLoss: journal.raftLogLoss,
     successor,
     foreign: await readForeignData(journal, context),
   };

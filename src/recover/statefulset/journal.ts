@@ -34,8 +34,6 @@ export interface PodJournal extends PastPodRun, BuiltCluster {
   readonly initialCluster: string;
   readonly replicas: number;
   readonly rebuild: Rebuild;
-  /** The members whose data was compared. Only release 1.1 reads it. */
-  readonly compared: readonly string[];
   /** The name of the cluster in the stores. */
   readonly cluster: string;
   retention?: Json | undefined;
@@ -50,7 +48,7 @@ export interface PodJournal extends PastPodRun, BuiltCluster {
   retained: readonly string[];
 }
 
-/** Release 1.1 wrote neither of these fields. */
+/** Older journals lack `mode` and `histories`. The fields that they lack in `before` stay optional, because nothing can supply them. */
 type StoredJournal = Omit<PodJournal, 'mode' | 'histories'> & Partial<Pick<PodJournal, 'histories'>>;
 
 /** Returns what the step `restore` has recorded, for the steps after it. */
@@ -59,8 +57,11 @@ export function builtOf({ restoreRecord, database }: PodJournal): Required<Pick<
   return { restoreRecord, database };
 }
 
-/** @throws WardenError `newer-schema` */
-function parseJournal(text: string, object: string): PodJournal {
+/**
+ * Supplies what an older journal lacks. Pure.
+ * @throws WardenError `newer-schema`
+ */
+export function parseJournal(text: string, object: string): PodJournal {
   const stored = JSON.parse(text) as StoredJournal;
   if (stored.schema === JOURNAL_SCHEMA) return { ...stored, mode: 'rebuild', histories: stored.histories ?? assumedHistoriesOf(stored) };
   throw new WardenError('newer-schema', `${object} has schema ${stored.schema}, and this release knows only ${JOURNAL_SCHEMA}`, {

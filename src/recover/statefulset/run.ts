@@ -7,7 +7,7 @@ import type { ProcedureOutcome } from '../../member/procedure.ts';
 import { reopened } from '../decide/pods/journal.ts';
 import { rebuildOrder, RELEASE_ORDER, undoOrder } from '../decide/pods/order.ts';
 import type { SetChange, SetRebuild, SetRelease, SetResume, SetUndo } from '../decide/pods/types.ts';
-import { needsNewPvc, usableDiskOf } from '../decide/pods/volumes.ts';
+import { needsNewPvc } from '../decide/pods/volumes.ts';
 import { isUnfinished } from '../decide/progress.ts';
 import { runSteps, stepsOf } from '../run/runner.ts';
 import { checkPausing } from './gitops.ts';
@@ -94,7 +94,6 @@ function newJournal(session: Session, plan: SetRebuild, readings: Readings): Pod
   const { cluster, hasStores, rebuild, earlier } = verdictOf(plan, readings);
   // This run puts back the settings that an unfinished one has changed.
   const unfinished = isUnfinished(session.journal) ? session.journal : undefined;
-  const usable = readings.pods.filter(usableDiskOf).map(({ name }) => name);
   return {
     schema: JOURNAL_SCHEMA,
     mode: 'rebuild',
@@ -108,7 +107,6 @@ function newJournal(session: Session, plan: SetRebuild, readings: Readings): Pod
     replicas: set.replicas === 0 ? (unfinished?.replicas ?? 0) : set.replicas,
     builder: plan.member,
     lostAs: command.lost,
-    compared: usable.filter((name) => !plan.skipped.includes(name)),
     rebuild: { ...rebuild, lost: [] },
     histories: plan.histories,
     earlier,
