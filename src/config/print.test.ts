@@ -53,7 +53,7 @@ describe('config print', () => {
       '    endpoints: [https://10.0.0.1:2379]  # /config.yaml:4:16',
       '    password: "********"  # /config.yaml:6:15',
       '      schedule: 30 */6 * * *  # /config.yaml:7:24',
-      '      maxRate: 100MiB  # /config.yaml:7:49',
+      '      maxRate: 100MiB/s  # /config.yaml:7:49',
       '  # maxAge:  # unset (12h15m)',
       // If set explicitly, this default would bind the daemon under NOSPACE.
       '  # settle:  # unset (30s)',
@@ -84,7 +84,7 @@ describe('config print', () => {
     const printed = printedConfig(loadConfig({ flags: { config: file }, env: ENV }));
     expect(printed).toMatchObject({
       file,
-      values: { clusters: { main: { backup: { maxRate: '100MiB' } } }, log: { level: 'debug' } },
+      values: { clusters: { main: { backup: { maxRate: '100MiB/s' } } }, log: { level: 'debug' } },
       origins: { 'log.level': 'environment ETCD_WARDEN_LOG_LEVEL' },
     });
   });

@@ -56,9 +56,9 @@ export function printConfig(loaded: LoadedConfig): string {
   }
 }
 
-/** A copy of these defaults would change behaviour, or block a downgrade. A computed one would stop following the options that it derives from. */
+/** A copy of these defaults would change behaviour. A computed one would stop following the options that it derives from. */
 function isShownAsUnset({ option, origin }: Entry): boolean {
-  return origin.kind === 'default' && (option.meansMoreIfSet === true || option.filled === true || option.isWaiver === true);
+  return origin.kind === 'default' && (option.meansMoreIfSet === true || option.filled === true);
 }
 
 function printedValue(entry: Entry): unknown {

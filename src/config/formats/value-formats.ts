@@ -147,8 +147,7 @@ export const FORMATS: Readonly<Record<FormatName, Format>> = {
   },
   rate: {
     ...unitFormat('a rate such as 10MB/s, 80Mbit/s or 0', parseRate, suggestRate),
-    // Without `/s`, earlier releases can read it too.
-    print: printSize,
+    print: (value) => (value === 0 ? 0 : `${printSize(value)}/s`),
   },
   cron: CRON,
   /** A window is a cron expression, combined with the option `…Length`. */

@@ -79,8 +79,6 @@ export interface Option {
    * but not a value that the user has set. The references and `config print` show such a default as unset.
    */
   readonly meansMoreIfSet?: true;
-  /** An exception that few installations make. `config print` comments out its default, which earlier releases would refuse. */
-  readonly isWaiver?: true;
   readonly choices?: readonly string[];
   /** Inclusive bounds, as a user would write them. */
   readonly min?: string;

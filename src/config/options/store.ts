@@ -31,7 +31,6 @@ export const LOCAL_STORE_OPTIONS = [
     default: false,
     doc: 'The directory is meant to end with its pod or container, because something else copies the backups out. Otherwise a backup that no other store keeps exits with code 3.',
     flag: 'ephemeral-store',
-    isWaiver: true,
   },
   {
     path: 'readable',
@@ -39,7 +38,6 @@ export const LOCAL_STORE_OPTIONS = [
     default: false,
     doc: 'Other users on this host are meant to read this directory. Otherwise a share that ignores `chmod` gets no unencrypted data.',
     flag: 'readable-store',
-    isWaiver: true,
   },
 ] as const satisfies readonly Option[];
 
