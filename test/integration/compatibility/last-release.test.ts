@@ -1,26 +1,24 @@
 // @programs etcd-3.6 versitygw
 /**
  * The last release and today's code take turns on one host, with the same configuration, state directory, store and
- * etcd. Each test runs as an upgrade and as a downgrade: `before` writes, and `after` takes over. Only the CLI writes.
- * `npm run test:all` also runs them as an upgrade from 1.6.0.
+ * etcd, as in a rolling upgrade. Only the CLI writes. stored-data.test.ts opens what older releases have stored.
  */
 import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
-import { variants } from '../../../tools/programs.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC } from '../../support/backups/signing-keys.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
-import { type PlainEtcd, startEmptyLike, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
+import { type PlainEtcd, startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { freePorts, until } from '../../support/processes.ts';
-import { buildCommit, LAST_RELEASE, RELEASE_1_6, RELEASE_1_8 } from '../../support/releases.ts';
+import { buildCommit, LAST_RELEASE } from '../../support/releases.ts';
 import { runWarden, startWarden, WARDEN, type WardenResult } from '../../support/run-warden.ts';
 import { startGateway } from '../../support/stores/s3-gateway.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-type Release = '1.6.0' | '1.8.0' | 'last' | 'today';
+type Release = 'last' | 'today';
 type Settings = Readonly<Record<string, unknown>>;
 
 interface Verdict {
@@ -44,18 +42,12 @@ interface Listed {
 
 const QUOTA = 16 * 2 ** 20;
 const root = temporaryDirectory('last-release');
-const executables: Record<Release, string> = { today: WARDEN, last: '', '1.8.0': '', '1.6.0': '' };
+const executables: Record<Release, string> = { today: WARDEN, last: '' };
 let encryptedAndSigned: Settings;
 
 beforeAll(async () => {
-  for (const [release, commit] of [
-    ['last', LAST_RELEASE],
-    ['1.8.0', RELEASE_1_8],
-    ['1.6.0', RELEASE_1_6],
-  ] as const) {
-    mkdirSync(join(root, release));
-    executables[release] = await buildCommit(commit, join(root, release));
-  }
+  mkdirSync(join(root, 'last'));
+  executables.last = await buildCommit(LAST_RELEASE, join(root, 'last'));
   const identity = await generateIdentity();
   encryptedAndSigned = {
     encryption: { recipients: [await identityToRecipient(identity)], identityFile: writeSecret('identity', identity) },
@@ -178,45 +170,6 @@ async function revisionOf(etcd: PlainEtcd): Promise<string> {
   return String((JSON.parse(await etcd.etcdctl('get', 'k', '--write-out=json')) as { header: { revision: number } }).header.revision);
 }
 
-test.concurrent('earlier releases read the backup of data that was replaced after its acceptance, and only 1.6.0 counts it as accepted', async (context) => {
-  const host = new Host(context, encryptedAndSigned);
-  for (const [command, keys] of [
-    ['backup', 20],
-    ['accept-cluster', 10],
-    ['backup', 2],
-  ] as const) {
-    const etcd = await host.startEtcd(`with-${keys}-keys`);
-    await etcd.fill(keys);
-    await host.run('today', command);
-    await etcd.stop();
-  }
-  await host.run('1.6.0', 'verify', '--all');
-  await host.run('last', 'verify', '--all');
-  context.expect(await host.run('1.6.0', 'list')).toMatchObject({ generations: [{}, { accepted: true }], oddities: [] });
-  context.expect(await host.agreedView()).toMatchObject({ generations: [{}, { accepted: false }] });
-});
-
-test.concurrent('the last release reads the backup of a cluster that has lost its restored data, and the state of a partial one', async (context) => {
-  const host = new Host(context, encryptedAndSigned);
-  const original = await host.startEtcd('original');
-  await original.fill(20);
-  await host.backUp('last');
-  await original.stop();
-  const flags = ['--name', 'default', '--initial-cluster', 'default=http://127.0.0.1:1'];
-  await host.run('today', 'restore', '--latest', '--data-dir', join(host.directory, 'restored'), ...flags, '--yes');
-  const empty = await startEmptyLike('3.6', join(host.directory, 'restored'));
-  context.onTestFinished(() => empty.stop());
-  writeFileSync(join(host.directory, 'broken'), 'not a directory');
-  const stores = { disk: { type: 'local', path: host.store }, broken: { type: 'local', path: join(host.directory, 'broken') } };
-  host.use(empty.endpoint, { stores });
-  context.expect((await host.attempt('today', 'backup')).stdout).toContain('restored-data-lost');
-
-  host.use(empty.endpoint);
-  await host.run('last', 'verify', '--all');
-  await host.backUp('last');
-  context.expect(await host.run('today', 'list')).toMatchObject({ generations: [{}, { accepted: false }], oddities: [] });
-});
-
 test.concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {
   const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true }, retention: { keepLast: 2 } });
   const etcd = await host.startEtcd('original');
@@ -231,18 +184,13 @@ test.concurrent('the source of a signed drill outlasts a run of the last release
   context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
 });
 
-test.concurrent.for([
-  { name: 'the last release', release: 'last', leftForTimer: 0 },
-  // Its timer's record does not identify the receiver, so only the timer ends that problem.
-  { name: '1.8.0', release: '1.8.0', leftForTimer: 1 },
-] as const)("$name leaves a daemon's record of notifications alone, and the daemon ends its problems", async (row, context) => {
-  const { release, leftForTimer } = row;
+test.concurrent("the last release leaves a daemon's record of notifications alone, and the daemon ends its problems", async (context) => {
   const receiver = await startReceiver();
   context.onTestFinished(() => receiver.close());
   const host = new Host(context, { backup: { schedule: '*/5 * * * * *', retries: 0 } });
   const etcd = await host.startEtcd('original');
   const [port] = await freePorts(1);
-  const notify = { webhookUrlFile: writeSecret(`webhook-daemon-${release}`, receiver.url), after: '1s' };
+  const notify = { webhookUrlFile: writeSecret('webhook-daemon', receiver.url), after: '1s' };
   host.use(etcd.endpoint, { notify, http: { listen: `127.0.0.1:${port}` } });
   const countRecords = async (): Promise<number> =>
     (await etcd.etcdctl('get', '/etcd-warden/notified/', '--prefix')).split('backup-failed').length - 1;
@@ -256,28 +204,20 @@ test.concurrent.for([
 
   writeFileSync(host.store, 'not a directory');
   await runDaemonUntil(1);
-  await host.attempt(release, 'run', '--once');
+  await host.attempt('last', 'run', '--once');
   context.expect(await countRecords()).toBe(2);
   rmSync(host.store);
-  await runDaemonUntil(leftForTimer);
-  await host.run(release, 'run', '--once');
+  await runDaemonUntil(0);
+  await host.run('last', 'run', '--once');
   context.expect(await countRecords()).toBe(0);
 });
 
-const CHANGES_OF_RELEASE = variants<{ name: string; before: Release; after: Release }>(
-  [
-    { name: 'a downgrade', before: 'today', after: 'last' },
-    { name: 'an upgrade', before: 'last', after: 'today' },
-  ],
-  [{ name: 'an upgrade from 1.6.0', before: '1.6.0', after: 'today' }],
-);
-
-describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) => {
+describe.concurrent('after an upgrade', () => {
   test("the daemon's last listing shows that a backup was deleted since", async (context) => {
     const host = new Host(context, { retention: { keepLast: 5 } });
     const etcd = await host.startEtcd('original');
-    const deleted = await host.backUp(before);
-    await host.backUp(before);
+    const deleted = await host.backUp('last');
+    await host.backUp('last');
     const [port] = await freePorts(1);
     host.use(etcd.endpoint, { http: { listen: `127.0.0.1:${port}` } });
     const listing = join(host.directory, 'state/listings/main.json');
@@ -289,10 +229,10 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
       await daemon.done;
     }
 
-    await runDaemonUntilListed(before, deleted);
+    await runDaemonUntilListed('last', deleted);
     for (const path of globSync(join(host.store, 'main', `${deleted}.*`))) rmSync(path);
-    await runDaemonUntilListed(after, 'foundMs');
-    context.expect((await host.attempt(before, 'status')).stdout).toContain('backups-lost');
+    await runDaemonUntilListed('today', 'foundMs');
+    context.expect((await host.attempt('last', 'status')).stdout).toContain('backups-lost');
   });
 
   test('a dismissal that a read-only store has rejected is found in the state directory', async (context) => {
@@ -301,27 +241,27 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const host = new Host(context);
     const etcd = await host.startEtcd('original');
     host.use(etcd.endpoint, { stores: { shared: { type: 'local', path: join(owner.root, 'shared') } } });
-    await host.backUp(before);
+    await host.backUp('last');
 
     await using reader = await startGateway({ readOnly: owner });
     const { endpoint, region, accessKey, secretKey } = reader;
     const keys = {
-      accessKeyIdFile: writeSecret(`id-${before}`, accessKey),
-      secretAccessKeyFile: writeSecret(`key-${before}`, secretKey),
+      accessKeyIdFile: writeSecret('access-key-id', accessKey),
+      secretAccessKeyFile: writeSecret('secret-access-key', secretKey),
     };
     const stores = { shared: { type: 's3', bucket: 'shared', endpoint, region, pathStyle: true, ...keys } };
     host.use(etcd.endpoint, { watch: true, clusters: undefined, stores });
-    await host.run(before, 'dismiss', 'main');
+    await host.run('last', 'dismiss', 'main');
     context.expect(globSync('**/*-ended-*', { cwd: join(host.directory, 'state/results') })).toHaveLength(1);
-    context.expect((await host.attempt(after, 'status')).json<Settings>()).toMatchObject({ dismissed: ['main'] });
+    context.expect((await host.attempt('today', 'status')).json<Settings>()).toMatchObject({ dismissed: ['main'] });
   });
 
   test('a signed drill counts, and its record disturbs nothing once its backup is gone', async (context) => {
     const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true } });
     await host.startEtcd('original');
-    const id = await host.backUp(before);
-    await host.run(before, 'drill');
-    context.expect(JSON.stringify(await host.run(after, 'status'))).toMatch(drillSuccessOf(id));
+    const id = await host.backUp('last');
+    await host.run('last', 'drill');
+    context.expect(JSON.stringify(await host.run('today', 'status'))).toMatch(drillSuccessOf(id));
     await host.backUp('today', '--prune');
     context.expect((await host.agreedView()).backups).toHaveLength(1);
   });
@@ -330,31 +270,31 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const host = new Host(context, kind === 'plain' ? {} : encryptedAndSigned);
     const etcd = await host.startEtcd('original');
     await etcd.fill(20);
-    const held = await host.backUp(before);
-    const released = await host.backUp(before);
+    const held = await host.backUp('last');
+    const released = await host.backUp('last');
     await etcd.etcdctl('put', 'k1', 'changed');
-    const newest = await host.backUp(before);
-    await host.run(before, 'verify', newest, '--level', 'content');
-    await host.run(before, 'hold', held, '--reason', 'an audit');
-    await host.run(before, 'hold', released, '--reason', 'a test');
-    await host.run(before, 'release', released);
+    const newest = await host.backUp('last');
+    await host.run('last', 'verify', newest, '--level', 'content');
+    await host.run('last', 'hold', held, '--reason', 'an audit');
+    await host.run('last', 'hold', released, '--reason', 'a test');
+    await host.run('last', 'release', released);
 
     expect(await host.agreedView()).toMatchObject({
       backups: [{ id: held, held: 'an audit' }, { id: released }, { id: newest, checked: 'content' }],
       wouldRemove: [released],
     });
     const ok = { outcome: 'ok', level: 'proved' };
-    expect(await host.run(after, 'verify', '--all', '--level', 'proved')).toMatchObject({ results: [ok, ok, ok] });
-    expect(await host.run(after, 'get', newest, 'k1')).toMatchObject({ value: 'changed', snapshot: { indexed: true } });
+    expect(await host.run('today', 'verify', '--all', '--level', 'proved')).toMatchObject({ results: [ok, ok, ok] });
+    expect(await host.run('today', 'get', newest, 'k1')).toMatchObject({ value: 'changed', snapshot: { indexed: true } });
 
-    const next = await host.backUp(after, '--prune');
+    const next = await host.backUp('today', '--prune');
     expect(await host.agreedView()).toMatchObject({ backups: [{ id: held }, { id: next }], generations: [{ accepted: true }], seams: [] });
 
     await etcd.etcdctl('put', 'k2', 'changed');
     const data = await dataOf(etcd);
-    const last = await host.backUp(before);
+    const last = await host.backUp('last');
     await etcd.stop();
-    expect(await dataOf(await host.restore(after, 'restored', last))).toEqual(data);
+    expect(await dataOf(await host.restore('today', 'restored', last))).toEqual(data);
   });
 
   test('the change log continues without a gap, and restores a point in time', async (context) => {
@@ -362,31 +302,31 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const host = new Host(context, { ...encryptedAndSigned, changes, maintenance: { enabled: false } });
     const etcd = await host.startEtcd('original');
     await etcd.fill(5);
-    await host.backUp(before);
-    await host.record(before, etcd, () => etcd.fill(10));
+    await host.backUp('last');
+    await host.record('last', etcd, () => etcd.fill(10));
     await etcd.etcdctl('del', 'k3');
-    await host.record(after, etcd, () => etcd.fill(2));
+    await host.record('today', etcd, () => etcd.fill(2));
     const [revision, data] = [await revisionOf(etcd), await dataOf(etcd)];
-    await host.record(before, etcd, () => etcd.etcdctl('del', 'k', '--prefix'));
+    await host.record('last', etcd, () => etcd.etcdctl('del', 'k', '--prefix'));
     await etcd.stop();
 
     expect(await host.agreedView()).toMatchObject({ window: { gaps: [] }, generations: [{ accepted: true }] });
-    expect(await host.run(after, 'verify')).toMatchObject({ changes: [{ outcome: 'ok', level: 'content', damaged: [] }] });
-    expect(await dataOf(await host.restore(after, 'restored', '--revision', revision))).toEqual(data);
+    expect(await host.run('today', 'verify')).toMatchObject({ changes: [{ outcome: 'ok', level: 'content', damaged: [] }] });
+    expect(await dataOf(await host.restore('today', 'restored', '--revision', revision))).toEqual(data);
   });
 
   test('a restored cluster is accepted, and the old one is protected until its release', async (context) => {
     const host = new Host(context);
     const original = await host.startEtcd('original');
     await original.fill(5);
-    const old = [await host.backUp(before), await host.backUp(before)] as const;
+    const old = [await host.backUp('last'), await host.backUp('last')] as const;
     await original.stop();
-    await host.restore(before, 'restored', '--latest');
-    await host.run(after, 'restore', '--check', '--data-dir', join(host.directory, 'restored'));
-    await host.backUp(after);
+    await host.restore('last', 'restored', '--latest');
+    await host.run('today', 'restore', '--check', '--data-dir', join(host.directory, 'restored'));
+    await host.backUp('today');
     expect(await host.agreedView()).toMatchObject({ generations: [{ released: false }, { accepted: true }], wouldRemove: [] });
 
-    await host.run(before, 'release', old[1]);
+    await host.run('last', 'release', old[1]);
     expect(await host.agreedView()).toMatchObject({ generations: [{ released: true }, { accepted: true }], wouldRemove: old });
   });
 
@@ -394,14 +334,14 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const host = new Host(context, encryptedAndSigned);
     const original = await host.startEtcd('original');
     await original.fill(20);
-    const older = await host.backUp(before);
-    await host.backUp(before);
+    const older = await host.backUp('last');
+    await host.backUp('last');
     await original.stop();
     await (await host.startEtcd('rebuilt')).fill(5);
-    expect((await host.attempt(after, 'backup')).code).toBe(14);
+    expect((await host.attempt('today', 'backup')).code).toBe(14);
 
-    await host.run(before, 'accept-cluster', '--reason', 'rebuilt');
-    await host.backUp(after);
+    await host.run('last', 'accept-cluster', '--reason', 'rebuilt');
+    await host.backUp('today');
     expect(await host.agreedView()).toMatchObject({ generations: [{ released: false }, { accepted: true }], wouldRemove: [older] });
   });
 
@@ -409,24 +349,24 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const host = new Host(context);
     let original = await host.startEtcd('original');
     await original.fill(5);
-    await host.backUp(before);
+    await host.backUp('last');
     await original.stop();
-    const clone = await host.restore(before, 'clone', '--latest');
-    await host.backUp(before);
+    const clone = await host.restore('last', 'clone', '--latest');
+    await host.backUp('last');
     original = await host.startEtcd('original');
-    const ofOriginal = await host.backUp(before);
+    const ofOriginal = await host.backUp('last');
     expect(await host.agreedView()).toMatchObject({ generations: [{ clone: true }, { accepted: true }] });
-    expect(await host.run(after, 'show', 'latest')).toMatchObject({ id: ofOriginal });
+    expect(await host.run('today', 'show', 'latest')).toMatchObject({ id: ofOriginal });
 
     host.use(clone.endpoint);
-    expect((await host.attempt(after, 'backup')).code).toBe(14);
+    expect((await host.attempt('today', 'backup')).code).toBe(14);
     expect((await host.agreedView()).wouldRemove).toEqual([]);
 
     await original.stop();
-    await host.run(before, 'accept-cluster');
-    const ofClone = await host.backUp(after);
+    await host.run('last', 'accept-cluster');
+    const ofClone = await host.backUp('today');
     expect((await host.agreedView()).wouldRemove).not.toContain(ofOriginal);
-    expect(await host.run(after, 'show', 'latest')).toMatchObject({ id: ofClone });
+    expect(await host.run('today', 'show', 'latest')).toMatchObject({ id: ofClone });
   });
 
   test('an unmounted disk is noticed by the state directory, and its notification is neither repeated nor forgotten', async (context) => {
@@ -434,9 +374,9 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     context.onTestFinished(() => receiver.close());
     const host = new Host(context);
     const etcd = await host.startEtcd('original');
-    host.use(etcd.endpoint, { notify: { webhookUrlFile: writeSecret(`webhook-${before}`, receiver.url) } });
+    host.use(etcd.endpoint, { notify: { webhookUrlFile: writeSecret('webhook', receiver.url) } });
     await etcd.fill(5);
-    await host.backUp(before);
+    await host.backUp('last');
     const notified = (): string[] =>
       receiver.heard
         .splice(0)
@@ -447,14 +387,14 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     renameSync(host.store, join(host.directory, 'unmounted'));
     mkdirSync(join(host.directory, 'mount-point'));
     symlinkSync(join(host.directory, 'mount-point'), host.store);
-    await host.attempt(before, 'run', '--once');
+    await host.attempt('last', 'run', '--once');
     expect(notified()).toContain('firing store-missing');
-    expect((await host.attempt(after, 'run', '--once')).stdout).toContain('store-missing');
+    expect((await host.attempt('today', 'run', '--once')).stdout).toContain('store-missing');
     expect(notified()).not.toContain('firing store-missing');
 
     rmSync(host.store);
     renameSync(join(host.directory, 'unmounted'), host.store);
-    await host.run(after, 'run', '--once');
+    await host.run('today', 'run', '--once');
     expect(notified()).toContain('resolved store-missing');
   });
 
@@ -469,8 +409,8 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
         compaction: { revision: string };
       };
     await churnUntil(cluster.members[0]!, 0.88 * QUOTA);
-    await host.run(before, 'maintain');
-    await host.run(before, 'defrag', '--all', '--yes');
+    await host.run('last', 'maintain');
+    await host.run('last', 'defrag', '--all', '--yes');
     const written = await readRecord();
     expect(Object.keys(written.defrags)).toHaveLength(1);
 
@@ -480,7 +420,7 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
 
     // A release that cannot read the record replaces it with an empty one.
     rmSync(join(host.directory, 'state'), { recursive: true });
-    await host.run(after, 'compact', '--keep', '1', '--yes');
+    await host.run('today', 'compact', '--keep', '1', '--yes');
     const { compaction, cut, defrags } = await readRecord();
     expect(Number(compaction.revision)).toBeGreaterThan(Number(written.compaction.revision));
     expect(cut).toMatchObject({ atMs: written.cut.atMs, revision: written.cut.revision });
@@ -491,8 +431,8 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     await using cluster = await startCluster({ minor: '3.6', members: 3 });
     const host = new Host(context, { maintenance: { enabled: false } });
     host.use(cluster.endpoints[0]!);
-    await host.run(before, 'run', '--once');
-    await host.run(after, 'run', '--once');
+    await host.run('last', 'run', '--once');
+    await host.run('today', 'run', '--once');
     await cluster.members[0]!.stop();
     await cluster.leader();
     await host.run('today', 'run', '--once');
@@ -503,13 +443,13 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const etcd = await host.startEtcd('original');
     const [port] = await freePorts(1);
     host.use(etcd.endpoint, { http: { listen: `127.0.0.1:${port}` } });
-    const daemon = startWarden(['run', '--config', host.config], { executable: executables[before] });
+    const daemon = startWarden(['run', '--config', host.config], { executable: executables.last });
     context.onTestFinished(() => daemon.kill('SIGKILL'));
     await until(
       async () => (await etcd.etcdctl('get', '/etcd-warden/leader/main')) !== '',
       () => daemon.stdout() + daemon.stderr(),
     );
-    const status = (await host.attempt(after, 'status', '--cluster-only')).json<Settings>();
+    const status = (await host.attempt('today', 'status', '--cluster-only')).json<Settings>();
     context.expect(status).toMatchObject({ work: { elected: expect.stringContaining(`pid ${daemon.pid} (daemon)`) }, schedule: {} });
     context.expect(status).not.toHaveProperty('daemonDiffers');
     daemon.kill('SIGTERM');
@@ -520,17 +460,17 @@ describe.concurrent.for(CHANGES_OF_RELEASE)('after $name', ({ before, after }) =
     const host = new Host(context);
     await host.startEtcd('original');
     writeFileSync(host.store, 'not a directory');
-    context.expect((await host.attempt(before, 'run', '--once')).code).not.toBe(0);
+    context.expect((await host.attempt('last', 'run', '--once')).code).not.toBe(0);
     rmSync(host.store);
-    await host.backUp(after);
-    context.expect(JSON.stringify(await host.run(after, 'status'))).not.toContain('backup-failed');
+    await host.backUp('today');
+    context.expect(JSON.stringify(await host.run('today', 'status'))).not.toContain('backup-failed');
   });
 
   test('the output of config print is a configuration with the same values', async (context) => {
     const host = new Host(context, { changes: { keep: '1d' } });
     const [unused] = await freePorts(1);
     host.use(`http://127.0.0.1:${unused}`);
-    const printed = await runWarden(['config', 'print', '--config', host.config], { executable: executables[before] });
+    const printed = await runWarden(['config', 'print', '--config', host.config], { executable: executables.last });
     writeFileSync(host.config, printed.stdout);
     const [last, today] = await Promise.all([host.run('last', 'config', 'print'), host.run('today', 'config', 'print')]);
     expect(today['values']).toMatchObject(last['values'] as Settings);

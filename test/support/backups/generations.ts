@@ -12,7 +12,18 @@ export function backupAt(hour: number, fields: ManifestFields = {}): Backup {
   const { id, cluster, lineage: generationId, suspect, host } = manifest;
   const timeMs = Date.parse(manifest.time);
   const unset = { copies: [], unasked: [], drills: [], held: undefined, proof: undefined };
-  return { id, cluster, generationId, timeMs, asOfMs: timeMs, manifest, state: 'complete', suspect, ...(host !== undefined && { host }), ...unset };
+  return {
+    id,
+    cluster,
+    generationId,
+    timeMs,
+    asOfMs: timeMs,
+    manifest,
+    state: 'complete',
+    suspect,
+    ...(host !== undefined && { host }),
+    ...unset,
+  };
 }
 
 /** @param fields those of the stored object */
