@@ -5,7 +5,7 @@ import type { Manifest } from '../format/types.ts';
 import { backupsFor } from './choice/selectors.ts';
 import type { Backup, Catalog } from './types.ts';
 
-/** Only releases up to 1.10.0 stored a backup with `encryption-stopped`. The gate in encryption/gate.ts now refuses it. */
+/** Only older manifests have the warning `encryption-stopped`: the gate in encryption/gate.ts refuses such a backup. */
 export const LAPSES = ['encryption-stopped', 'signing-stopped', 'host-files-stopped'] as const;
 
 export interface Lapse {

@@ -155,7 +155,7 @@ export interface StoreExpiry {
 /** Why no store of a cluster gets plain data. See src/catalog/encryption/plain-data.ts. */
 export type PlainDataBan =
   | { readonly reason: 'key' | 'empty-flag' }
-  /** The newest backup of a store is encrypted, or an earlier release has stored it plain by mistake. */
+  /** The newest backup of a store is encrypted, or its manifest says that it was stored plain by mistake. */
   | { readonly reason: 'earlier-backup'; readonly id: string; readonly isEncrypted: boolean };
 
 /** All backups of one cluster, on all stores that were queried. */

@@ -54,7 +54,7 @@ async function* withTimeMarks<Kept>(
   let last: Buffer = Buffer.alloc(0);
   for await (const entry of entries) {
     if (entry.kind === 'header' && saltOf(entry.header) !== salt) tail = new Tail((salt = saltOf(entry.header)));
-    // Older releases kept recording after the cluster had been rolled back to an earlier state.
+    // An older change log may continue after the cluster was rolled back to an earlier state.
     if (entry.kind === 'earlier' && tail.contradictsAny(entry.records)) {
       onOtherHistory(mainOf(last));
       tail = new Tail(salt);

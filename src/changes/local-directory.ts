@@ -3,8 +3,8 @@
  *
  *     <changes.folder>/<cluster>/<digest of endpoints and stores>-<digest of recipients>
  *
- * Two daemons on one host may use one cluster name for two etcd clusters, so the name alone is not enough. Releases up to
- * 1.5.0 wrote to `<changes.folder>/<cluster>` itself.
+ * Two daemons on one host may use one cluster name for two etcd clusters, so the name alone is not enough. Older segments
+ * may lie in `<changes.folder>/<cluster>` itself.
  */
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -30,7 +30,7 @@ export function hasSameRecipients(directory: string, cluster: ClusterConfig): bo
   return basename(directory).endsWith(`-${recipientsDigestOf(cluster)}`);
 }
 
-/** Returns the directories of earlier releases, earlier configurations and other daemons with this cluster name. */
+/** Returns the cluster's directory itself, and those of earlier configurations and other daemons with this cluster name. */
 export async function listOtherDirectories(config: Locations, cluster: ClusterConfig): Promise<string[]> {
   const parent = clusterChangesDirectory(config, cluster);
   const own = changesDirectory(config, cluster);

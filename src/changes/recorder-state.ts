@@ -27,7 +27,7 @@ export interface RecordingState {
   /** The revision of etcd's users and roles at the last check. */
   readonly authRevision: bigint | undefined;
   readonly need: BackupNeed | undefined;
-  /** Fingerprints of the last changes up to `recorded`. Older releases do not write them. */
+  /** Fingerprints of the last changes up to `recorded`. Older state files lack them. */
   readonly records?: readonly string[] | undefined;
   /** The history that the cluster has diverged from. The next backup must not continue it. */
   readonly ended?: EndedHistory | undefined;

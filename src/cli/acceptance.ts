@@ -5,7 +5,7 @@ import type { PREVIEW_ACCEPTANCE } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';
 
 /**
- * Does not prompt, because scripts call the command without `--yes`.
+ * Does not prompt: the command itself is the operator's decision, and it removes no data.
  * @param record writes the fact, and returns the result with these fields
  */
 export async function acceptWith(

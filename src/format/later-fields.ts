@@ -1,6 +1,6 @@
 /**
- * Handles manifest fields that the first releases do not know. Those releases drop the fields when they copy a backup,
- * so two stores can have different manifests for the same backup.
+ * Handles the optional fields that an older copy of a manifest may lack. Two stores can therefore have different
+ * manifests for the same backup. Today a copy keeps every byte, so add no field here.
  */
 import type { Manifest } from './types.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Marks the backups of a cluster that has the ID of a restore, but not its data. It is a warning instead of a field,
- * because earlier releases keep every warning when they copy a manifest.
+ * Marks the backups of a cluster that has the ID of a restore, but not its data. The format stores this mark as a
+ * warning in the manifest.
  */
 import type { Manifest } from './types.ts';
 

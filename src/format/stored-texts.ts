@@ -1,12 +1,12 @@
 /**
- * Texts that released versions store and parse. They are part of the stored formats (docs/formats.md), so do not reword
+ * Texts that are stored, and parsed when they are read. They are part of the stored formats (docs/formats.md), so do not reword
  * any string in this file. No other module may depend on the wording of a stored text. Pure.
  */
 import type { Manifest } from './types.ts';
 
 const BACKUP_PURPOSE = 'backup of ';
 
-/** The `purpose` of the cluster lock during a backup. `status` of released versions recognizes a backup by it. */
+/** The `purpose` of the cluster lock during a backup. `status` recognizes a backup by it. */
 export function backupLockPurpose(cluster: string): string {
   return `${BACKUP_PURPOSE}${cluster}`;
 }
@@ -18,8 +18,8 @@ export function isBackupLockPurpose(purpose: string): boolean {
 const LOAD_BALANCER = 'is a load balancer';
 
 /**
- * The start of the `second-rate-member` warning for a snapshot taken through a load balancer. Released versions look
- * for it in every manifest, including those that this version writes.
+ * The start of the `second-rate-member` warning for a snapshot taken through a load balancer. Nothing else in
+ * a manifest shows that another member may have sent the snapshot.
  */
 export function loadBalancerWarningPrefix(endpoint: string): string {
   return `${endpoint} ${LOAD_BALANCER}`;
@@ -36,11 +36,11 @@ export function divergedWarningOf({ warnings }: Pick<Manifest, 'warnings'>): str
   return warnings.find(({ code }) => code === DIVERGED_WARNING)?.message;
 }
 
-/** No longer written. It is followed by `m1 has other data than m2 at revisions 5 and 7; this file agrees with m2`. */
+/** Only read, never written. It is followed by `m1 has other data than m2 at revisions 5 and 7; this file agrees with m2`. */
 const DISAGREEMENT = 'members disagree, so one of them is corrupt: ';
 
 /**
- * Parses the reason for which early releases marked a backup as suspect, in its manifest or in a check.
+ * Parses the reason of an older manifest or check that calls a backup suspect, although it may have the majority's data.
  * @returns the members with different data; undefined for any other reason
  */
 export function parseLegacyDisagreement(suspect: string): readonly string[] | undefined {

@@ -50,7 +50,7 @@ export async function addRetention(
 }
 
 /**
- * Releases up to 1.10.0 shortened the rules of the whole cluster. Rules that are shorter than any disk requires came from
+ * An older `init` may have shortened the rules of the whole cluster. Rules that are shorter than any disk requires came from
  * flags or an edit instead, so this command does not repeat them.
  */
 function commonRulesOf(earlier: KeepRules | undefined, fitting: readonly RetentionChoice[]): KeepRules {

@@ -1,7 +1,7 @@
 /** How a command of root talks to its probe. The binary of the service may be of another release. */
 import type { ErrorDetails } from '../errors.ts';
 
-/** With a {@link ProbeScope} in this variable, `config check` prints a {@link ProbeReport}. Earlier releases only check the configuration. */
+/** With a {@link ProbeScope} in this variable, `config check` prints a {@link ProbeReport}. A binary that does not know it only checks the configuration. */
 export const PROBE_VARIABLE = 'ETCD_WARDEN_SERVICE_PROBE';
 
 export type ProbeScope = 'all' | 'receivers';

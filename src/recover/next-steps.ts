@@ -38,7 +38,7 @@ export function joinCommandOf({ clientUrl }: LocalMember, other: OldMember, flag
   );
 }
 
-/** A recovery that an earlier release has started builds what was confirmed then, with these keys. */
+/** An older journal may have confirmed data with these keys, and a resume builds what was confirmed. */
 export function keptLeaderWarnings({ keysToDelete = [] }: Pick<Rebuild, 'keysToDelete'>): string[] {
   if (keysToDelete.length === 0) return [];
   const names = keysToDelete.map((key) => displayKey(Buffer.from(key))).join(', ');

@@ -6,7 +6,7 @@ import type { RebuildFacts } from './kubeadm/rebuild.ts';
 
 export interface Rebuild extends ConfirmedRebuild {
   readonly source: FixedSource;
-  /** The revision that the source reaches; an estimate for a raft log. Journals of format version 1 may lack it. */
+  /** The revision that the source reaches; an estimate for a raft log. Older journals lack it. */
   readonly revision?: string;
   /** The operator was told that the end of the raft log cannot be applied. */
   readonly dropsLog: boolean;
@@ -19,7 +19,7 @@ export interface Rebuild extends ConfirmedRebuild {
   readonly only: readonly string[];
   readonly without: readonly string[];
   readonly omitsLeaderKeys?: boolean;
-  /** Only in journals of 1.10.0 and earlier: the leader keys that the operator was told to delete. */
+  /** Only in older journals: the leader keys that the operator was told to delete. */
   readonly keysToDelete?: readonly string[];
   readonly defragmented: boolean;
   /** The source fills the quota, and after the bump etcd would refuse to compact until a client has written. */

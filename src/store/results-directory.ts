@@ -1,6 +1,6 @@
 /**
- * Chooses the directory for the results that a read-only store rejects. It is named after the store's first name, which
- * is where 1.7.0 looks. A file for each location points to it, so that the results follow a renamed store:
+ * Chooses the directory for the results that a read-only store rejects. It is named after the store's first name, because
+ * older results have nothing else. A file for each location points to it, so that the results follow a renamed store:
  *
  *     results/bucket/...                the results
  *     results/4f0c2a9be1d7.location     "bucket"

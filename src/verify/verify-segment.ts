@@ -23,7 +23,7 @@ export type SegmentVerdict =
   | { readonly kind: 'intact' }
   /** Intact, but no trusted key has signed it. */
   | { readonly kind: 'unsigned' }
-  /** It was not decrypted. Releases up to 1.1.0 wrote no checksum that needs no key. */
+  /** It was not decrypted. Older segments have no checksum that can be read without the key. */
   | { readonly kind: 'encrypted'; readonly hasChecksum: boolean }
   /** It was joined, pruned or lost after the listing. The next listing shows which. */
   | { readonly kind: 'gone' }

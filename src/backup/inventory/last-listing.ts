@@ -25,7 +25,7 @@ interface StoredListing {
   readonly schema: number;
   /** A digest of the stores' locations. */
   readonly stores: string;
-  /** The location of each store, which recognizes it after a rename. 1.7.0 does not write it. */
+  /** The location of each store, which recognizes it after a rename. Older listings lack it. */
   readonly locations?: readonly StoreLocation[] | undefined;
   readonly contents: readonly WithStoredNames<StoreContents>[];
   readonly newestChange?: WithStoredNames<StoredChange> | undefined;

@@ -19,7 +19,7 @@ import { baseBackupsOf } from './change-log.ts';
 interface ListedBackup {
   readonly id: string;
   readonly timeMs: number;
-  /** A decimal string. The listings of earlier releases lack it. */
+  /** A decimal string. Older listings lack it. */
   readonly revision?: string | undefined;
   readonly isHeld?: true | undefined;
 }

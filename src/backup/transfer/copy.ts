@@ -315,7 +315,7 @@ export async function readStoredManifest(manifest: Manifest, from: Store, signal
   const key = manifestKey(manifest.cluster, manifest.id, manifest.revision);
   const body = await from.get(key, { signal, maxLength: MANIFEST_READ_BYTES });
   const decoded = decodeManifest(body, key);
-  // The catalog may have more fields, because older releases drop unknown fields when they copy a backup.
+  // The catalog may have more fields, because a copy of a manifest may lack optional ones.
   const isComplete = decoded.kind === 'manifest' && countLaterFields(decoded.manifest) >= countLaterFields(manifest);
   return isComplete ? body : encodeManifest(manifest);
 }

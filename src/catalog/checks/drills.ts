@@ -2,7 +2,7 @@
  * Decides which store a drill has read, and which drill records outlive their backup. Pure.
  *
  * A record is written to all stores, so its place does not show which one was read. Nor does the name in it, which may
- * be another host's. Its `source` does. Records of 1.7.0 and earlier have only the name.
+ * be another host's. Its `source` does. Older records have only the name.
  */
 import type { StoredCheck, StoreIdentity } from '../../format/types.ts';
 import type { StoreScan } from '../scan.ts';

@@ -95,7 +95,7 @@ export async function signBackup(
 }
 
 /**
- * Older releases read the stored check as an inconclusive verification, and ignore it.
+ * The signature is stored as an inconclusive verification, which changes no verdict.
  * @param objects the SHA-256 digests of stored objects
  */
 export async function signObjects(

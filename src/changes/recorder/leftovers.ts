@@ -1,5 +1,5 @@
 /**
- * Leftovers are unsent changes in the other directories of this cluster name. They come from an earlier release or
+ * Leftovers are unsent changes in the other directories of this cluster name. They come from an older layout or
  * configuration, or from another daemon. Only a backup of their generation in our stores shows that they are ours: a
  * generation ID is random, whereas clones share their cluster ID. All other leftovers stay on disk.
  */
@@ -24,7 +24,7 @@ type Role = 'active' | 'standby';
 
 interface Leftover {
   readonly path: string;
-  /** It lies where releases up to 1.5.0 wrote, so its directory does not show its recipients. */
+  /** It lies in the cluster's directory itself, whose name does not show the recipients. */
   readonly isLegacy: boolean;
   /** No running daemon is expected to finish or upload it. */
   readonly isAbandoned: boolean;
@@ -105,7 +105,7 @@ export class Leftovers {
     for (const directory of await listOtherDirectories(config, this.#cluster)) {
       const isLegacy = directory === clusterChangesDirectory(config, this.#cluster);
       const names = await listSegmentFiles(directory);
-      // Beside a standby, a daemon of the earlier release may still be the active one.
+      // Beside a standby, the active daemon may still write there.
       const isUpgraded = isLegacy && this.#role === 'active';
       const abandoned = new Set(isUpgraded ? names : await findOlderThan(abandonedAfterMs(this.#cluster), directory, names));
       for (const name of names) found.push({ path: join(directory, name), isLegacy, isAbandoned: abandoned.has(name) });
@@ -146,7 +146,7 @@ async function isOurs({ path, isLegacy }: Leftover, { backups }: Catalog, cluste
 
   // An encoded segment already has its protection. A local segment is plaintext, and gets today's.
   if (!isLegacy) return encoded !== undefined || hasSameRecipients(dirname(path), cluster);
-  // In the shared directory of an earlier release, a daemon without encryption may have encoded another's segment.
+  // In the cluster's directory itself, which daemons shared, a daemon without encryption may have encoded another's segment.
   const wouldBeEncrypted = encoded?.encrypted ?? cluster.encryption.recipients.length > 0;
   return wouldBeEncrypted || newest.manifest.stored.encryption === 'none';
 }

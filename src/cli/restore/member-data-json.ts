@@ -1,4 +1,4 @@
-/** Scripts read `source` and `preview` in every plan, also if a member's data is newer than the backups. */
+/** Gives every plan in JSON the fields `source` and `preview`, also if a member's data is newer than the backups. */
 import { releaseOf } from '../../mvcc/head.ts';
 import type { DataSource } from '../../restore/candidates/types.ts';
 import type { RestorePlan } from '../../restore/plan/types.ts';

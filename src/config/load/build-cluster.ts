@@ -192,7 +192,7 @@ function checkAuthentication(name: string, section: Section, endpoints: readonly
   if (unencrypted.length > 0) section.warn('user', `the password will be sent unencrypted to ${unencrypted.join(', ')}`);
 }
 
-/** This is only a warning, because an error would stop the backups of configurations that used to work. */
+/** This is only a warning, because a backup at an unexpected hour is better than none. */
 export function warnAboutTimeZone(path: string, section: Section): void {
   const { path: fullPath, origin, value } = section.entry(path);
   const warning = typeof value === 'string' ? ambiguousZone(value) : undefined;

@@ -63,7 +63,7 @@ export function clusterStateFile<State>(path: string, cluster: string, codec: Co
   });
 }
 
-/** A store that was added or removed does not count. Files of 1.5.0 and earlier name no stores. */
+/** A store that was added or removed does not count. Older files name no stores. */
 function areOtherStores(saved: unknown, current: readonly string[]): boolean {
   if (!Array.isArray(saved) || saved.length === 0 || current.length === 0) return false;
   return !current.some((id) => saved.includes(id));

@@ -8,7 +8,7 @@ import { namesOf } from './dispute.ts';
 
 const WORKSTATION = 'a host with kubectl and etcd-warden';
 
-/** Returns `NAMESPACE/NAME`, or undefined for a recovery on hosts. In the records of older releases, only the addresses show pods. */
+/** Returns `NAMESPACE/NAME`, or undefined for a recovery on hosts. Older records lack `statefulSet`, so only their addresses show pods. */
 export function statefulSetOf({ statefulSet, members }: Succession): string | undefined {
   return statefulSet ?? statefulSetAt(members.flatMap(({ peerUrls }) => peerUrls));
 }

@@ -10,7 +10,7 @@ export interface DaemonSettings {
   readonly digest: string | undefined;
 }
 
-/** Returns undefined for the key of an earlier release, or one that was written manually. */
+/** Returns undefined for a key without settings, such as one that was written manually. */
 export function parseDaemonSettings(value: unknown): DaemonSettings | undefined {
   const { cron, timeZone, file, digest } = isRecord(value) ? value : {};
   if (typeof timeZone !== 'string') return undefined;

@@ -99,9 +99,9 @@ export interface PastDefrag {
   readonly afterBytes: number;
   /** The bytes in use before the defragmentation, which etcd had to copy. */
   readonly inUseBytes: number;
-  /** The estimated size of the copied records. Earlier versions did not store it. */
+  /** The estimated size of the copied records. Older records lack it. */
   readonly bytesPerRecord?: number | undefined;
-  /** The cluster's revisions at that time, as decimal strings. Records written by earlier versions lack them. */
+  /** The cluster's revisions at that time, as decimal strings. Older records lack them. */
   readonly revision?: string;
   readonly compactRevision?: string;
   /** The bytes per second of pause, for this defragmentation and earlier ones, newest first. Copies too small to measure are omitted. */
@@ -153,7 +153,7 @@ export interface PastCut {
   readonly revision: bigint;
   readonly step: number;
   readonly headRevision: bigint;
-  /** Records of earlier versions lack this field and the next two. */
+  /** Older records lack this field and the next two. */
   readonly tookMs?: number;
   /** The members that freed much less than another one. */
   readonly freedLess?: readonly string[];

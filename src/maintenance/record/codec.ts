@@ -56,7 +56,7 @@ const readStoredCut = record<Omit<PastCut, 'isEarly'>>({
   floor: optional(record<NonNullable<PastCut['floor']>>({ atMs: nonNegative, bytes: nonNegative, keys: nonNegative })),
 });
 
-/** Releases up to 1.3.0 mark an early cut only by two equal times, so every release keeps those, and reads them. */
+/** The stored record marks an early cut only by two equal times. */
 const readCut: Reader<PastCut> = (value, path) => {
   const cut = readStoredCut(value, path);
   return { ...cut, isEarly: cut.earlyMs === cut.atMs };

@@ -12,7 +12,7 @@ export const JOURNAL_DIRECTORY = '/var/lib/etcd-warden-recover';
 /** The name of a journal that a later run has replaced, in the directory of its stamp. */
 export const RETIRED_JOURNAL = 'journal.json';
 
-/** The fields that other commands read. Earlier releases lack some of the optional ones. */
+/** The fields that other commands read. Older journals lack some of the optional ones. */
 export interface JournalHead {
   readonly stamp: string;
   readonly state: 'running' | 'finished' | 'undoing' | 'undone';
@@ -34,7 +34,7 @@ export interface JournalHead {
     readonly units?: readonly string[];
     readonly dependents?: readonly string[];
   };
-  /** The flags for the stores and the connection. Journals of 1.0.0 lack them. */
+  /** The flags for the stores and the connection. Older journals lack them. */
   readonly flags?: readonly string[];
   /** `named` is quoted for a shell. */
   readonly rebuild?: { readonly named: string };

@@ -69,7 +69,7 @@ async function moveIntoPlace(candidate: string, lock: string): Promise<void> {
   }
 }
 
-/** Links the socket next to the journal. `doctor` looks for a running recovery there, and earlier releases lock that path. */
+/** Links the socket next to the journal. `doctor` looks for a running recovery there, and a `recover` of another release may hold that path as its lock. */
 async function announceHolder(socket: string, path: string): Promise<void> {
   if (await isSocketListening(path)) throw lockedError();
   await rm(path, { force: true });

@@ -25,7 +25,7 @@ export interface LocalMember extends DataPaths {
   readonly identity: { readonly clusterId: string; readonly memberId: string } | undefined;
   /** The static pods of a control plane that keeps its data in this etcd. */
   readonly pods: readonly string[];
-  /** The units of such a control plane, the API server first. Journals of earlier releases lack them. */
+  /** The units of such a control plane, the API server first. Older journals lack them. */
   readonly units?: readonly string[];
   /** The other active units that systemd stops together with etcd, or with those units. */
   readonly dependents: readonly string[];

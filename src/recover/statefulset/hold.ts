@@ -15,11 +15,11 @@ import { Renames } from '../../data-dir/renames.ts';
 import { syncDirectory } from '../../disk/directories.ts';
 
 export async function isVolumeHeld(paths: DataPaths): Promise<boolean> {
-  return (await isHoldLink(databaseOf(paths))) || isHeldByEarlierRelease(paths);
+  return (await isHoldLink(databaseOf(paths))) || isHeldByMemberLink(paths);
 }
 
-/** Release 1.1 made `member` itself the link. */
-function isHeldByEarlierRelease({ dataDir }: DataPaths): Promise<boolean> {
+/** An older hold has `member` itself as the link. */
+function isHeldByMemberLink({ dataDir }: DataPaths): Promise<boolean> {
   return isHoldLink(join(dataDir, 'member'));
 }
 
@@ -55,7 +55,7 @@ async function placeLink(paths: DataPaths): Promise<void> {
   await mkdir(join(staged, 'snap'), { recursive: true, mode: 0o700 });
   await symlink(HOLD_TARGET, join(staged, 'snap/db'));
   for (const directory of [join(staged, 'snap'), staged]) await syncDirectory(directory);
-  if (await isHeldByEarlierRelease(paths)) await rm(member);
+  if (await isHeldByMemberLink(paths)) await rm(member);
   await rename(staged, member);
 }
 
@@ -65,7 +65,7 @@ export async function releaseVolume(paths: DataPaths, writeWal?: (directory: str
   const member = join(paths.dataDir, 'member');
   // No etcd has ever run on this directory.
   if (writeWal === undefined) return rm(member, { recursive: true });
-  if (await isHeldByEarlierRelease(paths)) await placeLink(paths);
+  if (await isHeldByMemberLink(paths)) await placeLink(paths);
   await mkdir(walDirectoryOf(paths), { recursive: true, mode: 0o700 });
   await writeWal(walDirectoryOf(paths));
   for (const directory of [member, paths.dataDir]) await syncDirectory(directory);

@@ -91,7 +91,7 @@ export function deriveToken({ identity, initialCluster, attempt, content, kubern
 export function extendGivenToken(token: string, parts: TokenParts, isFromStore = false): string {
   const { initialCluster, content, kubernetes } = parts;
   if (initialCluster.size === 1) return token;
-  // --no-bump keeps the IDs that etcdutl and 1.10.0 compute.
+  // --no-bump keeps the IDs that etcdutl computes.
   if (isFromStore && content.bump !== 'none') return `${token}-${deriveToken(parts).slice(-SUFFIX_LENGTH)}`;
   return [token, ...defaultParts(content, kubernetes).map((part) => part.replace('=', '-'))].join('-');
 }
@@ -130,8 +130,8 @@ function contentParts({ revision, only, without, bump }: Content): string[] {
 }
 
 /**
- * Names the defaults that release 1.10.0 does not apply, so that a member which it has built cannot join. That release
- * bumps only if Kubernetes keys remain, which an older revision or a prefix leaves open until the build.
+ * Names the defaults that change the data, so that a member that was built without them cannot join. Such a member has
+ * a bump only if Kubernetes keys remain, which an older revision or a prefix leaves open until the build.
  */
 function defaultParts(content: Content, kubernetes: boolean | undefined): string[] {
   const keepsKubernetesKeys = kubernetes === true && content.revision === undefined && !hasPrefixes(content);

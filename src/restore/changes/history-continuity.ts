@@ -1,6 +1,6 @@
 /**
  * Checks that a backup and the changes after it belong to the same history. After a rollback, etcd reuses revision
- * numbers for different writes, and older etcd-warden releases recorded both histories under one generation.
+ * numbers for different writes, and an older change log may have both histories under one generation.
  */
 import type { Bolt, Bucket } from '../../boltdb/bolt.ts';
 import { compareFingerprints, fingerprintOf, saltOf } from '../../catalog/history/fingerprints.ts';
@@ -51,7 +51,7 @@ export class HistoryContinuityCheck {
   }
 
   /**
-   * Older releases kept recording after a rollback, without leaving a trace in the change log.
+   * An older change log may continue after a rollback, without a trace of it.
    * @param provedAt the last revision at which a member had the same data
    */
   unlinked(provedAt: bigint | undefined): string | undefined {

@@ -123,7 +123,7 @@ function decode(value: unknown, path: string): StoreState | undefined {
   if (!isRecord(value) || value['schema'] !== SCHEMA || value['path'] !== path || !Array.isArray(value['covered'])) return undefined;
   const directory = asDirectory(value);
   if (directory === undefined) return undefined;
-  // State files from earlier releases have no `disks` or `identities`.
+  // Older state files have no `disks` or `identities`.
   const disks = Array.isArray(value['disks']) ? value['disks'].filter((name) => typeof name === 'string') : [];
   const covered = value['covered'].flatMap((each) => asDirectory(each) ?? []);
   return { ...directory, covered, disks, identities: asIdentities(value['identities']) };

@@ -47,9 +47,9 @@ export interface VolumeBefore {
   readonly isEmpty: boolean;
   /** The end of its raft log. */
   readonly index: string | undefined;
-  /** Journals of release 1.1 lack it. */
+  /** Older journals lack it. */
   readonly clusterId?: string | undefined;
-  /** Undefined if its records cannot be read. Journals up to release 1.6 lack it. */
+  /** Undefined if its records cannot be read. Older journals lack it. */
   readonly history?: HistoryMark | undefined;
   readonly movedBefore: readonly string[];
 }
