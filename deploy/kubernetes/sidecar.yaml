@@ -227,7 +227,7 @@ spec:
               // PID 1 of the container beside etcd. A container that ends makes the whole pod unready, and so does a restart by a probe. So
               // this process stays, starts the daemon again, and reloads its configuration.
               const { spawn } = require('node:child_process');
-              const { existsSync, readFileSync } = require('node:fs');
+              const { readFileSync } = require('node:fs');
               const { get } = require('node:http');
               const [port, configFile, ...words] = process.argv.slice(1);
               const everyMs = 20_000;
@@ -255,9 +255,9 @@ spec:
                 });
               }
               // Without `fetch`, which would ask the proxy of the environment when NODE_USE_ENV_PROXY is set.
-              function statusOf(path) {
+              function probeHealth() {
                 return new Promise((resolve) => {
-                  const options = { host: '127.0.0.1', port, path, agent: false, signal: AbortSignal.timeout(5_000) };
+                  const options = { host: '127.0.0.1', port, path: '/healthz', agent: false, signal: AbortSignal.timeout(5_000) };
                   const answered = (answer) => resolve(answer.resume().statusCode);
                   get(options, answered).on('error', () => resolve(undefined));
                 });
@@ -268,10 +268,7 @@ spec:
                   config = read();
                   daemon.kill('SIGHUP');
                 }
-                const dataDir = process.env.SIDECAR_DATA_DIR;
-                if (dataDir && !existsSync(`${dataDir}/member/wal`) && (await statusOf('/volume')) === 404)
-                  say('etcd has no data, and this etcd-warden image is too old to prepare its volume: use the image that belongs to this chart');
-                silent = (await statusOf('/healthz')) === 200 ? 0 : silent + 1;
+                silent = (await probeHealth()) === 200 ? 0 : silent + 1;
                 if (silent < 3) return;
                 say('the daemon does not answer on /healthz and is stopped');
                 daemon?.kill('SIGKILL');

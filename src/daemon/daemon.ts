@@ -149,7 +149,7 @@ class Daemon {
     this.#options = options;
     this.#logger = logger;
     this.#config = config;
-    this.#pod = detectSidecarPod({ endpoints: Object.values(config.clusters).flatMap(({ endpoints }) => endpoints) });
+    this.#pod = detectSidecarPod();
     this.#ports = {
       clock: systemClock,
       createExecutor: createJobExecutor,

@@ -1,14 +1,13 @@
-/** Types the Helm section of docs/reconfigure.md, on a release that an older chart has installed. Each test continues the one before. */
+/** Types the Helm section of docs/reconfigure.md. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { GATEWAY } from '../support/nodes/network.ts';
-import { CURRENT, installChartOf } from '../support/nodes/product.ts';
+import { CURRENT } from '../support/nodes/product.ts';
 import { S3 } from '../support/nodes/services.ts';
 import { useCluster, WORKSTATION_S3 } from '../support/nodes/shared.ts';
 import { HOME } from '../support/nodes/shell.ts';
 import { runStep } from '../support/nodes/tutorial.ts';
 import { until } from '../support/processes.ts';
-import { RELEASE_1_8 } from '../support/releases.ts';
 
 /** Another S3 server, which rejects the keys of the first. */
 const SECOND = { address: `${GATEWAY}:7071`, root: `${S3.root}-second`, id: 'second-user', secret: 'second-password' };
@@ -53,24 +52,19 @@ beforeAll(async () => {
     age-keygen -y etcd-keys/age-identity`);
   const values = {
     mode: 'control-plane',
-    image: { tag: CURRENT.tag },
     existingSecret: 'etcd-warden',
     config: { stores: { offsite: { type: 's3', bucket: S3.bucket, region: S3.region, endpoint: S3.endpoint } } },
     clusterDefaults: { encryption: { recipients: [recipient.trim()] } },
   };
   await cluster.workstation.write(`${HOME}/values.yaml`, JSON.stringify(values));
-  const oldChart = await installChartOf(cluster.network, RELEASE_1_8);
-  await cluster.paste([`helm install etcd-warden ${oldChart} -n etcd-warden --values ~/values.yaml`, ROLLOUT], LONG);
+  await cluster.paste([`helm install etcd-warden ${CURRENT.chart} -n etcd-warden --values ~/values.yaml`, ROLLOUT], LONG);
 });
 
 afterAll(() => cluster?.network.sh(`kill "$(cat ${SECOND.root}/pid)"; rm -rf ${SECOND.root}`));
 
-test('an upgrade with the old values keeps the configuration, and daemons whose store fails become ready', async () => {
-  const configMap = `${kubectl} get configmap etcd-warden -o 'jsonpath={.data}'`;
-  const before = await cluster.paste(configMap);
+test('in a rollout, daemons whose store fails become ready', async () => {
   await cluster.network.sh(['mv', `${S3.root}/${S3.bucket}`, `${S3.root}/away`]);
-  await cluster.paste([UPGRADE, ROLLOUT], LONG);
-  expect(await cluster.paste(configMap)).toBe(before);
+  await cluster.paste([`${UPGRADE} --set podAnnotations.restart=once`, ROLLOUT], LONG);
   const isUnhealthy = async (): Promise<boolean> =>
     (await cluster.nodes[0].attempt('busybox wget -q -O - http://127.0.0.1:9378/readyz')).stderr.includes('503');
   await until(isUnhealthy, '/readyz does not fail', { timeoutMs: 120_000, everyMs: 2_000 });

@@ -1,12 +1,11 @@
-/** A release in `sidecar` mode from before the chart had a PodDisruptionBudget. Each test continues the one before. */
+/** A release in `sidecar` mode that starts without a PodDisruptionBudget. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
-import { CURRENT, installChartOf } from '../support/nodes/product.ts';
+import { CURRENT } from '../support/nodes/product.ts';
 import { useCluster } from '../support/nodes/shared.ts';
 import { type SidecarRelease, sidecarRelease } from '../support/nodes/sidecar-release.ts';
-import { RELEASE_1_8 } from '../support/releases.ts';
 
-const UPGRADE = `helm upgrade etcd-warden ${CURRENT.chart} -n drain --reuse-values --set sidecar.open=true`;
+const UPGRADE = `helm upgrade etcd-warden ${CURRENT.chart} -n drain --reuse-values`;
 const UNCORDON = 'kubectl uncordon n1 n2 n3';
 
 let cluster: Cluster;
@@ -16,7 +15,7 @@ beforeAll(async () => {
   cluster = await useCluster({ workloadsOnly: true });
   await cluster.createNamespace('drain');
   release = sidecarRelease(cluster, 'drain');
-  await release.deploy(await installChartOf(cluster.network, RELEASE_1_8), `--set-string=image.tag=${CURRENT.tag}`);
+  await release.deploy(CURRENT.chart, '--set=podDisruptionBudget.enabled=false');
 });
 
 afterAll(() => cluster?.paste(UNCORDON));

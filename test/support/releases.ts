@@ -5,8 +5,6 @@ import { run } from './processes.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** 0.1.0 */
-export const FIRST_RELEASE = 'eb648394';
 /** Its `init` wrote harmful drop-ins, and its backups and journals lack what 1.7.0 has added. */
 export const RELEASE_1_6 = '7df86024';
 /**

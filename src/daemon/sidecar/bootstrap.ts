@@ -19,8 +19,6 @@ import { command } from '../../util/quote.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { weighEvidence } from './evidence.ts';
 
-export type GuardedPod = SidecarPod & { readonly dataDir: string };
-
 /** `blocked` needs an operator. `waiting` is normal while the pods of a new cluster start. */
 export type BootstrapState =
   | { readonly kind: 'has-data' | 'created' }
@@ -37,7 +35,7 @@ export interface BootstrapContext {
 const STORE_TIMEOUT_MS = 20_000;
 
 /** Makes one attempt. Each write is atomic, so the next attempt continues after an interruption. */
-export async function tryBootstrap(pod: GuardedPod, context: BootstrapContext): Promise<BootstrapState> {
+export async function tryBootstrap(pod: SidecarPod, context: BootstrapContext): Promise<BootstrapState> {
   const { dataDir } = pod;
   const own = await readVolume(pod);
   if (own.data === 'present') {
@@ -114,7 +112,7 @@ async function findObjection({
 }
 
 /** Writes the WAL that etcd would write at bootstrap. The IDs derive from the volumes, so no earlier cluster has had them. */
-async function create(pod: GuardedPod, founders: readonly string[]): Promise<BootstrapState> {
+async function create(pod: SidecarPod, founders: readonly string[]): Promise<BootstrapState> {
   const { dataDir } = pod;
   await writeLines(volumeFile(dataDir, 'founders'), founders);
   const cluster = newCluster(parseInitialCluster(initialClusterOfPods(pod)), founders.join());

@@ -5,7 +5,6 @@ import { type Evidence, weighEvidence } from './evidence.ts';
 const PODS = ['etcd-0', 'etcd-1', 'etcd-2'];
 const empty = (ordinal: number, part: Partial<VolumeReport> = {}): VolumeReport => ({
   pod: `etcd-${ordinal}`,
-  kind: 'guarded',
   data: 'none',
   id: `id${ordinal}`,
   ...part,
@@ -21,10 +20,10 @@ test('only the first pod creates the cluster, when all pods report an empty volu
   expect(weigh([empty(1), empty(0), empty(2)])).toEqual({ kind: 'undecided', waitingFor: ['etcd-0'] });
 });
 
-test.each([false, true])('a silent pod is no evidence, and neither is one that cannot see its data (consent: %s)', (hasConsent) => {
+test.each([false, true])('a silent pod is no evidence, and neither is a volume that has no ID yet (consent: %s)', (hasConsent) => {
   const waiting = { kind: 'undecided', waitingFor: ['etcd-2'] };
   expect(weigh([empty(0), empty(1)], hasConsent)).toEqual(waiting);
-  expect(weigh([empty(0), empty(1), empty(2, { kind: 'unguarded', data: 'unknown', id: undefined })], hasConsent)).toEqual(waiting);
+  expect(weigh([empty(0), empty(1), empty(2, { id: undefined })], hasConsent)).toEqual(waiting);
 });
 
 test.each([false, true])('one volume with data prevents a new cluster (consent: %s)', (hasConsent) => {

@@ -1,17 +1,14 @@
 /** What the daemon does first when it runs in an etcd pod. */
-import { rm, stat, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
-import { exists } from '../../data-dir/files.ts';
-import { CHANGES_PATH, isClusterOfPod, type SidecarPod } from '../../platform/sidecar/pod.ts';
-import { fetchText, NEW_VOLUME_MARKER } from '../../platform/sidecar/volume.ts';
+import { isClusterOfPod, type SidecarPod } from '../../platform/sidecar/pod.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { type BootstrapState, type GuardedPod, tryBootstrap } from './bootstrap.ts';
+import { type BootstrapState, tryBootstrap } from './bootstrap.ts';
 
 export interface StartupContext {
   readonly config: Config;
@@ -27,8 +24,6 @@ const BLOCKED_POLL_MS = 5_000;
 const RESTART_TIMEOUT_MS = 60_000;
 /** A new cluster also waits for volumes, images and the kubelet's restart backoff. */
 const FIRST_START_TIMEOUT_MS = 5 * 60_000;
-/** The kubelet creates the directory of the change log right before the first container that mounts it. */
-const NEW_VOLUME_AGE_MS = 2 * 60_000;
 
 /**
  * Resolves when the schedules may start, and never rejects. Without quorum there is no leader election, so daemons that
@@ -38,11 +33,7 @@ export async function startSidecar(pod: SidecarPod, context: StartupContext): Pr
   const { config, logger, signal } = context;
   const startedMs = performance.now();
   const status: { state: BootstrapState | undefined } = { state: undefined };
-  const { dataDir } = pod;
-  const background =
-    pod.kind === 'guarded' && dataDir !== undefined
-      ? bootstrap({ ...pod, dataDir }, context, (state) => (status.state = state))
-      : markNewVolume(signal);
+  const background = bootstrap(pod, context, (state) => (status.state = state));
   background.catch((error: unknown) => signal.aborted || logger.warn({ error: asError(error) }, 'cannot check the etcd volume'));
   const [cluster] = clustersOf(pod, config);
   if (cluster === undefined) return;
@@ -66,7 +57,7 @@ function clustersOf(pod: SidecarPod, config: Config): ClusterConfig[] {
   return own.length > 0 ? own : all;
 }
 
-async function bootstrap(pod: GuardedPod, context: StartupContext, onState: (state: BootstrapState) => void): Promise<void> {
+async function bootstrap(pod: SidecarPod, context: StartupContext, onState: (state: BootstrapState) => void): Promise<void> {
   const { logger, signal } = context;
   let { config } = context;
   let logged = '';
@@ -85,17 +76,5 @@ async function bootstrap(pod: GuardedPod, context: StartupContext, onState: (sta
     logged = reason;
     await sleep(kind === 'blocked' ? BLOCKED_POLL_MS : POLL_MS, undefined, { signal });
     if (kind === 'blocked') config = await context.reload().catch(() => config);
-  }
-}
-
-/** An `unguarded` pod cannot see the etcd data. But a new volume has none until its etcd responds. */
-async function markNewVolume(signal: AbortSignal): Promise<void> {
-  const { birthtimeMs } = await stat(CHANGES_PATH);
-  if (Date.now() - birthtimeMs < NEW_VOLUME_AGE_MS) await writeFile(NEW_VOLUME_MARKER, '');
-  while (await exists(NEW_VOLUME_MARKER)) {
-    // etcd opens its metrics port only after it has written its WAL.
-    const response = await fetchText('http://127.0.0.1:2381/livez', signal).catch(() => undefined);
-    if (response === undefined) await sleep(POLL_MS, undefined, { signal });
-    else await rm(NEW_VOLUME_MARKER, { force: true });
   }
 }

@@ -3,7 +3,7 @@ import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { strayOf } from '../../etcd/cluster/presence.ts';
 import type { Member } from '../../etcd/types.ts';
 import { setAsideClusterCommand } from '../../platform/data-commands.ts';
-import { DATA_DIR_VARIABLE, podWithPeerUrl, START_GUARD, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
+import { podWithPeerUrl, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { noteWith, type Step } from '../../step.ts';
 import { and, described, loop, prefixed } from '../../util/script.ts';
@@ -34,35 +34,24 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
   const unit = host?.unit ?? '/';
   const pod = podOf(member, facts);
   if (sidecar === undefined || pod === undefined) return manualReplacement({ id: 0n, name: '', ...member }, flags, why, facts);
-  const [, set = ''] = unit.split('/');
   const kubectl = (...args: readonly string[]): string => kubectlFor(unit, ...args);
-  const patch = (body: object): string => kubectl('patch', 'statefulset', set, '-p', JSON.stringify(body));
   // A workstation may lack `timeout`. If the pod does not start, the next command fails.
   const poll = loop('for _ in $(seq 600)', [and(`${inSidecar(unit, pod, 'etcd-warden --version')} 2>/dev/null`, 'break'), 'sleep 1']);
   const recreate = [kubectl('delete', 'pod', pod), described('Wait until the sidecar of the new pod runs.', poll)];
-  // If any pod is guarded, so is the template from which the pod is recreated.
-  const needsPatch = ![sidecar.pod, ...(sidecar.volumes?.values() ?? [])].some(({ kind }) => kind === 'guarded');
   const listed = view?.members.find((each) => each === member);
   const stray = view && listed && strayOf(listed, view);
   const moveData =
     stray && prefixed(`${execInSidecar(unit, pod)} /bin/busybox`, setAsideClusterCommand(`${VOLUME_PATH}/data`, stray.clusterId));
   // Kubernetes would delete the PVC of a running pod later, at its next restart.
   const isPending = `[ "$(${kubectl('get', 'pod', pod, '-o', 'jsonpath={.status.phase}')})" = Pending ]`;
-  const steps: Step[] = [
-    ...(needsPatch
-      ? [
-          {
-            title: `patch the StatefulSet so that ${pod} can rejoin; no other pod restarts`,
-            commands: [patch(guardPatch(true))],
-            notes: ['if Argo CD or Flux manages the StatefulSet, pause it until the patch is reverted'],
-          },
-        ]
-      : []),
+  return [
     {
       title: `replace ${pod}: it gets a new member ID, and resyncs from the other members`,
+      where: KUBECTL_HOST,
+      why,
       commands: [
         // A new pod also has no restart backoff, which grows to five minutes.
-        ...(needsPatch || member.reachable !== true ? recreate : []),
+        ...(member.reachable !== true ? recreate : []),
         ...(moveData === undefined ? [] : [moveData, ...recreate]),
         inSidecar(unit, pod, warden('member', 'replace', pod, ...flags)),
       ],
@@ -76,33 +65,7 @@ export function podReplacement(member: PodToReplace, flags: readonly string[], w
             ),
           ],
     },
-    ...(needsPatch
-      ? [
-          {
-            title: `revert the patch after ${pod} was replaced; only ${pod} restarts`,
-            commands: [patch(guardPatch(false)), kubectl('rollout', 'status', 'statefulset', set, '--timeout=10m')],
-          },
-        ]
-      : []),
   ];
-  return steps.map((step, index) => ({ ...step, where: KUBECTL_HOST, ...(index === 0 ? { why } : {}) }));
-}
-
-/** A strategic merge patch that gives an `unguarded` StatefulSet the guard of the current chart, or removes it again. */
-export function guardPatch(isOn: boolean): object {
-  const remove = { $patch: 'delete' };
-  const env = (variables: Readonly<Record<string, string>>): object[] =>
-    Object.entries(variables).map(([name, value]) => ({ name, ...(isOn ? { value } : remove) }));
-  const containers = [
-    { name: 'etcd', env: env(START_GUARD) },
-    {
-      name: 'etcd-warden',
-      env: env({ [DATA_DIR_VARIABLE]: `${VOLUME_PATH}/data` }),
-      volumeMounts: [{ mountPath: VOLUME_PATH, ...(isOn ? { name: 'data' } : remove) }],
-    },
-  ];
-  const updateStrategy = isOn ? { type: 'OnDelete', rollingUpdate: null } : { type: 'RollingUpdate', rollingUpdate: { partition: 0 } };
-  return { spec: { updateStrategy, template: { spec: { containers } } } };
 }
 
 /** Only the operator knows how another chart starts its pods. */

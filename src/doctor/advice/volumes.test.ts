@@ -3,7 +3,6 @@ import { lineOf } from '../../step.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { podMember, sidecarPod } from '../../../test/support/kubernetes/sidecar-pods.ts';
 import type { Member } from '../../etcd/types.ts';
-import type { PodKind } from '../../platform/sidecar/pod.ts';
 import type { VolumeReport } from '../../platform/sidecar/volume.ts';
 import { command } from '../../util/quote.ts';
 import { advise, nextSteps } from '../advice.ts';
@@ -19,16 +18,14 @@ const EXEC = 'kubectl -n prod exec etcd-1 -c etcd-warden -- etcd-warden';
 function adviceFor(
   members: readonly Member[],
   data: readonly (VolumeReport['data'] | undefined)[] | undefined,
-  { kinds = ['guarded'], more = [] }: { kinds?: readonly PodKind[]; more?: readonly Finding[] } = {},
+  { more = [] }: { more?: readonly Finding[] } = {},
 ) {
   const view = members.length === 0 ? undefined : clusterViewOf(members);
-  const reports = data?.flatMap((each, ordinal) =>
-    each === undefined ? [] : [{ pod: `etcd-${ordinal}`, kind: kinds[ordinal] ?? kinds[0]!, data: each }],
-  );
+  const reports = data?.flatMap((each, ordinal) => (each === undefined ? [] : [{ pod: `etcd-${ordinal}`, data: each }]));
   const facts: AdviceFacts = {
     view,
     host: { platform: 'statefulset', reason: '', unit: 'prod/etcd' },
-    sidecar: reports && { pod: sidecarPod(0, kinds[0]), volumes: new Map(reports.map((report) => [report.pod, report])) },
+    sidecar: reports && { pod: sidecarPod(0), volumes: new Map(reports.map((report) => [report.pod, report])) },
     endpoints: [],
     hasStore: true,
     warden: (...args) => command('etcd-warden', ...args),
@@ -52,20 +49,8 @@ test('a lost PVC is named, and the member is replaced in its own pod', () => {
   expect(steps[0]?.decision).toBeUndefined();
 });
 
-test('an earlier chart is patched for the replacement, unless an upgrade has already changed the template', () => {
-  const data = ['unknown', 'none', 'unknown'] as const;
-  const patches = (kinds: readonly PodKind[]): string[] =>
-    adviceFor(ONE_DOWN, data, { kinds })
-      .commands.map(lineOf)
-      .filter((line) => line.includes(' patch '));
-  for (const kinds of [['unguarded'], ['unguarded', 'patched']] as const)
-    expect(patches(kinds)).toEqual([expect.stringContaining('"OnDelete"'), expect.stringContaining('"RollingUpdate"')]);
-  expect(patches(['unguarded', 'unguarded', 'guarded'])).toEqual([]);
-});
-
 test.each([
   ['present', 'find out why etcd on etcd-1 exits'],
-  ['unknown', 'find out why etcd on etcd-1 exits'],
   [undefined, 'get the pod etcd-1 running: it keeps its data'],
 ] as const)('if the data is %s, the replacement is left to the operator', (data, title) => {
   const { findings, steps } = adviceFor(ONE_DOWN, ['present', data, 'present']);

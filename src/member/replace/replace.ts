@@ -281,8 +281,8 @@ function inOwnPod(
   request: ReplaceRequest,
   pod: SidecarPod | undefined,
 ): { request: ReplaceRequest; manager: StepContext['manager'] } | undefined {
-  if (pod?.dataDir === undefined || pod.name !== request.member || request.dataPaths !== undefined) return undefined;
-  return { request: { ...request, dataPaths: { dataDir: pod.dataDir, walDir: undefined } }, manager: podManager(pod, pod.dataDir) };
+  if (pod === undefined || pod.name !== request.member || request.dataPaths !== undefined) return undefined;
+  return { request: { ...request, dataPaths: { dataDir: pod.dataDir, walDir: undefined } }, manager: podManager(pod) };
 }
 
 async function findManager({ managedBy, dataPaths }: ReplaceRequest): Promise<StepContext['manager']> {

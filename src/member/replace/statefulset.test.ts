@@ -32,14 +32,9 @@ function refusals(facts: Partial<PodFacts>, state = stateOf(BROKEN)): string[] {
 
 test('a pod is replaced from its own sidecar', () => {
   expect(refusals({ pod: sidecarPod(1), isManaged: true })).toEqual([]);
-  expect(refusals({ pod: sidecarPod(1, 'patched'), isManaged: true })).toEqual([]);
   expect(refusals({ pod: sidecarPod(0), hasPlatform: true })).toEqual([
     expect.stringContaining('kubectl -n prod exec etcd-1 -c etcd-warden -- etcd-warden member replace etcd-1'),
   ]);
-});
-
-test('a pod of an earlier chart is not removed, because it could not rejoin', () => {
-  expect(refusals({ pod: sidecarPod(1, 'unguarded') })).toEqual([expect.stringContaining('cannot start etcd-1 as a joining member')]);
 });
 
 test('a pod is not removed if the member list differs from the pods, because etcd would not join', () => {

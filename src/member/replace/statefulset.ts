@@ -31,11 +31,6 @@ export function statefulSetGates(state: ReplaceState, { pod, isManaged, hasPlatf
           `${name} is a pod of the StatefulSet ${set.name}, which may not be able to start it as a joining member`,
           '`etcd-warden recover --statefulset NAMESPACE/NAME` replaces it from a host with kubectl. Or make sure that the pod starts with an empty data directory and --initial-cluster-state=existing, then add --platform plain',
         );
-  if (pod.kind === 'unguarded')
-    return refusal(
-      `this version of the chart cannot start ${name} as a joining member`,
-      '`etcd-warden doctor` prints commands that patch the StatefulSet first. Do not upgrade the release while a member is down',
-    );
   if (!isManaged) {
     const exec = kubectlFor(
       `${namespace ?? ''}/${set.name}`,

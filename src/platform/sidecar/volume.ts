@@ -2,32 +2,27 @@
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { hasData } from '../../data-dir/data-dir.ts';
-import { exists } from '../../data-dir/files.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { sendRequest } from '../../util/net/http-request.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { CHANGES_PATH, POD_KINDS, type PodKind, type SidecarPod } from './pod.ts';
+import type { SidecarPod } from './pod.ts';
 import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 
 /** The response of `GET /volume`. */
 export interface VolumeReport {
   readonly pod: string;
-  readonly kind: PodKind;
-  /** `unknown`: the container cannot see the data. */
-  readonly data: 'present' | 'none' | 'unknown';
+  readonly data: 'present' | 'none';
   /** A random ID that a volume has only until it gets its first data. */
   readonly id?: string | undefined;
   /** The IDs of the volumes with which the cluster was created. */
   readonly founders?: readonly string[] | undefined;
-  /** Absent if it cannot be measured, and in earlier releases. */
+  /** Absent if it cannot be measured. */
   readonly disk?: DiskRoom | undefined;
 }
 
 /** Files next to the data directory. */
 export const VOLUME_FILES = { id: 'volume-id', founders: 'founders', consent: 'new-cluster' } as const;
-/** In an `unguarded` pod, this file exists from the creation of the volume until etcd first responds. */
-export const NEW_VOLUME_MARKER = join(CHANGES_PATH, '.new-volume');
 
 const TIMEOUT_MS = 3_000;
 const MAX_RESPONSE_BYTES = 16_384;
@@ -37,18 +32,17 @@ export function volumeFile(dataDir: string, file: keyof typeof VOLUME_FILES): st
 }
 
 /** @throws if the volume is unreadable, which must not look as if it were empty */
-export async function readVolume({ name: pod, kind, dataDir }: SidecarPod): Promise<VolumeReport> {
+export async function readVolume({ name: pod, dataDir }: SidecarPod): Promise<VolumeReport> {
   const read = async (): Promise<VolumeReport> => {
-    if (dataDir === undefined) return { pod, kind, data: (await exists(NEW_VOLUME_MARKER)) ? 'none' : 'unknown' };
     // Reads in the reverse order of the writes, so that a report of data includes the founders.
     const data = (await hasData(dataDir)) ? 'present' : 'none';
     const [id] = (await readLines(volumeFile(dataDir, 'id'))) ?? [];
     const founders = await readLines(volumeFile(dataDir, 'founders'));
-    return { pod, kind, data, id, founders };
+    return { pod, data, id, founders };
   };
-  const report = await withDiskTimeout(dataDir ?? CHANGES_PATH, read, { timeoutMs: TIMEOUT_MS });
-  // The change log is on the same volume, and has the same path in every process of the container.
-  return { ...report, disk: (dataDir === undefined ? undefined : await readDiskRoom(dataDir)) ?? (await readDiskRoom(CHANGES_PATH)) };
+  const report = await withDiskTimeout(dataDir, read, { timeoutMs: TIMEOUT_MS });
+  // A new volume has no data directory yet.
+  return { ...report, disk: (await readDiskRoom(dataDir)) ?? (await readDiskRoom(dirname(dataDir))) };
 }
 
 async function readLines(path: string): Promise<string[] | undefined> {
@@ -79,18 +73,17 @@ export async function fetchVolumes(own: SidecarPod, listen: string | undefined, 
 
 /** @param pod the pod that was queried; a stale DNS record can lead to a different one */
 export function parseVolumeReport(text: string, pod: string): VolumeReport | undefined {
-  const { pod: name, kind, data, id, founders, disk } = JSON.parse(text) as Record<string, unknown>;
+  const { pod: name, data, id, founders, disk } = JSON.parse(text) as Record<string, unknown>;
   const isValid =
     name === pod &&
-    POD_KINDS.includes(kind as PodKind) &&
-    ['present', 'none', 'unknown'].includes(data as string) &&
+    ['present', 'none'].includes(data as string) &&
     (id === undefined || typeof id === 'string') &&
     (founders === undefined || (Array.isArray(founders) && founders.every((each) => typeof each === 'string')));
-  return isValid ? ({ pod, kind, data, id, founders, disk: parseDiskRoom(disk) } as VolumeReport) : undefined;
+  return isValid ? ({ pod, data, id, founders, disk: parseDiskRoom(disk) } as VolumeReport) : undefined;
 }
 
 /** Returns the body for any status. Unlike `fetch`, this ignores the proxy in the environment. */
-export async function fetchText(url: string, signal: AbortSignal): Promise<string> {
+async function fetchText(url: string, signal: AbortSignal): Promise<string> {
   const { body, isTooLarge } = await withTimeout(TIMEOUT_MS, signal, (inner) =>
     sendRequest(url, { signal: inner, maxBytes: MAX_RESPONSE_BYTES }),
   );

@@ -5,12 +5,13 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type BootstrapState, type GuardedPod, tryBootstrap } from '../../../src/daemon/sidecar/bootstrap.ts';
+import { type BootstrapState, tryBootstrap } from '../../../src/daemon/sidecar/bootstrap.ts';
 import { symptomsOfLog } from '../../../src/member/replace/diagnose.ts';
-import { initialClusterOfPods, START_GUARD } from '../../../src/platform/sidecar/pod.ts';
+import { initialClusterOfPods, type SidecarPod } from '../../../src/platform/sidecar/pod.ts';
 import { readVolume, volumeFile } from '../../../src/platform/sidecar/volume.ts';
 import { type EtcdMinor, minorsUnderTest, program } from '../../../tools/programs.ts';
 import { clusterConfig, daemonConfig, recordingLogger } from '../../support/daemon-fakes.ts';
+import { START_GUARD } from '../../support/kubernetes/sidecar-pods.ts';
 import { freePorts, run, type Running, startProcess, until } from '../../support/processes.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
@@ -19,9 +20,8 @@ async function startPods(count: number) {
   const [http, peer, client] = await freePorts(3);
   const hosts = Array.from({ length: count }, (_, ordinal) => `127.0.0.${ordinal + 11}`);
   const peerUrls = new Map(hosts.map((host, ordinal) => [`etcd-${ordinal}`, `http://${host}:${peer}`]));
-  const pods = [...peerUrls.keys()].map((name): GuardedPod => ({
+  const pods = [...peerUrls.keys()].map((name): SidecarPod => ({
     name,
-    kind: 'guarded',
     dataDir: join(directory, name, 'data'),
     peerUrls,
   }));

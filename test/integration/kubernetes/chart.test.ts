@@ -13,7 +13,7 @@ import { program, variants } from '../../../tools/programs.ts';
 import { EVALUATION_INTERVAL } from '../../support/alert-cases.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startApiserver, type Apiserver } from '../../support/kubernetes/kube-apiserver.ts';
-import { CHART, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kubernetes/kube-chart.ts';
+import { CHART, extractLastChart, podTemplateOf, render, type Manifest, type PodTemplate } from '../../support/kubernetes/kube-chart.ts';
 import { run } from '../../support/processes.ts';
 import { runPromtool } from '../../support/promtool.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -114,6 +114,7 @@ function readExample(file: string): Record<string, unknown> {
 describe('the API server', () => {
   let cluster: Cluster;
   let server: Apiserver;
+  let lastChart: string;
 
   beforeAll(async () => {
     cluster = await startCluster({ minor: '3.6' });
@@ -127,6 +128,7 @@ describe('the API server', () => {
     }));
     await apply({ apiVersion: 'v1', kind: 'List', items: namespaces });
     await server.kubectl(['create', 'namespace', 'backups']);
+    lastChart = await extractLastChart(join(directory, 'last'));
     await server.kubectl(['wait', '--for=condition=Established', 'crd', '--all']);
   });
 
@@ -155,7 +157,6 @@ describe('the API server', () => {
     ['helm-3', 'helm-3'],
   ] as const;
 
-  // These are the values that the old chart was rendered with.
   test.each([
     [
       'control-plane',
@@ -166,20 +167,21 @@ describe('the API server', () => {
     ['sidecar', 'statefulset/etcd', undefined, 1],
     ['deployment', 'deployment/backups-etcd-warden', { persistentVolumeClaim: { claimName: 'recorded' } }, 2],
   ])(
-    'upgrades a release of the first chart in place, and the change log gets a persistent volume: %s',
+    'upgrades a release of the last chart in place with its values, and keeps keepWithin and the volume of the change log: %s',
     async (mode, object, volume, usual) => {
       const given = `mode=${mode},config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
       const upgrade = async (before: 'helm' | 'helm-3', after: 'helm' | 'helm-3'): Promise<void> => {
         const namespace = `--namespace=${mode}-${before}-${after}`;
         const read = async (): Promise<Manifest> =>
           JSON.parse(await server.kubectl(['get', object, namespace, '--output=json'])) as Manifest;
-        const install = ['install', 'backups', join(ROOT, 'test/fixtures/release-0.1.0/chart'), '--create-namespace', '--set', given];
+        const install = ['install', 'backups', lastChart, '--create-namespace', '--set', given];
         await run(program(before), [...install, namespace], { env: server.env });
         const { uid } = (await read()).metadata;
         const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6,sidecar.open=true';
         await run(program(after), ['upgrade', 'backups', CHART, '--reuse-values', '--set', set, namespace], { env: server.env });
         const upgraded = await read();
         expect(upgraded.metadata.uid).toBe(uid);
+        expect(await server.kubectl(['get', 'configmap/backups-etcd-warden', namespace, '--output=yaml'])).toContain('keepWithin: 2d');
         const { containers, volumes } = podTemplateOf(upgraded)!.spec;
         const mount = containers.at(-1)!.volumeMounts.find(({ mountPath }) => mountPath === '/var/lib/etcd-warden-changes')!;
         if (volume === undefined) expect(mount).toMatchObject({ name: 'data', subPath: 'etcd-warden-changes' });
@@ -293,8 +295,8 @@ describe('the chart', () => {
     ],
     [
       'a platform as mode',
-      { mode: 'rke2', config: { stores } },
-      'mode "rke2" is unknown: set mode=control-plane and controlPlane.platform=rke2',
+      { mode: 'kubeadm', config: { stores } },
+      'mode "kubeadm" is unknown: set mode=control-plane and controlPlane.platform=kubeadm',
     ],
     [
       'an unknown platform',
@@ -318,11 +320,6 @@ describe('the chart', () => {
       'a CronJob without work',
       { clusterDefaults: { ...backupsOff, maintenance: { enabled: false } }, config: { clusters } },
       'config.clusters.main has neither backups nor maintenance enabled',
-    ],
-    [
-      'maintenance alone with the image 0.1.0',
-      { image: { tag: '0.1.0' }, clusterDefaults: backupsOff, config: { clusters } },
-      'needs a newer image',
     ],
     [
       'the defaults of a configuration file in `config`',

@@ -1,10 +1,20 @@
 /** Renders the Helm chart as users do. */
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { program } from '../../../tools/programs.ts';
 import { run } from '../processes.ts';
+import { extractCommit, LAST_RELEASE } from '../releases.ts';
 
-export const CHART = join(import.meta.dirname, '../../../deploy/helm/etcd-warden');
+const CHART_PATH = 'deploy/helm/etcd-warden';
+export const CHART = join(import.meta.dirname, '../../..', CHART_PATH);
+
+/** @returns the path of the last release's chart */
+export async function extractLastChart(directory: string): Promise<string> {
+  mkdirSync(directory, { recursive: true });
+  await extractCommit(LAST_RELEASE, directory);
+  return join(directory, CHART_PATH);
+}
 
 export interface Manifest {
   readonly apiVersion: string;

@@ -43,19 +43,6 @@ export async function installCommit(network: Network, commit: string): Promise<R
   }
 }
 
-/** Installs only the chart of an earlier commit, which saves the build of its image. @returns the path that hosts see */
-export async function installChartOf(network: Network, commit: string): Promise<string> {
-  const context = temporaryDirectory('commit', tmpdir());
-  const { chart } = releaseOf(commit);
-  try {
-    await extractCommit(commit, context);
-    await network.copyIn(join(context, 'deploy/helm/etcd-warden'), chart);
-    return chart;
-  } finally {
-    removeDirectory(context);
-  }
-}
-
 function releaseOf(tag: string): Release {
   return { tag, chart: `${SHARED}/releases/${tag}/chart`, command: `${SHARED}/releases/${tag}/etcd-warden` };
 }

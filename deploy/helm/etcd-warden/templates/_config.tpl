@@ -49,9 +49,6 @@
   {{- if not (include "etcd-warden.hasOwnKeepRules" (list $ $given)) -}}
     {{- $_ := set $merged "retention" (include "etcd-warden.recommendedRetention" (list $ $merged) | fromYaml) -}}
   {{- end -}}
-  {{- if and (include "etcd-warden.backupsOff" $merged) (include "etcd-warden.isFirstRelease" $) -}}
-  {{- fail "backup.enabled=false needs a newer image than 0.1.0: remove image.tag, or set a newer one" -}}
-  {{- end -}}
   {{- if $.Values.controlPlane.backupFiles -}}
     {{- if not ($merged.encryption).recipients -}}
     {{- fail "controlPlane.backupFiles stores private keys, so it needs encryption: generate a key with age-keygen, and add --set 'clusterDefaults.encryption.recipients={age1...}'" -}}

@@ -1,8 +1,8 @@
 {{- /* `Control Plane`, `controlPlane` and `control_plane` are equivalent. */ -}}
 {{- define "etcd-warden.mode" -}}
 {{- $mode := .Values.mode | toString | lower | replace "-" "" | replace "_" "" | replace " " "" -}}
-{{- $modes := dict "cronjob" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "controlplane" "control-plane" "kubeadm" "control-plane" -}}
-{{- if has $mode (list "rke2" "k3s") -}}
+{{- $modes := dict "cronjob" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "controlplane" "control-plane" -}}
+{{- if has $mode (list "kubeadm" "rke2" "k3s") -}}
 {{- fail (printf "mode %q is unknown: set mode=control-plane and controlPlane.platform=%s" (toString .Values.mode) $mode) -}}
 {{- end -}}
 {{- if not (hasKey $modes $mode) -}}
@@ -106,16 +106,6 @@ tolerations:
 {{- end -}}
 {{- end -}}
 
-{{- /* Is not empty if `image.tag` names release 0.1.0, also with a `v`, a suffix or a digest. */ -}}
-{{- define "etcd-warden.isFirstRelease" -}}
-{{- if regexMatch "^v?0\\.1\\.0([^0-9]|$)" (toString .Values.image.tag) }}true{{ end -}}
-{{- end -}}
-
-{{- /* Is not empty if etcd may start only on a prepared volume. Release 0.1.0 cannot prepare one, so its etcd must create the cluster. */ -}}
-{{- define "etcd-warden.hasStartGuard" -}}
-{{- if and (eq (include "etcd-warden.mode" .) "sidecar") (not (and .Release.IsInstall (include "etcd-warden.isFirstRelease" .))) }}true{{ end -}}
-{{- end -}}
-
 {{- /* Is not empty if a store may get its tokens from the metadata server of GKE. */ -}}
 {{- define "etcd-warden.usesGoogleIdentity" -}}
 {{- range values (.Values.config.stores | default dict) | compact }}
@@ -187,9 +177,7 @@ affinity: {{ toYaml . | nindent 2 }}
 - { name: state, mountPath: /var/lib/etcd-warden }
 {{- if eq $mode "sidecar" }}
 - { name: data, mountPath: /var/lib/etcd-warden-changes, subPath: etcd-warden-changes }
-{{- if include "etcd-warden.hasStartGuard" . }}
 - { name: data, mountPath: /var/lib/etcd-volume }
-{{- end }}
 {{- else if ne $mode "cronjob" }}
 - { name: changes, mountPath: /var/lib/etcd-warden-changes }
 {{- end }}
@@ -249,13 +237,12 @@ affinity: {{ toYaml . | nindent 2 }}
 {{- define "etcd-warden.env" -}}
 {{- $names := list }}{{ range .Values.env }}{{ $names = append $names .name }}{{ end -}}
 {{- $secrets := and .Values.existingSecret (not (has "CREDENTIALS_DIRECTORY" $names)) -}}
-{{- $guarded := include "etcd-warden.hasStartGuard" . -}}
 env:
   {{- if not (has "NODE_NAME" $names) }}
   # Notifications name the node.
   - { name: NODE_NAME, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
   {{- end }}
-  {{- if $guarded }}
+  {{- if eq (include "etcd-warden.mode" .) "sidecar" }}
   # With these, etcd-warden prepares an empty volume for a new cluster or member.
   - { name: SIDECAR_DATA_DIR, value: /var/lib/etcd-volume/data }
   - { name: SIDECAR_INITIAL_CLUSTER, value: {{ include "etcd-warden.initialCluster" . | quote }} }

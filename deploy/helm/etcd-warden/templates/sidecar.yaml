@@ -68,7 +68,6 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            {{- if include "etcd-warden.hasStartGuard" . }}
             # etcd must not start without data: it would create a new cluster, or vote under the ID of the lost member. It exits if it
             # cannot open a log output, and this path leads to /dev/null only if the WAL directory exists. For a new cluster or
             # member, the etcd-warden container creates that directory.
@@ -76,7 +75,6 @@ spec:
             - { name: ETCD_INITIAL_CLUSTER_STATE, value: existing }
             # The default logger of etcd 3.4 accepts only one output.
             - { name: ETCD_LOGGER, value: zap }
-            {{- end }}
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }

@@ -12,7 +12,8 @@ import { command } from '../../../util/quote.ts';
 import { probePeers } from '../probe.ts';
 import type { LocalService } from './service-manager.ts';
 
-export function podManager(pod: SidecarPod, dataDir: string): LocalService {
+export function podManager(pod: SidecarPod): LocalService {
+  const { dataDir } = pod;
   const wal = walDirectoryOf({ dataDir, walDir: undefined });
   const listWal = (): Promise<string[] | undefined> => readdir(wal).catch(() => undefined);
   // The DNS record of a new pod can be stale.
