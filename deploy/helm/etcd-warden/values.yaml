@@ -37,11 +37,8 @@ image:
   repository: etcd-warden
   # Default: the chart's `appVersion`.
   tag: ''
-  # Pins the image, such as `sha256:0123…`. Without `image.tag`, the chart assumes that the image is of its own release.
+  # Pins the image, such as `sha256:0123…`.
   digest: ''
-  # In `cronjob` mode: the image is release 1.2.0 or newer, although `image.tag` does not show it. With an older image, a Job only takes and
-  # prunes backups.
-  hasRunOnce: false
   # `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
 # Secrets for a private registry, such as `[{ name: registry }]`.

@@ -61,17 +61,9 @@ describe('maintenance in cronjob mode', () => {
     expect(new Set(jobsOf(manifests).map((job) => job.split(',')[0])).size).toBe(3);
   });
 
-  test.each([
-    [{ tag: '1.1.0' }, 'backup --prune'],
-    [{ tag: 'stable' }, 'backup --prune'],
-    [{ tag: 'stable', hasRunOnce: true }, 'run --once'],
-    [{ tag: 'v1.2.0@sha256:00' }, 'run --once'],
-    [{ tag: '1.10.1' }, 'run --once'],
-    [{ tag: '2.0.0' }, 'run --once'],
-  ])('never breaks the backups of the pinned image %j', async (image, command) => {
-    const { manifests, unused } = await install({ image, [`${MAIN}.maintenance.enabled`]: true });
-    expect(jobsOf(manifests)).toEqual([`etcd-warden, 0 * * * *, ${command}`]);
-    expect(unused).toEqual(command === 'run --once' ? [] : [`${MAIN}.maintenance.enabled`]);
+  test.each(['latest', '3f2a9c1', '10.0.0'])('runs with the pinned image %s', async (tag) => {
+    const { manifests, unused } = await install({ 'image.tag': tag, [`${MAIN}.maintenance.enabled`]: true });
+    expect([jobsOf(manifests), unused]).toEqual([[HOURLY], []]);
   });
 });
 
@@ -110,7 +102,7 @@ describe('values without an effect', () => {
   test.each<[Values, Values]>([
     [{}, { 'config.watch': true, 'config.api.listen': ':1', 'clusterDefaults.changes.keep': '7d', [`${MAIN}.backup.retries`]: 0 }],
     [{ [`${MAIN}.doctor.schedule`]: 'off' }, { [`${MAIN}.drill.schedule`]: '0 4 * * *', [`${MAIN}.maintenance.keep`]: '2h' }],
-    [{}, { 'clusterDefaults.endpoints': 'a:1' }],
+    [{}, { 'clusterDefaults.endpoints': 'a:1', 'image.hasRunOnce': true }],
     [{}, { [`${MAIN}.maintenance.schedule`]: '*/30 * * * * *' }],
     [{ [`${MAIN}.backup.enabled`]: false }, { [`${MAIN}.backup.schedule`]: '5 * * * *' }],
     [{ 'networkPolicy.enabled': true }, { 'networkPolicy.metricsFrom': [{}], 'networkPolicy.etcdFrom': [{}] }],

@@ -37,18 +37,10 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
 {{- append (initial $fields) (join "," $days) | join " " -}}
 {{- end -}}
 
-{{- /* Is not empty if the image has `run --once`. A pinned tag that shows no version may be an old image, whose backups must continue. */ -}}
-{{- define "etcd-warden.runsOnce" -}}
-{{- $tag := .Values.image.tag | default "" | toString -}}
-{{- $isRecent := or (eq $tag "") (regexMatch "^v?(1\\.([2-9]|[1-9][0-9])|2\\.[0-9]+)([^0-9]|$)" $tag) -}}
-{{- if or $isRecent .Values.image.hasRunOnce }}true{{ end -}}
-{{- end -}}
-
 {{- /* Lists the CronJobs: `name`, `cluster`, `schedule`, `timeZone`, `args`, and as `work` either `backup` or `maintenance`. */ -}}
 {{- define "etcd-warden.jobs" -}}
 {{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
 {{- $release := include "etcd-warden.name" . -}}
-{{- $runsOnce := include "etcd-warden.runsOnce" . -}}
 {{- $jobs := list -}}
 {{- range $cluster, $options := $clusters -}}
   {{- $isBackup := empty (include "etcd-warden.backupsOff" $options) -}}
@@ -67,8 +59,8 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
   {{- end -}}
 
   {{- /* Without backups, `run --once` adds only notifications. Other Jobs keep `maintain`, with its exit codes. */ -}}
-  {{- $args := $isBackup | ternary (list "backup" "--prune") (list "maintain") -}}
-  {{- if and $runsOnce (or $isBackup $.Values.config.notify) }}{{ $args = list "run" "--once" }}{{ end -}}
+  {{- $args := list "maintain" -}}
+  {{- if or $isBackup $.Values.config.notify }}{{ $args = list "run" "--once" }}{{ end -}}
   {{- $suffix := gt (len $clusters) 1 | ternary $cluster "" -}}
   {{- $timeZone := ($options.backup).timeZone | default "UTC" | toString -}}
   {{- /* etcd-warden ignores the case of a time zone, but Kubernetes does not. */ -}}
@@ -81,7 +73,7 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
 
   {{- /* A CronJob has one schedule, so the rounds between two backups need another. */ -}}
   {{- $rounds := toString ($options.maintenance).schedule -}}
-  {{- if and $runsOnce $maintains (include "etcd-warden.isJobSchedule" $rounds) (ne $rounds $schedule) -}}
+  {{- if and $maintains (include "etcd-warden.isJobSchedule" $rounds) (ne $rounds $schedule) -}}
     {{- $suffix = list $suffix "maintenance" | compact | join "-" -}}
     {{- if and (gt (len $clusters) 1) (hasKey $clusters $suffix) }}{{ $suffix = print $suffix "-" (sha256sum $cluster | trunc 4) }}{{ end -}}
     {{- $name = include "etcd-warden.jobName" (list $release $suffix) -}}

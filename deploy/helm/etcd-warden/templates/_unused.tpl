@@ -39,11 +39,12 @@ upgrade of a working release. Templates cannot read values.yaml, so files/defaul
 {{- /* Maps the chart values that this release does not use, or groups of them, to the reason. */ -}}
 {{- define "etcd-warden.unusedChartValues" -}}
 {{- $mode := include "etcd-warden.mode" . }}
-{{- range $group, $needed := dict "cronjob" "cronjob" "image.hasRunOnce" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "podDisruptionBudget" "sidecar" "networkPolicy.etcdFrom" "sidecar" }}
+{{- range $group, $needed := dict "cronjob" "cronjob" "deployment" "deployment" "sidecar" "sidecar" "podDisruptionBudget" "sidecar" "networkPolicy.etcdFrom" "sidecar" }}
 {{- if ne $mode $needed }}
 {{ $group }}: it needs mode={{ $needed }}
 {{- end }}
 {{- end }}
+image.hasRunOnce: the Jobs use `run --once` with every image
 {{- if not (include "etcd-warden.isOnNode" .) }}
 controlPlane: it needs mode=control-plane
 {{- else if eq $mode "cronjob" }}
@@ -91,7 +92,6 @@ serviceAccount.annotations: the chart does not modify the existing account in se
   {{- range (.Files.Get "files/daemon-only.json" | fromJson).global -}}
     {{- $_ := set $reasons (print "config." .) "it needs a daemon: use mode=deployment" -}}
   {{- end -}}
-  {{- if not (include "etcd-warden.runsOnce" .) }}{{ $_ := set $reasons "config.notify" (include "etcd-warden.oldImage" .) }}{{ end -}}
 {{- end -}}
 
 {{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
@@ -121,9 +121,7 @@ serviceAccount.annotations: the chart does not modify the existing account in se
 {{- if eq (include "etcd-warden.mode" $root) "cronjob" -}}
   {{- range ($root.Files.Get "files/daemon-only.json" | fromJson).cluster }}{{ $_ := set $reasons . "it needs a daemon: use mode=deployment" }}{{ end -}}
   {{- $_ := set $reasons "backup.retries" "Kubernetes retries the Job: set cronjob.retries" -}}
-  {{- if and $hasBackups (not (include "etcd-warden.runsOnce" $root)) -}}
-    {{- range list "maintenance" "verify" }}{{ $_ := set $reasons . (include "etcd-warden.oldImage" $root) }}{{ end -}}
-  {{- else if not (include "etcd-warden.wantsMaintenance" $options) -}}
+  {{- if not (include "etcd-warden.wantsMaintenance" $options) -}}
     {{- $_ := set $reasons "maintenance" "it needs maintenance.enabled=true" -}}
   {{- else if not (include "etcd-warden.isJobSchedule" ($options.maintenance).schedule) -}}
     {{- $_ := set $reasons "maintenance.schedule" "a CronJob needs five fields, so maintenance runs only with each backup" -}}
@@ -135,8 +133,4 @@ serviceAccount.annotations: the chart does not modify the existing account in se
   {{- range list "backup.schedule" "backup.heartbeatUrl" "backup.heartbeatUrlFile" "verify" "retention" }}{{ $_ := set $reasons . "backup.enabled is false" }}{{ end -}}
 {{- end -}}
 {{- toYaml $reasons -}}
-{{- end -}}
-
-{{- define "etcd-warden.oldImage" -}}
-it needs an image of release 1.2.0 or newer: remove image.tag, or set image.hasRunOnce=true if {{ .Values.image.tag }} is one
 {{- end -}}
