@@ -29,6 +29,8 @@ data:
           platform: kubeadm
         retention:
           keepDaily: 7
+          keepHourly: 24
+          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
           keepWithin: 2d
@@ -70,7 +72,7 @@ spec:
         app.kubernetes.io/name: etcd-warden
       annotations:
         # A configuration change triggers a rollout.
-        checksum/config: 1598b847ba4a191c59a5ce53d0613d7d1c625c2976bc472e3fa6ab37505d8b38
+        checksum/config: 535ab1d9af2ed6b44e00b574b176267b8694377c6b6f8d44015d2f2b70d1fde3
     spec:
       # etcd-warden does not use the Kubernetes API.
       automountServiceAccountToken: false

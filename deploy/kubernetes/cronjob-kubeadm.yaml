@@ -37,6 +37,8 @@ data:
           platform: kubeadm
         retention:
           keepDaily: 7
+          keepHourly: 24
+          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
           keepWithin: 2d

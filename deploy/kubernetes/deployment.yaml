@@ -30,6 +30,8 @@ data:
         - https://10.0.0.3:2379
         retention:
           keepDaily: 7
+          keepHourly: 24
+          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
           keepWithin: 2d
@@ -72,7 +74,7 @@ spec:
         app.kubernetes.io/name: etcd-warden
       annotations:
         # A configuration change triggers a rollout.
-        checksum/config: 0cb94c350f1f874c9d3726de57105a28d27c9d7e1ea952c44c8e65ad0dcec615
+        checksum/config: 115d13a9ec96ee231052ac1a9d512e8b83f6b65a6077e80aa7184ba78c4deae8
     spec:
       # etcd-warden does not use the Kubernetes API.
       automountServiceAccountToken: false

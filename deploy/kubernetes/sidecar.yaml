@@ -99,6 +99,8 @@ data:
         - http://etcd-2.etcd:2379
         retention:
           keepDaily: 7
+          keepHourly: 24
+          keepLast: 6
           keepMonthly: 12
           keepWeekly: 5
           keepWithin: 2d

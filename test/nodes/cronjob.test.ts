@@ -112,7 +112,7 @@ describe('CronJobs alone, for an etcd near its quota', () => {
     await cluster.createNamespace('shop');
     await cluster.paste(`${shop} create -f -`, { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items: [service, set] }) });
 
-    const retention = { keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 };
+    const retention = { keepWithin: 0, keepLast: 1, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 };
     const maintenance = { keep: 200, minGain: '1MiB', settle: '1s' };
     const offsite = { type: 's3', bucket: S3.bucket, region: S3.region, prefix: 'main-shop' };
     const config = { clusters: { main: { endpoints: ENDPOINTS, retention, maintenance } }, stores: { offsite } };

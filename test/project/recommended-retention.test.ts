@@ -13,18 +13,22 @@ test('every command in the manual that sets keep rules has the recommended ones'
   expect(commands.filter((line) => !line.includes(RECOMMENDED_FLAGS))).toEqual([]);
 });
 
-test.each([
-  'config/etcd-warden.yaml',
-  'deploy/sidecar/config.yaml',
-  'deploy/sidecar/bitnami-values.yaml',
-  'docs/install.md',
-  ...globSync('deploy/kubernetes/*.yaml', { cwd: ROOT }),
-])('%s has the recommended retention', (path) => {
-  const rules = read(path)
-    .replaceAll(/#.*/g, '')
-    .match(/keep[A-Z]\w+: \w+/g);
-  expect(new Set(rules)).toEqual(new Set(Object.entries(optionsOf(RECOMMENDED)).map(([name, value]) => `${name}: ${value}`)));
-});
+const RULES = Object.entries(optionsOf(RECOMMENDED)).map(([name, value]) => `${name}: ${value}`);
+
+function readRules(path: string): Set<string> {
+  const withoutComments = read(path).replaceAll(/#.*/g, '');
+  return new Set(withoutComments.match(/keep[A-Z]\w+: \w+/g));
+}
+
+test.each(['config/etcd-warden.yaml', 'deploy/sidecar/config.yaml', 'deploy/sidecar/bitnami-values.yaml', 'docs/install.md'])(
+  '%s has the recommended retention',
+  (path) => expect(readRules(path)).toEqual(new Set(RULES)),
+);
+
+test.each(['deploy/helm/etcd-warden/values.yaml', ...globSync('deploy/kubernetes/*.yaml', { cwd: ROOT })])(
+  "%s has the recommended retention, and the chart's two counts",
+  (path) => expect(readRules(path)).toEqual(new Set([...RULES, 'keepLast: 6', 'keepHourly: 24'])),
+);
 
 test('the Compose example has the recommended retention', () => {
   const rules = read('deploy/compose/compose.override.yaml').matchAll(/ETCD_WARDEN_KEEP_(\w+): (\w+)/g);

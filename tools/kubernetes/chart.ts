@@ -9,7 +9,6 @@ import { describeDefault, type Option } from '../../src/config/options/option.ts
 import { STORE_RETENTION_OPTIONS } from '../../src/config/options/store-retention.ts';
 import { OPTIONS } from '../../src/config/options/table.ts';
 import { DAEMON_ONLY_OPTIONS } from '../../src/daemon/once/unused-options.ts';
-import { optionsOf, RECOMMENDED } from '../../src/retention/recommended.ts';
 import { amountLimits } from './chart-amounts.ts';
 import { chartSchema, PASS_THROUGH_VALUES, type Value } from './chart-schema.ts';
 
@@ -24,7 +23,6 @@ export function chartFiles(): Files {
   const values = valuesOf(text);
   return {
     'deploy/helm/etcd-warden/files/defaults.json': `${JSON.stringify(parseDocument(text), null, 2)}\n`,
-    'deploy/helm/etcd-warden/files/retention.json': `${JSON.stringify(optionsOf(RECOMMENDED), null, 2)}\n`,
     'deploy/helm/etcd-warden/files/daemon-only.json': `${JSON.stringify(DAEMON_ONLY_OPTIONS, null, 2)}\n`,
     'deploy/helm/etcd-warden/files/limits.json': `${JSON.stringify(amountLimits(), null, 2)}\n`,
     'deploy/helm/etcd-warden/files/etcd-warden.rules.yaml': readFileSync(join(ROOT, 'deploy/prometheus/etcd-warden.rules.yaml'), 'utf8'),
@@ -91,8 +89,7 @@ function withChartDefault(option: Option, values: readonly Value[]): Option {
   if (path === 'maintenance.schedule') return { ...option, meansMoreIfSet: true };
   const clusterDefaults = values.find((value) => value.path === 'clusterDefaults')!.default as Record<string, object | undefined>;
   const [group = '', key = ''] = path.split('.');
-  // Any keep rule replaces the recommended retention.
-  const isPreset = path.startsWith('retention.keep') || Object.hasOwn(clusterDefaults[group] ?? {}, key);
+  const isPreset = Object.hasOwn(clusterDefaults[group] ?? {}, key);
   return isPreset ? { ...option, computed: 'unset (see `clusterDefaults`)' } : option;
 }
 

@@ -11,10 +11,11 @@ config:
   stores: {}
 
 # Default options for every cluster in `config.clusters`. `config.stores.NAME.retention` replaces the retention rules for one store.
-# Unless you set a keep rule, clusters get the recommended retention, `{ keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }`.
-# Your own rules are merged over these counts instead, so set `keepWithin` too.
+# Your keep rules are merged over these, and `0` switches one off. The default `keepWithin` applies only beside a count: with every count at
+# `0`, all backups stay, unless the cluster sets its own `keepWithin`, or you set another period here.
 clusterDefaults:
   retention:
+    keepWithin: 2d
     keepLast: 6
     keepHourly: 24
     keepDaily: 7

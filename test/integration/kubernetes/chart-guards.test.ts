@@ -188,16 +188,15 @@ describe('the notes', () => {
     expect(notes).toContain('/var/lib/etcd-warden/backups is on the emptyDir volume state');
   });
 
-  test('warn of drains, compaction and a lost keepWithin, until their flags are set', async () => {
-    const settings = { ...SIDECAR, 'clusterDefaults.retention.keepMonthly': 24 };
+  test('warn of drains, compaction and a retention without rules, until their flags are set', async () => {
+    const settings = {
+      ...SIDECAR,
+      'clusterDefaults.retention': { keepLast: 0, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 },
+    };
     const flags = (await readNotes(settings)).match(/(?<=--set )\S+/g);
     expect(flags).toEqual(['podDisruptionBudget.enabled=true', `${MAIN}.maintenance.enabled=false`, `${MAIN}.retention.keepWithin=2d`]);
     const followed = { 'podDisruptionBudget.enabled': true, [`${MAIN}.maintenance.enabled`]: true, [`${MAIN}.retention.keepWithin`]: 0 };
     expect(await readNotes({ ...settings, ...followed })).not.toMatch(/WARNING|--set/);
-  });
-
-  test('compare own keep rules with the defaults, because the rules of an earlier revision are unknown', async () => {
-    expect(await readNotes({ 'clusterDefaults.retention.keepLast': 3 })).toMatch(/pruned sooner\s+than with the default rules/);
   });
 
   test('do not announce compaction if it is off', async () => {
@@ -209,7 +208,7 @@ describe('the notes', () => {
       [{ mode: 'deployment' }],
       [
         { ...SIDECAR, 'sidecar.replicas': 1 },
-        { 'clusterDefaults.retention.keepMonthly': 24, [`${OFFSITE}.retention.keepLast`]: 5 },
+        { 'clusterDefaults.retention.keepMonthly': 24 },
         { 'clusterDefaults.retention.maxRemovals': 5 },
       ],
     ),

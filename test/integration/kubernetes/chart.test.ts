@@ -6,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { loadConfig } from '../../../src/config/load/load.ts';
 import { ERRORS } from '../../../src/errors.ts';
-import { optionsOf, RECOMMENDED } from '../../../src/retention/recommended.ts';
 import { chartFiles } from '../../../tools/kubernetes/chart.ts';
 import { manifestFiles } from '../../../tools/kubernetes/manifests.ts';
 import { program, variants } from '../../../tools/programs.ts';
@@ -253,22 +252,6 @@ describe('the chart', () => {
   test('installs the release that it belongs to', () => {
     const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
     expect(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8'))).toMatchObject({ version, appVersion: version });
-  });
-
-  const counts = { keepLast: 6, keepHourly: 24, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 };
-  test.each([
-    ['no keep rule', { retention: { maxRemovals: 9 } }, { ...optionsOf(RECOMMENDED), maxRemovals: 9 }],
-    ['a daily schedule', { backup: { schedule: '0 2 * * *' } }, { ...counts, ...optionsOf(RECOMMENDED) }],
-    ['own rules', { retention: { keepLast: 1, keepHourly: 0 } }, { ...counts, keepLast: 1, keepHourly: 0 }],
-  ])('recommends a retention without changing what the user has set: %s', async (_name, options, retention) => {
-    for (const values of [
-      { clusterDefaults: options, config: { clusters, stores } },
-      { config: { clusters: { main: { ...clusters.main, ...options } }, stores } },
-    ]) {
-      const { manifests } = await render(values);
-      const text = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
-      expect(parse(text)).toHaveProperty('clusters.main.retention', retention);
-    }
   });
 
   test.each(Object.keys(INSTALLATIONS))('gives etcd-warden a configuration without errors: %s', async (name) => {

@@ -62,9 +62,9 @@ interface Rendered {
  * Returns what `helm install` would send.
  * @param values the contents of a values file
  */
-export async function render(values: object, release = 'etcd-warden', helm: 'helm' | 'helm-3' = 'helm'): Promise<Rendered> {
+export async function render(values: object, release = 'etcd-warden', helm: 'helm' | 'helm-3' = 'helm', chart = CHART): Promise<Rendered> {
   // Without a server, Helm 3 assumes an old Kubernetes version.
-  const args = ['template', release, CHART, '--namespace=backups', '--kube-version=1.37.0', '--values=-'];
+  const args = ['template', release, chart, '--namespace=backups', '--kube-version=1.37.0', '--values=-'];
   const text = await run(program(helm), args, { input: JSON.stringify(values) });
   const manifests = parseAllDocuments(text).flatMap((document) => (document.toJSON() as Manifest | null) ?? []);
   return { text, manifests };

@@ -1,23 +1,23 @@
-{{- /*
-The recommended `keepWithin` is not a default in values.yaml. Helm would merge it into the rules that a user has set,
-which would then keep more backups than their volume was sized for.
-*/ -}}
-
-{{- /* Takes a list of the root and the given options of a cluster. Renders nothing unless the user has set a keep rule. */ -}}
-{{- define "etcd-warden.hasOwnKeepRules" -}}
-{{- $root := first . -}}
-{{- $defaults := ($root.Files.Get "files/defaults.json" | fromJson).clusterDefaults.retention -}}
-{{- $general := omit ($root.Values.clusterDefaults.retention | default dict) "timeZone" "maxRemovals" -}}
-{{- $own := omit ((last .).retention | default dict) "timeZone" "maxRemovals" -}}
-{{- if or $own (ne (toJson $general) (toJson $defaults)) }}true{{ end -}}
+{{- /* Takes a list of the root, the merged options of a cluster, and its own. Renders its retention. */ -}}
+{{- define "etcd-warden.retention" -}}
+{{- $default := include "etcd-warden.defaultKeepWithin" (first .) -}}
+{{- $retention := deepCopy ((index . 1).retention | default dict) -}}
+{{- $hasOwnKeepWithin := hasKey ((last .).retention | default dict) "keepWithin" -}}
+{{- if include "etcd-warden.hasKeepCounts" $retention -}}
+  {{- /* `helm upgrade --reuse-values` applies no defaults of a newer chart. */ -}}
+  {{- if not (hasKey $retention "keepWithin") }}{{ $_ := set $retention "keepWithin" $default }}{{ end -}}
+{{- else if and (not $hasOwnKeepWithin) (eq (toString $retention.keepWithin) $default) -}}
+  {{- /* Whoever switches every count off wants to keep all backups. As the only rule, the default would remove nearly all. */ -}}
+  {{- $_ := unset $retention "keepWithin" -}}
+{{- end -}}
+{{- toYaml $retention -}}
 {{- end -}}
 
-{{- /* Takes a list of the root and the merged options of a cluster. */ -}}
-{{- define "etcd-warden.recommendedRetention" -}}
-{{- $options := last . -}}
-{{- $retention := mergeOverwrite (deepCopy $options.retention) ((first .).Files.Get "files/retention.json" | fromJson) -}}
-{{- /* On a slower schedule, these counts reach further back than `keepWithin`, and an upgrade must not remove those backups. */ -}}
-{{- $runsEveryHour := regexMatch "^\\S+( \\*){4}$" (dig "schedule" "0 * * * *" ($options.backup | default dict) | toString) -}}
-{{- if $runsEveryHour }}{{ $retention = omit $retention "keepLast" "keepHourly" }}{{ end -}}
-{{- toYaml $retention -}}
+{{- define "etcd-warden.defaultKeepWithin" -}}
+{{- (.Files.Get "files/defaults.json" | fromJson).clusterDefaults.retention.keepWithin -}}
+{{- end -}}
+
+{{- /* Takes retention options. Is not empty if a rule other than `keepWithin` is on. */ -}}
+{{- define "etcd-warden.hasKeepCounts" -}}
+{{- if omit . "keepWithin" "timeZone" "maxRemovals" | values | toJson | regexMatch "[1-9]" }}true{{ end -}}
 {{- end -}}

@@ -32,18 +32,10 @@
 {{- toYaml $reasons -}}
 {{- end -}}
 
-{{- /* Takes a list of the configuration and the options of a cluster. Is not empty if a store gets its rules, and they lack `keepWithin`. */ -}}
-{{- define "etcd-warden.lacksKeepWithin" -}}
-{{- $cluster := last . -}}
-{{- $isApplied := false -}}
-{{- range (first .).stores -}}
-  {{- $hasOwnRules := omit (.retention | default dict) "timeZone" "maxRemovals" -}}
-  {{- $isApplied = or $isApplied (not (or $hasOwnRules .appendOnly)) -}}
-{{- end -}}
-{{- $retention := $cluster.retention | default dict -}}
-{{- /* Without any rule, nothing is pruned. */ -}}
-{{- $hasRules := omit $retention "timeZone" "maxRemovals" | values | compact -}}
-{{- if and $isApplied $hasRules (not (hasKey $retention "keepWithin")) (not (include "etcd-warden.backupsOff" $cluster)) }}true{{ end -}}
+{{- /* Takes the options of a cluster. Is not empty if it has no keep rule, and the values do not confirm that with `keepWithin`. */ -}}
+{{- define "etcd-warden.lacksKeepRules" -}}
+{{- $hasRules := or (hasKey .retention "keepWithin") (include "etcd-warden.hasKeepCounts" .retention) -}}
+{{- if not (or $hasRules (include "etcd-warden.backupsOff" .)) }}true{{ end -}}
 {{- end -}}
 
 {{- /* Takes the options of a cluster. Is not empty if a daemon may compact it, although the Jobs of the same values would not. */ -}}
