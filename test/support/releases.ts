@@ -1,17 +1,10 @@
-/** Earlier releases, from the history of this repository. */
+/** The last release, from the history of this repository. What older ones have stored is in test/fixtures. */
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from './processes.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Its `init` wrote harmful drop-ins, and its backups and journals lack what 1.7.0 has added. */
-export const RELEASE_1_6 = '7df86024';
-/**
- * Its chart has no readiness probe, and its values lack `podDisruptionBudget`, `commonLabels` and others. The record of
- * its timer's notifications names no receiver.
- */
-export const RELEASE_1_8 = '9f2aa246';
 /** 1.10.0. Today's code keeps its promises, and opens what it has stored. docs/contributing/development.md says when it changes. */
 export const LAST_RELEASE = '1093f625';
 
