@@ -37,7 +37,9 @@ export interface FileContent {
   readonly stores: ReadonlyMap<string, FileSection>;
 }
 
-export function readYaml(text: string, path: string, problems: ConfigProblem[]): FileContent {
+export function readYaml(source: string, path: string, problems: ConfigProblem[]): FileContent {
+  // YAML allows CR alone as a line break, but the parser does not.
+  const text = source.replaceAll(/\r\n?/g, '\n');
   const { LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
   // `indexYaml` finds duplicate keys.

@@ -20,11 +20,16 @@ const MAGIC: readonly (readonly [offset: number, bytes: string, format: Format])
   [0, '\x04\0\0\0\0\0\0\x84\x08\x04\x10', { name: 'an etcd WAL file', hint: 'the log is what etcd prints, not its WAL' }],
 ];
 
-/** Identifies files that are not text. */
+/** Such a log would count as a single line. */
+const LINES_END_WITH_CR = /^[^\r\n\0]+\r[^\r\n\0]+\r[^\n]*$/;
+const CR_TEXT: Format = { name: 'text whose lines end with CR alone', hint: "tr '\\r' '\\n' <FILE | etcd-warden doctor --log -" };
+
+/** Identifies files that cannot be read as lines of text. */
 export function formatOf(head: Buffer): Format | undefined {
   if (head.length === 0) return { name: 'an empty file', hint: USAGE_HINT };
   const known = MAGIC.find(([offset, bytes]) => head.toString('latin1', offset, offset + bytes.length) === bytes);
   if (known !== undefined) return known[2];
+  if (LINES_END_WITH_CR.test(head.toString('latin1'))) return CR_TEXT;
   const packed = packedFormat(head);
   return packed && { name: packed.name, hint: `${packed.unpack} | etcd-warden doctor --log -` };
 }

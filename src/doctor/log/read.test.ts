@@ -295,6 +295,7 @@ describe('bad input', () => {
 
   it.each([
     ['UTF-16 without a byte order mark', Buffer.from(sample('elections-3.6'), 'utf16le'), 'iconv'],
+    ['CR alone', Buffer.from(sample('elections-3.6').replaceAll('\n', '\r')), 'tr '],
     ['gzip', gzipSync(gzipSync(sample('elections-3.6'))), 'gzip'],
   ])('names %s if it cannot read it, and the command that helps', async (cause, bytes, command) => {
     await expect(read(bytes)).rejects.toMatchObject({ message: expect.stringContaining(cause), hint: expect.stringContaining(command) });
