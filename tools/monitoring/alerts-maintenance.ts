@@ -47,7 +47,7 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       // The daemon has already waited for longer than a reboot takes.
       expr: reported('member-down'),
       after: '5m',
-      delay: '[within 21 minutes](#when-a-member-dies) of the failure',
+      delay: '[about 20 minutes](#when-a-member-dies) after the failure',
       severity: 'warning',
       summary: 'A member of cluster {{ $labels.cluster }} is down',
       check:

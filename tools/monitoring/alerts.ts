@@ -85,11 +85,11 @@ The daemon waits out a reboot before it reports a member as down, and the \`for\
 
 | what fails | from the daemon | if etcd is scraped, also |
 |---|---|---|
-| one member of three, or any other after which no spare is left | \`EtcdDoctorNoSpareMember\` (critical), **within 21 minutes** | \`EtcdMemberDown\` (warning) after 10 minutes |
-| one member of five | \`EtcdWardenMemberDown\` (warning), within 21 minutes | the same |
+| one member of three, or any other after which no spare is left | \`EtcdDoctorNoSpareMember\` (critical), **after about 20 minutes** | \`EtcdMemberDown\` (warning) after 10 minutes |
+| one member of five | \`EtcdWardenMemberDown\` (warning), after about 20 minutes | the same |
 | so many members that quorum is lost | \`EtcdWardenNoQuorum\` (critical), within 7 minutes | \`EtcdNoLeader\` after 1 minute, and \`EtcdInsufficientMembers\` after 3 (both critical) |
 
-The daemon's probes report a voter that has been missing for 14 to 16 minutes. A doctor run (\`doctor.schedule\`, every 15 minutes) may find it earlier, so the alert can fire after little more than 5 minutes. If all hosts are powered off, the daemon fires \`EtcdWardenClusterUnreachable\` instead, because that looks like a firewall. With only a timer, nothing but the metrics of etcd shows a dead member.
+The daemon reports a voter that has been missing for 14 to 16 minutes, and the alert waits another 5. If all hosts are powered off, the daemon fires \`EtcdWardenClusterUnreachable\` instead, because that looks like a firewall. With only a timer, nothing but the metrics of etcd shows a dead member.
 
 ## Dashboard
 

@@ -5,7 +5,7 @@
  * looks up all lanes in such a table. The four bytes of a state are in four vectors, so that
  * shifting by a byte costs nothing.
  *
- * On leaves of 4 KiB this reaches 2.4 GB/s, hash-wasm only 0.9
+ * A whole `verify` is measurably faster with this than with hash-wasm
  * (docs/contributing/decisions/backups-and-proof.md).
  */
 import {
