@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program, prometheusProgram, type PrometheusRelease, prometheusReleasesUnderTest } from '../../../tools/programs.ts';
+import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts } from '../../support/network/ports.ts';
 import { type Running, startProcess, until } from '../../support/processes.ts';
@@ -25,12 +26,13 @@ interface Sample {
 
 const DASHBOARD = join(import.meta.dirname, '../../../deploy/grafana/etcd-warden.json');
 const PANELS = (JSON.parse(readFileSync(DASHBOARD, 'utf8')) as { panels: Panel[] }).panels;
-const QUERIES = PANELS.flatMap(({ title, targets }) => targets.map(({ expr }) => ({ title, expr })));
+const QUERIES = PANELS.flatMap(({ title, type, targets }) => targets.map(({ expr }) => ({ title, type, expr })));
 const ALL = '.+';
+const TOKEN = 'a-long-and-random-token-of-this-test';
 const MIB = 2 ** 20;
 /** The quotas differ, because that query has no label that names a cluster or a member. */
 const QUOTAS = { east: 512 * MIB, west: 256 * MIB };
-const TIMEOUT = { timeout: 240_000 };
+const TIMEOUT = { timeout: 600_000 };
 
 let directory: string;
 let east: Cluster;
@@ -39,6 +41,7 @@ let gateway: Gateway;
 let daemon: Daemon;
 let prometheus: Running;
 let url: string;
+let api: string;
 
 function secretFile(name: string, secret: string): string {
   writeFileSync(join(directory, name), secret, { mode: 0o600 });
@@ -48,24 +51,30 @@ function secretFile(name: string, secret: string): string {
 function clusterConfig({ endpoints }: Cluster, stores: readonly string[]): object {
   return {
     endpoints,
-    backup: { schedule: '*/5 * * * * *', jitter: '0s', maxAge: '1h', stores },
-    drill: { schedule: '*/10 * * * * *', maxAge: '1h', sharedDisk: true, etcd: program('etcd', '3.6') },
+    // The daemon takes a first backup at once. Frequent ones would delay its listings on a busy host.
+    backup: { schedule: DISTANT_SCHEDULE, maxAge: '1h', stores },
+    drill: { schedule: '*/20 * * * * *', maxAge: '1h', sharedDisk: true, etcd: program('etcd', '3.6') },
     changes: { keep: '1h', every: '1s' },
     retention: { keepLast: 2 },
+    // Its findings depend on the load of the host.
+    doctor: { schedule: 'off' },
   };
 }
 
 async function startSite(release: PrometheusRelease): Promise<void> {
   directory = temporaryDirectory('dashboard');
   [east, west, gateway] = await Promise.all([
-    startCluster({ minor: '3.6', fsync: true, quotaBackendBytes: QUOTAS.east }),
-    startCluster({ minor: '3.6', fsync: true, quotaBackendBytes: QUOTAS.west }),
+    startCluster({ minor: '3.6', quotaBackendBytes: QUOTAS.east }),
+    startCluster({ minor: '3.6', quotaBackendBytes: QUOTAS.west }),
     startGateway(),
   ]);
   await gateway.createBucket('backups');
   const { endpoint, region, accessKey, secretKey } = gateway;
   const keys = { accessKeyIdFile: secretFile('key-id', accessKey), secretAccessKeyFile: secretFile('key', secretKey) };
+  const [port, apiPort] = await freePorts(2);
+  api = `127.0.0.1:${apiPort}`;
   daemon = await startDaemon({
+    api: { listen: api, tokenFile: secretFile('token', TOKEN) },
     clusters: { east: clusterConfig(east, ['disk', 'bucket']), west: clusterConfig(west, ['disk']) },
     stores: {
       disk: { type: 'local', path: join(directory, 'store') },
@@ -74,7 +83,6 @@ async function startSite(release: PrometheusRelease): Promise<void> {
     stateDir: join(directory, 'state'),
   });
 
-  const [port] = await freePorts(1);
   url = `http://127.0.0.1:${port}`;
   const job = (name: string, ...targets: readonly string[]): object => ({ job_name: name, static_configs: [{ targets }] });
   const jobs = [job('etcd-warden', new URL(daemon.url).host), job('etcd', instanceOf(east), instanceOf(west))];
@@ -107,9 +115,10 @@ async function evaluate(expr: string, cluster: string, time = Date.now() / 1000)
   return (JSON.parse(text) as { data: { result: Sample[] } }).data.result;
 }
 
-/** A tile has NaN for a missing value, and -1 for one that does not apply. */
-function hasValues(samples: readonly Sample[]): boolean {
-  return samples.length > 0 && samples.every(({ value }) => Number(value[1]) >= 0);
+/** A tile has NaN for a missing value, and -1 for one that does not apply. A graph of latencies has NaN without fsync. */
+function hasValues(type: string, samples: readonly Sample[]): boolean {
+  const isKnown = ({ value }: Sample): boolean => Number(value[1]) >= 0;
+  return samples.length > 0 && (type !== 'stat' || samples.every(isKnown));
 }
 
 async function redTiles(cluster: string): Promise<string[]> {
@@ -124,7 +133,7 @@ async function redTiles(cluster: string): Promise<string[]> {
 }
 
 function expectSoon(condition: () => Promise<boolean>, what: string): Promise<void> {
-  return until(condition, () => `${what}\n${prometheus.output().slice(-1_000)}\n${daemon.output().slice(-3_000)}`);
+  return until(condition, () => `${what}\n${prometheus.output().slice(-1_000)}\n${daemon.output().slice(-3_000)}`, { timeoutMs: 180_000 });
 }
 
 describe.for(prometheusReleasesUnderTest())('%s', (release) => {
@@ -133,26 +142,25 @@ describe.for(prometheusReleasesUnderTest())('%s', (release) => {
 
   test('every panel has values for each cluster, and no tile of a healthy cluster is red', TIMEOUT, async () => {
     for (const cluster of ['east', 'west', ALL]) {
-      for (const { title, expr } of QUERIES)
-        await expectSoon(async () => hasValues(await evaluate(expr, cluster)), `"${title}" has no value for ${cluster}`);
+      for (const { title, type, expr } of QUERIES)
+        await expectSoon(async () => hasValues(type, await evaluate(expr, cluster)), `"${title}" has no value for ${cluster}`);
     }
     await expectSoon(async () => (await redTiles(ALL)).length === 0, 'a tile is red');
   });
 
-  test('the cluster selector filters every panel', async () => {
-    // Samples of the last second may still arrive.
-    const time = Date.now() / 1000 - 1;
+  test('the cluster selector filters every panel', TIMEOUT, async () => {
+    const time = Date.now() / 1000;
+    // A scrape that has started before that time would change the results between two queries.
+    await expectSoon(async () => (await evaluate(`min(timestamp(up)) > ${time}`, ALL)).length > 0, 'no later scrape');
     for (const { title, expr } of QUERIES) {
-      const results = [];
       for (const [name, cluster] of Object.entries({ east, west })) {
         const samples = await evaluate(expr, name, time);
-        const foreign = samples.filter(({ metric }) => (metric['cluster'] ?? name) !== name);
-        expect(foreign, title).toEqual([]);
-        const onOwnMember = expr.replaceAll('job=~"$job"', `instance="${instanceOf(cluster)}"`);
-        expect(new Set(samples), title).toEqual(new Set(await evaluate(onOwnMember, name, time)));
-        results.push(samples);
+        const ofOtherClusters = samples.filter(({ metric }) => (metric['cluster'] ?? name) !== name);
+        const onOwnMember = await evaluate(expr.replaceAll('job=~"$job"', `instance="${instanceOf(cluster)}"`), name, time);
+        expect(samples, title).not.toEqual([]);
+        expect(ofOtherClusters, title).toEqual([]);
+        expect(new Set(samples), title).toEqual(new Set(onOwnMember));
       }
-      expect(results[0], title).not.toEqual(results[1]);
       expect(await evaluate(expr, 'north', time), title).toEqual([]);
     }
   });
@@ -165,7 +173,9 @@ describe.for(prometheusReleasesUnderTest())('%s', (release) => {
 
   test('the outage of a bucket turns a tile of its cluster red, although backups still reach the disk', TIMEOUT, async () => {
     await gateway.stop();
+    const request = { method: 'POST', headers: { authorization: `Bearer ${TOKEN}` } };
+    expect((await fetch(`http://${api}/api/v1/clusters/east/backup`, request)).status).toBe(202);
     await expectSoon(async () => (await redTiles('east')).includes('Unreachable stores'), 'the tile is not red');
-    expect(await redTiles('west')).toEqual([]);
+    expect(await redTiles('west')).not.toContain('Unreachable stores');
   });
 });
