@@ -148,7 +148,7 @@ function introduction(common: readonly ShownOption[]): string[] {
     '| ID | backup |',
     '|---|---|',
     '| `20261122T100000123Z-k3f9qa`, or a prefix of it | the backup with this ID |',
-    '| `latest` | the newest verified backup |',
+    '| `latest` | the newest backup that [suits the command](backup-choice.md#purposes): `restore` needs a verified one, and `verify` does not |',
     '| `2026-11-22`, `2026-11-22T10:00` | the newest backup at or before this time, in UTC |',
     '| `./snapshot.db`, `db` | a file, for read-only commands: an etcdctl snapshot, also with `.zst` or `.age`, or a copy of `member/snap/db` |',
     '',

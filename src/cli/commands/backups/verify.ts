@@ -24,7 +24,7 @@ const LEVELS = ['stored', 'content', 'proved'] as const;
 type Level = (typeof LEVELS)[number];
 
 const FLAGS = [
-  ['--latest', 'verify the newest backup (default)'],
+  ['--latest', 'verify the newest backup on each store, but an imported one only if there is no other (default)'],
   ['--all', 'verify every backup'],
   ['--store <name>', 'verify only the copies on this store'],
   ['--level <level>', 'stored, content or proved (default: the highest possible level)'],
