@@ -102,7 +102,7 @@ export interface SampleObject {
   readonly size?: number;
 }
 
-/** A note that the owner of a store should know about. Codes are stable. */
+/** A note that the owner of a store should know about. Scripts match on the codes. */
 export interface StoreNote {
   readonly code: string;
   readonly message: string;

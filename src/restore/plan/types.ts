@@ -185,7 +185,7 @@ export interface HostNeeds {
   readonly certificates: readonly string[];
 }
 
-/** JSON contains these names, so they are stable. */
+/** JSON contains these names, so scripts match on them. */
 export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | StatefulSetStepName;
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
