@@ -15,10 +15,10 @@ beforeAll(async () => {
   for (const path of [...REFERENCE_PAGES, 'package.json']) released.set(path, await readFromCommit(LAST_RELEASE, path));
 });
 
-/** Returns the sections above that of the last release. */
+/** Returns the sections above the first one whose heading ends with the last release. */
 function newSections(changelog: string): string {
   const { version } = JSON.parse(readReleased('package.json')) as { version: string };
-  const [above, below] = changelog.split(`\n## ${version}\n`);
+  const [above, below] = changelog.split(new RegExp(`^## (?:.* )?${version.replaceAll('.', '\\.')}$`, 'm'));
   expect(below, `the section of ${version} in the changelog`).toBeDefined();
   return above!;
 }
