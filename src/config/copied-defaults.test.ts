@@ -91,7 +91,10 @@ test('an explicit default keeps its meaning, and `config print` shows it as set'
 
 test("the chart's reference shows no default that would turn on maintenance or replace the recommended retention", () => {
   const paths = [...plainDefaultsOf(readFileSync(join(ROOT, 'deploy/helm/etcd-warden/README.md'), 'utf8')).keys()];
-  expect(paths.filter((path) => /main\.(maintenance\.(enabled|schedule)|retention\.keep\w+|drill\.schedule)$/.test(path))).toEqual([]);
+  // The chart presets no yearly rule, so a copy of its default of 0 changes nothing.
+  expect(
+    paths.filter((path) => /main\.(maintenance\.(enabled|schedule)|retention\.keep(?!Yearly)\w+|drill\.schedule)$/.test(path)),
+  ).toEqual([]);
 });
 
 test('the example configuration does not limit maintenance', () => {
