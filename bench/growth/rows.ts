@@ -83,6 +83,7 @@ export const ROWS: readonly Row[] = [
   ...inBothStores('backups', [
     'backup',
     'list',
+    'report --since 10y',
     'show latest',
     'verify --all',
     'history latest KEY --all',

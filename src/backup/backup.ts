@@ -1,6 +1,6 @@
 /** The entry points of a backup. They decide which clusters to back up; `take/take-backup.ts` backs up one. */
 import { backupsOfCluster } from '../catalog/generations/owner.ts';
-import type { Backup } from '../catalog/types.ts';
+import type { Backup, Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
@@ -13,6 +13,7 @@ import { takeBackup } from './take/take-backup.ts';
 import type { BackupResult } from './take/manifest.ts';
 import type { Relatives } from './take/succession.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';
+import { recordBackupRun } from './record-run.ts';
 
 export type { BackupResult } from './take/manifest.ts';
 
@@ -34,17 +35,36 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
   });
 }
 
+/** Like {@link backUpRelatives}, and adds the attempt to the record of runs, whatever its outcome. */
+export async function backUpEachCluster(
+  request: BackupRequest,
+  stores: readonly Store[],
+  context: JobContext,
+  hooks: Omit<BackupHooks, 'onRelatives' | 'onListed'> = { afterListing: undefined },
+): Promise<TakenBackups> {
+  const startedAt = context.now();
+  let listed: Catalog | undefined;
+  const onListed = (catalog: Catalog): void => {
+    listed ??= catalog;
+  };
+  const taken = await backUpRelatives(request, stores, context, { ...hooks, onListed }).catch(asError);
+  const outcome = taken instanceof Error ? taken : taken.result;
+  await recordBackupRun({ request, startedAt, outcome, listed }, stores, context);
+  if (taken instanceof Error) throw taken;
+  return taken;
+}
+
 /**
  * Backs up the cluster that the majority of the endpoints belong to. Usually there is no other.
  *
  * After a recovery, the old members may be that majority, so each other cluster of the recovery is backed up too. If
  * the first cluster is superseded, the result or error is that of its successor.
  */
-export async function backUpEachCluster(
+async function backUpRelatives(
   request: BackupRequest,
   stores: readonly Store[],
   context: JobContext,
-  hooks: Omit<BackupHooks, 'onRelatives'> = { afterListing: undefined },
+  hooks: Omit<BackupHooks, 'onRelatives'>,
 ): Promise<TakenBackups> {
   const cluster = clusterOf(context.config, request.cluster);
   let relatives: Relatives = { endpoints: [], isSuperseded: false };

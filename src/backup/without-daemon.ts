@@ -15,6 +15,7 @@ import { recordAttempt } from './failed-attempts.ts';
 import { withIdentityWarnings } from './identity-check.ts';
 import { checkForOtherNames } from './second-name.ts';
 import type { BackupWarning } from '../format/backup-warnings.ts';
+import { tidyRecord } from '../runs/tidy.ts';
 
 export interface BackupAndPruning {
   readonly result: BackupResult;
@@ -31,9 +32,12 @@ export async function backUpWithoutDaemon(
 ): Promise<BackupAndPruning> {
   const cluster = clusterOf(context.config, request.cluster);
   try {
-    const taken = await withStores(context.config, cluster.backup.stores, context.logger, (stores) =>
-      backUpTo(stores, request, { prune }, context),
-    );
+    const taken = await withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
+      const done = await backUpTo(stores, request, { prune }, context);
+      const working = stores.filter(({ name }) => done.result.stores.some(({ store, outcome }) => store === name && outcome === 'stored'));
+      await tidyRecord(working, cluster.name, context);
+      return done;
+    });
     await recordIfScheduled(request, undefined, context);
     return { ...taken, result: await withIdentityWarnings(taken.result, cluster) };
   } catch (error) {

@@ -4,7 +4,7 @@
  */
 import { asError, WardenError } from '../errors.ts';
 import { formatDurationShort } from '../util/units.ts';
-import { NAME, parseKey } from '../format/object-keys.ts';
+import { NAME, parseKey, RUNS_DIRECTORY } from '../format/object-keys.ts';
 import { compareKeys } from '../store/keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { orAbort } from '../util/waiting.ts';
@@ -78,7 +78,8 @@ class TopDirectory implements ListedCluster {
     const { namesOnly = false, onForeign } = this.#options;
     const parsed = this.#hasClusterName ? parseKey(info.key) : undefined;
     const isOurs = parsed !== undefined;
-    if (!isOurs && onForeign !== undefined) return onForeign(info.key);
+    const isRecord = this.name === RUNS_DIRECTORY;
+    if (!isOurs && !isRecord && onForeign !== undefined) return onForeign(info.key);
     if (isOurs) this.isCluster = true;
 
     const isChangeLog = parsed?.type === 'changes';
@@ -88,7 +89,7 @@ class TopDirectory implements ListedCluster {
     }
 
     this.#irrelevantCount += 1;
-    const skipsEarly = namesOnly && this.#isLocal && this.isCluster;
+    const skipsEarly = this.#isLocal && (isRecord || (namesOnly && this.isCluster));
     const limit = skipsEarly ? SKIP_AFTER_FILES : SKIP_AFTER_OBJECTS;
     if (this.#irrelevantCount < limit) return undefined;
     this.#irrelevantCount = 0;

@@ -19,6 +19,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     { name: 'show', arguments: '<id>', summary: 'show all details of a backup', load: () => import('./commands/backups/show.ts') },
     { name: 'verify', arguments: '[id]', summary: 'verify the integrity of backups', load: () => import('./commands/backups/verify.ts') },
     { name: 'drill', arguments: '[id]', summary: 'test a restore in a temporary etcd', load: () => import('./commands/restore/drill.ts') },
+    { name: 'report', summary: 'show whether backups ran as scheduled', load: () => import('./commands/backups/report.ts') },
   ],
   'Restore data:': [
     {

@@ -73,6 +73,7 @@ const TRAITS = {
   show: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },
   verify: { ...STORES_ONLY, tasks: ['decrypt', 'encrypt'], signsRecords: true, takesClusterPrefix: true },
   drill: { ...STORES_ONLY, tasks: ['decrypt'], signsRecords: true, takesClusterPrefix: true },
+  report: { ...STORES_ONLY, takesClusterPrefix: true },
   prune: { etcd: 'consulted', stores: 'from', tasks: ['retain'] },
   copy: { etcd: 'on-request', stores: 'from-and-to', tasks: ['retain', 'encrypt'] },
   delete: { ...STORES_ONLY, tasks: ['retain'], takesClusterPrefix: true },

@@ -8,7 +8,7 @@
  */
 import { loadIdentities } from '../archive/age/identity.ts';
 import { openObject } from '../archive/open.ts';
-import { writeCheck } from '../catalog/facts.ts';
+import { type FactOutcome, writeCheck } from '../catalog/facts.ts';
 import { findBackup } from '../catalog/find.ts';
 import { wasRemoved } from '../catalog/removal/removal-guard.ts';
 import { loadCatalog } from '../catalog/load.ts';
@@ -42,6 +42,7 @@ import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
 import { readStoreIdentity } from '../catalog/checks/store-identity.ts';
 import { newestFor } from '../catalog/choice/selectors.ts';
+import { contactAfter, recordCheckRun, type StoreContact } from '../runs/write.ts';
 
 export interface DrillRequest {
   readonly cluster: string;
@@ -148,7 +149,8 @@ async function drillStore(store: Store, stores: readonly Store[], subject: Drill
   const mayGoOn = id === undefined && ofBackup.result.outcome === 'ok';
   const ofPointInTime = mayGoOn ? await attempt(choosePointInTime) : undefined;
   const { result, recordedWith } = ofPointInTime === undefined ? ofBackup : combineAttempts(ofBackup, ofPointInTime);
-  if (recordedWith !== undefined) await recordResult(result, recordedWith, stores, context);
+  const written = recordedWith && (await recordResult(result, recordedWith, stores, context));
+  await recordDrillRun(result, written, stores, cluster, context);
   return result;
 }
 
@@ -293,12 +295,33 @@ async function refuseSharedDisk(
   );
 }
 
-async function recordResult(result: DrillResult, { id, cluster }: Backup, stores: readonly Store[], context: JobContext): Promise<void> {
+/** @param written undefined if the result belongs to no backup, and was not written */
+function recordDrillRun(
+  { store, id, outcome, level, code, recoveryMs }: DrillResult,
+  written: readonly FactOutcome[] | undefined,
+  stores: readonly Store[],
+  cluster: string,
+  context: JobContext,
+): Promise<void> {
+  const contactOf = (name: string): StoreContact => {
+    if (written !== undefined) return contactAfter(written, name);
+    return name === store ? 'failed' : 'unknown';
+  };
+  const fields = { store, backup: id, outcome, level, code, recoveryMs: recoveryMs && Math.round(recoveryMs) };
+  return recordCheckRun({ kind: 'drill', ...fields }, stores, cluster, contactOf, context);
+}
+
+async function recordResult(
+  result: DrillResult,
+  { id, cluster }: Backup,
+  stores: readonly Store[],
+  context: JobContext,
+): Promise<readonly FactOutcome[]> {
   const { store, outcome, reason, id: _, code, level, needs: _needs, ...stats } = result;
   const drill = level === undefined ? {} : { drill: { level, ...stats } };
   try {
     const source = await identifySource(store, stores, cluster, context.signal);
-    await writeCheck(
+    return await writeCheck(
       stores,
       cluster,
       {
@@ -316,6 +339,7 @@ async function recordResult(result: DrillResult, { id, cluster }: Backup, stores
   } catch (error) {
     context.signal.throwIfAborted();
     context.logger.warn({ id, store, error: asError(error) }, 'cannot record the drill result');
+    return [];
   }
 }
 

@@ -30,6 +30,9 @@ export type ParsedKey =
 /** The name of a cluster or store must be safe in paths, object keys and metric labels. */
 export const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
 
+/** The directory of the record of runs, beside those of the clusters. It is no valid cluster name. See src/runs/format.ts. */
+export const RUNS_DIRECTORY = '_runs';
+
 /** Follows the key of a change log segment in the key of its damage mark. */
 export const DAMAGE_MARK_SUFFIX = '.damaged';
 

@@ -4,7 +4,7 @@
  */
 import { posix } from 'node:path';
 import { timeOfId } from '../format/ids.ts';
-import { parseKey } from '../format/object-keys.ts';
+import { parseKey, RUNS_DIRECTORY } from '../format/object-keys.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
 import { count, shortList } from '../util/plural.ts';
 import { command, quote } from '../util/quote.ts';
@@ -51,7 +51,7 @@ async function listContents(store: Store, signal: AbortSignal): Promise<Contents
   const contents = (isComplete: boolean): Contents => ({ store, objects, locations: [...locations.values()], isComplete });
   try {
     for await (const object of store.list('', { signal: abortAfter(TIMEOUT_MS, signal) })) {
-      if (parseKey(object.key) !== undefined) continue;
+      if (parseKey(object.key) !== undefined || object.key.split('/').at(-4) === RUNS_DIRECTORY) continue;
       const address = `${baseOf(store)}/${object.key}`;
       const location = locationOf(address);
       // Keys are sorted, and an ID starts with its time, so the last manifest of a directory is the newest.

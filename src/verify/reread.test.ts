@@ -15,7 +15,7 @@ import { verifyCopy, type VerifyLine } from './verify.ts';
 
 const { signal } = new AbortController();
 const context = {
-  config: { stateDir: tmpdir(), clusters: {} } as Config,
+  config: { stateDir: tmpdir(), clusters: {}, stores: {} } as Config,
   signal,
   logger: silentLogger,
   progress: () => {},

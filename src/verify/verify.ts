@@ -8,6 +8,7 @@ import { asError, errorDetails, ERRORS, WardenError, type ErrorCode } from '../e
 import type { Store } from '../store/types.ts';
 import { checkStoredFiles, type FilesCheck } from './stored-files.ts';
 import { ContentDamagedError, reread, type RereadResult, type VerifyLevel } from './reread.ts';
+import { type CheckFields, contactAfter, recordCheckRun, type StoreContact } from '../runs/write.ts';
 
 export interface VerifyLine {
   readonly id: string;
@@ -72,7 +73,8 @@ export async function verifyCopy(
   }
   const files = await checkStoredFiles(backup, store, context);
   if (files !== undefined) result = { ...result, files };
-  await record({ ...result, level: recordedLevel }, manifest.cluster, store, context);
+  const contact = await record({ ...result, level: recordedLevel }, manifest.cluster, store, context);
+  await recordCheckRun({ ...runOf(result), kind: 'verify' }, [store], manifest.cluster, () => contact, context);
   return result;
 }
 
@@ -114,22 +116,29 @@ function levelOfDamage(error: Error, code: ErrorCode, requested: VerifyLevel): V
 
 const CONTENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set(['not-bolt', 'not-etcd', 'bolt-damaged', 'history-broken']);
 
+/** Damaged host files fail the run too. */
+function runOf({ id, store, level, outcome, code, files }: VerifyLine): Omit<CheckFields, 'kind'> {
+  if (outcome === 'ok' && files?.outcome === 'failed') return { backup: id, store, level, outcome: 'failed', code: 'verification-failed' };
+  return { backup: id, store, level, outcome, code };
+}
+
 async function record(
   { id, level, outcome, reason, code, files }: VerifyLine,
   cluster: string,
   store: Store,
   context: JobContext,
-): Promise<void> {
+): Promise<StoreContact> {
   const { signal, logger } = context;
   try {
     const why = { ...(reason === undefined ? {} : { reason }), ...(code === undefined || outcome === 'ok' ? {} : { code }) };
     const ofFiles = files?.outcome === 'failed' ? { files: files.outcome } : {};
     const check = { kind: 'verify', id, store: store.name, level, outcome, ...why, ...ofFiles } as const;
     const dated = await dateAfterStoredChecks(['verify'], [store], { cluster, id }, factContext(context, cluster));
-    await writeCheck([store], cluster, check, dated);
+    return contactAfter(await writeCheck([store], cluster, check, dated), store.name);
   } catch (error) {
     // A read-only store can be verified too.
     signal.throwIfAborted();
     logger.warn({ id, store: store.name, error: asError(error) }, 'failed to record the verification result');
+    return 'failed';
   }
 }

@@ -4,10 +4,12 @@ import { readSources } from './import-graph.ts';
 
 /** These files read marks to show them. What they find is never restored, compared or removed. */
 const DISPLAY = {
+  'backup/record-run.ts': 'names the previous backup in the record of runs',
   'cli/list/summary.ts': 'counts the damaged and the suspect backups, for the overview of all clusters',
   'cli/output/backups.ts': 'the notes of `list` about superseded backups',
   'cli/status/protection.ts': 'counts the suspect backups, and names the stores with a verified copy',
   'restore/prepare/passed-over.ts': 'names the newer backups that a restore did not choose',
+  'runs/history.ts': 'leaves imported backups out of the report',
 };
 
 /** The ways to read each mark. `supersededBy(` is a function about clusters, and a bare `behind` can be a member's lag. */

@@ -17,7 +17,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['restore'],
   ['backup', 'maintenance'],
   ['verify'],
-  ['inspect'],
+  ['inspect', 'runs'],
   ['platform', 'changes', 'suggest'],
   ['catalog', 'etcd', 'data-dir'],
   ['archive'],

@@ -13,6 +13,7 @@ import type { Store } from '../../store/types.ts';
 import { keptByRetention, omitsStores } from '../orphan-retention.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { askOwner } from './ask-owner.ts';
+import { tidyRecord } from '../../runs/tidy.ts';
 
 export interface SweepResult {
   readonly removed: readonly {
@@ -23,10 +24,15 @@ export interface SweepResult {
   readonly failed: readonly { readonly store: string; readonly message: string }[];
 }
 
+/** Runs the daemon's `sweep` job, which also tidies the record of runs. */
 export async function sweepStores(stores: readonly Store[], cluster: string, context: JobContext): Promise<SweepResult> {
   const { config, progress } = context;
   progress({ step: 'list', message: 'looking for leftovers of earlier runs' });
-  return sweepListed(stores, await readTrustedCatalog(stores, cluster, context, { cache: catalogCache(config) }), context);
+  const catalog = await readTrustedCatalog(stores, cluster, context, { cache: catalogCache(config) });
+  const result = await sweepListed(stores, catalog, context);
+  const working = stores.filter(({ name }) => !result.failed.some(({ store }) => store === name));
+  await tidyRecord(working, cluster, context);
+  return result;
 }
 
 /** Sweeps the stores, the spool directory in the state directory, and the drill directory. */

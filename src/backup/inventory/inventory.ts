@@ -28,7 +28,8 @@ import { breakBefore, type ChangeLogBreak, newestChangeOf } from './change-log.t
 import type { StoreLoss } from './losses.ts';
 import { type KeptKeys, reviewKeptKeys } from './kept-keys.ts';
 import { type BackupLimit, limitsOf, ambiguityLimitsOf } from './limits.ts';
-import { timelineOf, type TimelineDay } from './timeline.ts';
+import { timelineOf } from './timeline.ts';
+import type { RunDay } from '../../runs/day.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Succession } from '../../format/succession.ts';
@@ -75,7 +76,7 @@ export interface BackupInventory {
   /** The start of the period in which no gap between backups exceeded `maxAge`. Retention may have removed older backups. */
   readonly unbrokenMs: number | undefined;
   /** The last 90 days, oldest first. */
-  readonly days: readonly TimelineDay[];
+  readonly days: readonly RunDay[];
   readonly stores: readonly StoreInventory[];
   readonly verification: VerificationSummary;
   /** One entry for each store. */

@@ -1,6 +1,6 @@
 /** Finds the prefixes of a store that have clusters below them, without listing all the data of other applications. */
 import { isWatchablePrefix } from '../../config/store-prefix.ts';
-import { parseKey } from '../../format/object-keys.ts';
+import { parseKey, RUNS_DIRECTORY } from '../../format/object-keys.ts';
 
 /** A directory is abandoned after this many consecutive objects that are not ours. That takes ten requests. */
 const MAX_FOREIGN_OBJECTS = 10_000;
@@ -25,6 +25,8 @@ export class PrefixSearch {
     if (this.#cluster !== '' && key.startsWith(this.#cluster))
       return (this.#count += 1) < MAX_CLUSTER_OBJECTS ? undefined : this.#cluster.slice(0, -1);
     const segments = key.split('/');
+    // The record of runs of a prefix has no cluster below it.
+    if (segments.at(-4) === RUNS_DIRECTORY) return segments.slice(0, -3).join('/');
     // Backups are directly in the directory of their cluster, and checks are two levels deeper.
     for (const at of [segments.length - 2, segments.length - 4]) {
       const parsed = at > 0 ? parseKey(segments.slice(at).join('/')) : undefined;

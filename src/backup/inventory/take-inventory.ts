@@ -14,6 +14,8 @@ import { type BackupInventory, inventoryOf, type InventoryOptions, reviewLimits,
 import { type LastListing, readLastListing, saveListing } from './last-listing.ts';
 import { contentsOf, type Listing, lossAfter, lossesSince } from './losses.ts';
 import { probeOwnerIfUnaccepted } from '../../changes/probe-owner.ts';
+import { readRunDays } from '../../runs/read-days.ts';
+import { timelineStartOf, withRecordedDays } from './timeline.ts';
 
 export interface InventoryRequest {
   /** How long to wait for the other stores once one has responded. By default, there is no timeout. */
@@ -22,6 +24,8 @@ export interface InventoryRequest {
   readonly clusterId?: string;
   /** The last upload of the recorder before this request. */
   readonly uploaded?: StoredChange;
+  /** No status page shows this inventory, so the record of runs is not read. */
+  readonly withoutTimeline?: true;
 }
 
 export interface ReviewedListing {
@@ -56,7 +60,12 @@ export async function takeInventory(
   await saveListing(after, cluster, context);
   const verification = verificationPolicy(cluster, context.now());
   const { inventory } = await reviewListing(listing, after, cluster, context, { clusterId: request.clusterId, verification });
-  return inventory;
+  if (request.withoutTimeline === true) return inventory;
+
+  const nowMs = context.now().getTime();
+  const unlisted = listing.catalog.unreachable.map(({ store }) => store);
+  const recorded = await readRunDays(stores, cluster.name, { sinceMs: timelineStartOf(nowMs), unlisted }, context);
+  return { ...inventory, days: withRecordedDays(inventory.days, recorded, nowMs) };
 }
 
 /**

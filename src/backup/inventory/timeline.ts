@@ -1,32 +1,30 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
 import { isFaulty } from '../../catalog/copies.ts';
 import { type Catalog, isProved } from '../../catalog/types.ts';
+import { combineDays, type RunDay, startOfDay } from '../../runs/day.ts';
 import { DAY_MS } from '../../util/units.ts';
-
-/** One day in UTC. The inventory omits days without a backup or drill. */
-export interface TimelineDay {
-  /** In ms since the epoch. */
-  readonly startMs: number;
-  readonly backups: number;
-  /** The number of backups that are partial or damaged. */
-  readonly faulty: number;
-  readonly proved: number;
-  /** The worst drill of the day. */
-  readonly drill: 'ok' | 'failed' | undefined;
-}
 
 export const TIMELINE_DAYS = 90;
 
-export function startOfDay(ms: number): number {
-  return Math.floor(ms / DAY_MS) * DAY_MS;
+export function timelineStartOf(nowMs: number): number {
+  return startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
 }
 
-/** Returns the days oldest first. Retention removes old backups, so the first weeks have fewer. */
+/**
+ * Adds the record of runs to the days of the existing backups. These still cover the time before the record, imports,
+ * and later damage.
+ */
+export function withRecordedDays(days: readonly RunDay[], recorded: readonly RunDay[], nowMs: number): RunDay[] {
+  const shown = recorded.filter(({ startMs }) => startMs >= timelineStartOf(nowMs) && startMs <= nowMs);
+  return combineDays([...days, ...shown], Math.max);
+}
+
+/** Returns the days that have an existing backup or drill, oldest first. */
 export function timelineOf(
   { backups, unreachable, drills: recorded }: Pick<Catalog, 'backups' | 'unreachable' | 'drills'>,
   nowMs: number,
-): TimelineDay[] {
-  const firstMs = startOfDay(nowMs) - (TIMELINE_DAYS - 1) * DAY_MS;
+): RunDay[] {
+  const firstMs = timelineStartOf(nowMs);
   const isShown = (ms: number): boolean => ms >= firstMs && ms <= nowMs;
   const byDay = Map.groupBy(
     // Imported backups count, as in the backup history, unless their time is unknown.

@@ -53,6 +53,8 @@ export interface TakenBackup {
 export interface BackupHooks {
   /** Runs under the lock, if etcd can grant it, and before anything is written. Its failure is that of the backup. */
   readonly afterLock?: (() => Promise<void>) | undefined;
+  /** Receives what the stores have before this backup. */
+  readonly onListed?: (catalog: Catalog) => void;
   /** Removes leftovers before the backup needs any space. Its failure is only a warning. */
   readonly afterListing: ((catalog: Catalog, signal: AbortSignal) => Promise<void>) | undefined;
   /** Receives the other clusters of a recovery as soon as they are known, because this backup may still fail. */

@@ -61,6 +61,7 @@ async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
     await run.hooks.afterLock?.();
     // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
     const listed = await listStores(run, initialView);
+    run.hooks.onListed?.(listed);
     warnIfSuperseded(run, listed, initialView);
     // Probe again after a wait for the lock, or if the history looks new: another process may have acted since the first probe.
     const view = await probeAgainIfStale(run, listed, initialView);

@@ -20,7 +20,7 @@ const HEADINGS: Readonly<Record<string, string>> = {
   'Encryption and signing:': 'encryption signing',
   'Connection to etcd:': 'etcd tls detect-etcd insecure-transport',
   'Backups:': 'backup index kubernetes proof verify member',
-  'Retention and change log:': 'retention changes',
+  'Retention and change log:': 'retention changes runs',
   'Maintenance:': 'maintenance coordinate data-dir doctor',
   'Restores and drills:': 'restore drill',
   'Notifications:': 'notify',

@@ -138,6 +138,12 @@ export function runsOf(expression: string, timeZone: string): Runs {
   return { next: (ms) => finite(gapAt(ms).toMs), latest: (ms) => finite(gapAt(ms).fromMs) };
 }
 
+/** Yields the runs after `fromMs`, up to and including `toMs`. */
+export function* runsBetween(expression: string, timeZone: string, fromMs: number, toMs: number): Generator<number> {
+  const pattern = cron(expression, timeZone);
+  for (let run = pattern.nextRun(new Date(fromMs)); run !== null && run.getTime() <= toMs; run = pattern.nextRun(run)) yield run.getTime();
+}
+
 /**
  * Only the last pattern is cached. A croner pattern has an entry for each year up to 9999, which takes 80 KB, and the
  * daemon has five schedules per cluster.

@@ -91,6 +91,8 @@ export function buildCluster(
        * between backups.
        */
       isAgeKnown,
+      /** Only a daemon follows the default schedule. One that the user has set also describes a timer. */
+      ...(section.entry('backup.schedule').origin.kind !== 'default' && { isScheduleGiven: true }),
       /** The stores of the cluster that `--from` or `--to` leaves out. */
       ...(skipped.length > 0 && { skippedStores: skipped }),
     },

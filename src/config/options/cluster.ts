@@ -264,6 +264,14 @@ export const CLUSTER_OPTIONS = [
     flag: 'index',
   },
   {
+    path: 'runs.keep',
+    format: 'period',
+    default: '400d',
+    min: '2d',
+    doc: 'How long the stores keep the record of backups, verifications and drills that `report` reads (docs/report.md).',
+    flag: 'runs-keep',
+  },
+  {
     path: 'kubernetes.encryptionConfig',
     format: 'file',
     mayBeMissing: true,

@@ -47,8 +47,8 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly CommandName[]>> = {
 
   backup: [...TAKE_BACKUPS, ...ASSESS],
   'backup.files': [...TAKE_BACKUPS, ...ASSESS, ...PLAN_BACKUPS],
-  'backup.schedule': RETAIN,
-  'backup.timeZone': [...RETAIN, ...MAINTAIN],
+  'backup.schedule': [...RETAIN, 'report'],
+  'backup.timeZone': [...RETAIN, ...MAINTAIN, 'report'],
   'backup.maxAge': RETAIN,
   'backup.jitter': ASSESS,
   'backup.retries': [],
@@ -63,6 +63,7 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly CommandName[]>> = {
   'changes.every': [...RETAIN, ...MAINTAIN, ...RESTORE, 'accept-cluster'],
   'changes.folder': [...RETAIN, ...MAINTAIN, ...RESTORE, 'accept-cluster'],
   retention: RETAIN,
+  runs: ['backup', 'prune'],
   'encryption.recipients': [...ENCRYPT, ...ASSESS, ...PLAN_BACKUPS, 'list'],
   'encryption.identityFile': DECRYPT,
 

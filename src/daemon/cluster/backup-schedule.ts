@@ -16,12 +16,15 @@ import { recordBackup, recordFailure } from './job-metrics.ts';
 import { clockIsSet, decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type Decision, type SlotState, type Slots } from './slots.ts';
 import type { StateFile } from '../../disk/state-file.ts';
 import { isShortfall, shortfallsOf } from '../../format/backup-warnings.ts';
+import type { RunNote } from './run-notes.ts';
 
 export interface ScheduleContext extends ClusterContext {
   readonly postBackupTasks: PostBackupTasks;
   readonly stateFile: StateFile<SlotState>;
   /** Saves the outcome of a backup for commands. The error is undefined after a success. Never rejects. */
   readonly saveAttempt: (error: WardenError | undefined) => Promise<void>;
+  /** Never rejects. */
+  readonly saveRunNote: (note: RunNote) => Promise<void>;
   /** Called when a backup finds that etcd rejects writes, so that the cluster is probed immediately. */
   readonly onNoSpace: () => void;
   /** Returns when any daemon last stored a scheduled backup, if that is known. */
@@ -98,6 +101,8 @@ export class BackupSchedule {
   #wantedSinceMs: number | undefined;
   /** When a job last crashed or stalled. It may have recorded its slot and filled a store before that. */
   #crashedMs = -Infinity;
+  /** The record of runs knows that this daemon does not follow the schedule. */
+  #isPauseNoted = false;
 
   constructor(config: ClusterConfig, context: ScheduleContext) {
     this.#context = context;
@@ -148,6 +153,7 @@ export class BackupSchedule {
   tick(nowMs: number): number {
     const { postBackupTasks, leadership, random, stopping } = this.#context;
     if (this.#isFailureSuperseded(nowMs) || this.#isShortfallSuperseded()) this.#forgetFailure();
+    if (this.#slots === undefined && this.#config.backup.stores.length > 0) this.#notePause(nowMs);
     if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
     const { schedule, catchUpMs } = this.#config.backup;
     const before = this.#state;
@@ -162,6 +168,8 @@ export class BackupSchedule {
     });
     this.#state = decision.state;
     this.#recordMetrics(decision, this.#slots, nowMs);
+    const isLeftToOthers = decision.standbySlots > 0 && leadership() !== undefined;
+    if (isLeftToOthers) this.#notePause(decision.state.lastDueMs ?? nowMs);
     if (decision.start !== undefined) this.#startSlot(decision.start);
     else if (this.#run === undefined && before.handled !== decision.state.handled) this.#save();
     return decision.wakeAtMs;
@@ -255,6 +263,7 @@ export class BackupSchedule {
     const { postBackupTasks, clock, logger, stopping, wake } = this.#context;
     const run: SlotRun = { slotMs, attempt: 1, sinceMs: clock.now() };
     this.#run = run;
+    this.#isPauseNoted = false;
     this.#running = this.#runSlot(run)
       .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error during a scheduled backup'))
       .finally(() => {
@@ -314,6 +323,8 @@ export class BackupSchedule {
     const fromMs = slotMs ?? clock.now();
     const nextMs = this.#slots?.next(fromMs) ?? fromMs + UNSCHEDULED_TIMEOUT_MS;
     const marginMs = Math.min(DEADLINE_MARGIN_MS, (nextMs - fromMs) * DEADLINE_MARGIN_SHARE);
+    const sinceMs = clock.now();
+    const slot = slotMs === undefined ? undefined : new Date(slotMs).toISOString();
     const job = queue.submit({
       kind: 'backup',
       request: {
@@ -321,7 +332,7 @@ export class BackupSchedule {
         label: backup.label,
         acceptCluster: false,
         onNewGeneration: 'open',
-        slot: slotMs === undefined ? undefined : new Date(slotMs).toISOString(),
+        slot,
         deadline: new Date(nextMs - marginMs).toISOString(),
         ...(slowStores.length > 0 && { slowStores }),
       },
@@ -329,6 +340,8 @@ export class BackupSchedule {
     const error = job.done.then((result) => {
       this.#active = undefined;
       if (result instanceof WardenError) {
+        const { code } = result;
+        if (isLostJob(code)) this.#saveRunNote({ kind: 'lost-job', slot, sinceMs, endedMs: clock.now(), code });
         this.#handleFailure(result);
         return result;
       }
@@ -391,7 +404,7 @@ export class BackupSchedule {
       return;
     }
     this.#saveAttempt(error);
-    if (error.code === 'job-crashed' || error.code === 'job-stalled') {
+    if (isLostJob(error.code)) {
       this.#crashedMs = clock.now();
       postBackupTasks.requireSweep();
     }
@@ -483,6 +496,17 @@ export class BackupSchedule {
     if (error !== undefined) logger.warn({ error }, 'the heartbeat after the backup failed');
   }
 
+  /** Without this note, the report would count the slots until the next run as missed. */
+  #notePause(sinceMs: number): void {
+    if (this.#isPauseNoted || !clockIsSet(sinceMs)) return;
+    this.#isPauseNoted = true;
+    this.#saveRunNote({ kind: 'pause', sinceMs });
+  }
+
+  #saveRunNote(note: RunNote): void {
+    this.#saving = this.#saving.then(() => this.#context.saveRunNote(note));
+  }
+
   #saveAttempt(failure: WardenError | undefined): void {
     this.#saving = this.#saving.then(() => this.#context.saveAttempt(failure));
   }
@@ -498,4 +522,8 @@ export class BackupSchedule {
         logger.warn({ error: asError(error) }, 'cannot save the schedule state; after a restart, the daemon will read the stores instead'),
       );
   }
+}
+
+function isLostJob(code: ErrorCode): boolean {
+  return code === 'job-crashed' || code === 'job-stalled';
 }

@@ -41,6 +41,7 @@ import { Observer, type Observation, type Observe, type QuotaForecast } from './
 import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
 import { recordAttempt } from '../../backup/failed-attempts.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
+import { saveRunNote } from './run-notes.ts';
 
 export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'stopping'> {
   readonly startLeadership: StartLeadership;
@@ -121,6 +122,7 @@ export class ClusterController {
       stateFile: slotStateFile(stateDir, name, storeIds),
       saveAttempt: (error) =>
         recordAttempt({ stateDir, cluster: name, atMs: ports.clock.now(), isService: sandboxOf() === 'service', error }, ports.logger),
+      saveRunNote: (note) => saveRunNote(note, this.#config, { stateDir, storeIds, logger: ports.logger }),
       onNoSpace: () => void this.observe(),
       lastServedMs: () => this.#servedSlots.lastServedMs,
     });

@@ -213,6 +213,7 @@ function withoutDaemonWork(cluster: ClusterConfig): ClusterConfig {
 /** A single run cannot retry later, so its jobs wait for the cluster lock. Its backup has no next slot to finish before. */
 function forSingleRun(job: JobRequest): JobRequest {
   if (job.kind === 'backup') return { ...job, request: { ...job.request, manual: true, deadline: undefined } };
+  if (job.kind === 'survey') return { ...job, request: { ...job.request, withoutTimeline: true } };
   if (job.kind === 'maintain' || job.kind === 'trim') return { ...job, request: { ...job.request, manual: true, withoutDaemon: true } };
   return job;
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
-import { startOfDay } from '../../backup/inventory/timeline.ts';
+import { startOfDay } from '../../runs/day.ts';
 import type { DoctorRun } from '../../doctor/types.ts';
 import { summarize } from '../../http/page/summary.ts';
 import { renderPage } from '../../http/page/page.ts';

@@ -1,6 +1,7 @@
 /** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
-import { startOfDay, TIMELINE_DAYS, type TimelineDay } from '../../backup/inventory/timeline.ts';
+import { TIMELINE_DAYS } from '../../backup/inventory/timeline.ts';
+import { type RunDay, startOfDay } from '../../runs/day.ts';
 import { worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -127,7 +128,7 @@ function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['
 }
 
 /** Retention removes a drill's record along with its backup, but the daemon persists the latest drills. */
-function daysOf(known: readonly TimelineDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
+function daysOf(known: readonly RunDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
   const byStart = new Map(known.map((day) => [day.startMs, day]));
   const drilled = (outcome: 'sound' | 'failed'): Set<number> =>
     new Set(drills.flatMap((entry) => (entry[outcome] === undefined ? [] : [startOfDay(entry[outcome].atMs)])));

@@ -1,5 +1,5 @@
 /** The data of the status page. The daemon fills it in from state that it already has, so a request never calls etcd or a store. */
-import type { TimelineDay } from '../../backup/inventory/timeline.ts';
+import type { RunDay } from '../../runs/day.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 
 /** Times are in milliseconds since the Unix epoch. */
@@ -69,7 +69,7 @@ export interface PageCluster {
 }
 
 /** The page has one for each day, oldest first. */
-export type PageDay = TimelineDay;
+export type PageDay = RunDay;
 
 export interface PageStore {
   readonly name: string;

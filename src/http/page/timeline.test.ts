@@ -26,7 +26,7 @@ test.each([
     }),
     'All of the last 90 days have a backup. Partial or damaged: 16 May. Successful restore drills: 10 May. Failed restore drills: 15 May.',
   ],
-  ['nothing', () => none, 'No backup remains from the last 90 days.'],
+  ['nothing', () => none, 'No backup is known from the last 90 days.'],
 ])('the caption describes %s', (_, part, sentences) => {
   expect(sentencesOf(daysOf(part))).toBe(sentences);
 });

@@ -23,7 +23,7 @@ const LEGEND: Readonly<Record<Mark, string>> = {
   proved: 'backup, confirmed by a member',
   plain: 'backup',
   faulty: 'partial or damaged',
-  none: 'none kept',
+  none: 'none known',
   ok: 'restore drill',
   failed: 'failed restore drill',
 };
@@ -101,7 +101,7 @@ export function describe(days: readonly PageDay[]): string {
   const kept = days.filter(({ backups }) => backups > 0);
   const sentences =
     kept.length === 0
-      ? [`No backup remains from the last ${days.length} days.`]
+      ? [`No backup is known from the last ${days.length} days.`]
       : [
           `${kept.length === days.length ? 'All of' : `${kept.length} of`} the last ${days.length} days ${plural(kept.length, 'has', 'have')} a backup.`,
         ];

@@ -72,7 +72,8 @@ function newHost(timeout = '1h') {
     warden,
     backUp: async () => (await warden('backup', '--prune')).json<BackupResult>(),
     listIds: async () => (await warden('list')).json<{ backups: { id: string }[] }>().backups.map(({ id }) => id),
-    listObjects: () => readdirSync(disk, { recursive: true }),
+    // A failed run adds to the record of runs.
+    listObjects: () => readdirSync(disk, { recursive: true, encoding: 'utf8' }).filter((key) => !key.startsWith('_runs')),
   };
 }
 

@@ -41,14 +41,14 @@ function duringStream(act: () => void): { progress: (event: ProgressEvent) => vo
 }
 
 /**
- * Lists everything in the store: `main/ID.db.zst`, `main/ID.index.zst`, `main/ID.rREV.json` and the contents of its
+ * Lists the store without its record of runs: `main/ID.db.zst`, `main/ID.index.zst`, `main/ID.rREV.json` and the contents of its
  * temporary directory.
  */
 function listStoredFiles(subject: Product): string[] {
   return existsSync(subject.disk)
     ? readdirSync(subject.disk, { recursive: true })
         .map(String)
-        .filter((name) => /\.(zst|json)$|^\.tmp\/./.test(name))
+        .filter((name) => /^main\/.*\.(zst|json)$|^\.tmp\/./.test(name))
         .sort()
     : [];
 }

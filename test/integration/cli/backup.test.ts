@@ -36,12 +36,13 @@ const backupArgs = (...more: string[]): string[] => [
   ...more,
 ];
 
-/** Lists all files in a directory tree. */
+/** Lists all files in a directory tree, except for the record of runs. */
 function listFiles(path: string): string[] {
   return existsSync(path)
     ? readdirSync(path, { recursive: true, withFileTypes: true })
         .filter((entry) => entry.isFile())
         .map((entry) => join(entry.parentPath, entry.name).slice(path.length + 1))
+        .filter((key) => !key.startsWith('_runs/'))
         .toSorted()
     : [];
 }

@@ -11,7 +11,7 @@ import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { GENERATION_TWO } from '../../support/backups/manifests.ts';
 import { covers, type Documented, documentedFields, isUndocumented, pathsOf } from '../../support/json-docs.ts';
-import { run } from '../../support/processes.ts';
+import { freePorts, run } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { recordChanges } from '../../support/backups/change-log.ts';
@@ -177,6 +177,28 @@ describe('what --json prints', () => {
 
   test('drill', async () => {
     await call('drill', ['drill', '--store', 'disk', '--etcd', program('etcd', '3.6'), '--shared-disk', ...from()], 0);
+  });
+
+  test('report', async () => {
+    const stored = ['--to', join(directory, 'reported'), '--state-dir', join(directory, 'state')];
+    const backUp = (endpoints: string) => runInProcess(['backup', '--endpoints', endpoints, '--dial-timeout', '1s', ...stored]);
+    await backUp(cluster.endpoints.join(','));
+    await runInProcess(['verify', ...stored]);
+    rmSync(join(directory, 'reported/_runs'), { recursive: true });
+    await runInProcess(['backup', '--endpoints', cluster.endpoints.join(','), '--schedule', '0 3 * * *', ...stored]);
+    await runInProcess([
+      'backup',
+      '--endpoints',
+      `http://127.0.0.1:${(await freePorts(1))[0]}`,
+      '--dial-timeout',
+      '1s',
+      '--schedule',
+      '* * * * * *',
+      ...stored,
+    ]);
+    mkdirSync(join(directory, 'reported/_runs/default/20260101'));
+    writeFileSync(join(directory, 'reported/_runs/default/20260101/20260101T000000000Z-aaaaaa.json'), '');
+    await call('report', ['report', '--from', join(directory, 'reported'), '--from', config, '--cluster', 'default'], 0);
   });
 
   test('hold, prune, release, accept-cluster and delete', async () => {

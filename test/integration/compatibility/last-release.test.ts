@@ -170,6 +170,19 @@ async function revisionOf(etcd: PlainEtcd): Promise<string> {
   return String((JSON.parse(await etcd.etcdctl('get', 'k', '--write-out=json')) as { header: { revision: number } }).header.revision);
 }
 
+test.concurrent('the last release neither sees nor removes the record of runs, and the report counts its backups', async (context) => {
+  const host = new Host(context, encryptedAndSigned);
+  await (await host.startEtcd('etcd')).fill(2);
+  const recorded = await host.backUp('today');
+  const unrecorded = await host.backUp('last', '--prune');
+  await host.agreedView();
+  const withoutFile = await runWarden(['list', '--from', host.store, '--json'], { executable: executables.last });
+  context.expect([withoutFile.json(), withoutFile.stderr]).toMatchObject([{ cluster: 'main', oddities: [] }, '']);
+  context
+    .expect(await host.run('today', 'report'))
+    .toMatchObject({ runs: [{ backup: recorded, signed: true }], unrecordedBackups: [unrecorded] });
+});
+
 test.concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {
   const host = new Host(context, { ...encryptedAndSigned, drill: { sharedDisk: true }, retention: { keepLast: 2 } });
   const etcd = await host.startEtcd('original');

@@ -79,7 +79,8 @@ export async function measureUsage(site: Site, requests: readonly S3Request[]): 
   return {
     requests: requests.length,
     downloads: requests.filter(({ verb, path }) => verb === 'Get' && path.includes('.db.zst')).length,
-    objects: listFiles(bucket.directory).length - checks,
+    // The record of runs grows by a bundle a day, until it expires after the year.
+    objects: listFiles(bucket.directory).filter((path) => !path.includes('/_runs/')).length - checks,
     'state files': stateFiles.length,
     'bytes of state': stateFiles.reduce((sum, path) => sum + (statSync(path, { throwIfNoEntry: false })?.size ?? 0), 0),
     'keys in etcd': ownKeys.split('\n').filter((line) => line.startsWith(keyPrefix)).length,

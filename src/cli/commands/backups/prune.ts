@@ -28,7 +28,7 @@ export const definition = defineCommand({
     ['--dry-run', 'only show what would be removed'],
     ['--yes', 'has no effect, because prune does not prompt'],
   ],
-  shows: [...RETENTION_FLAGS, 'time-zone', 'changes-keep', ...ETCD_FLAGS],
+  shows: [...RETENTION_FLAGS, 'time-zone', 'changes-keep', 'runs-keep', ...ETCD_FLAGS],
   describes: {
     'time-zone': 'time zone in which the rules count days, weeks, months and years (default: UTC)',
     endpoints: 'comma-separated client URLs of the members. If they lead to an unrelated cluster, nothing is removed',
@@ -48,6 +48,8 @@ export const definition = defineCommand({
       const dryRun = invocation.options.dryRun === true;
       const catalog = await readTrustedCatalog(stores, cluster, invocation.context);
       const result = await pruneCluster(stores, cluster, settings.retention, { dryRun, catalog }, invocation.context);
+      if (!dryRun && result.skipped.length === 0)
+        await (await import('../../../runs/tidy.ts')).tidyRecord(stores, cluster, invocation.context);
       const notes = await findUnmanagedData(stores, catalog, invocation.context);
       return {
         exitCode: [...result.lines, ...(result.changes ?? [])].some(({ outcome }) => outcome === 'failed')

@@ -86,6 +86,7 @@ export const COMMANDS = {
   },
 
   list: { ...READS, args: () => ['list'], hasSucceeded: printsNewest },
+  report: { ...READS, args: () => ['report'], hasSucceeded: prints(/^backups +2 stored/m) },
   show: { ...READS, args: () => ['show', 'latest'], hasSucceeded: printsNewest },
   get: { ...READS, args: () => ['get', 'latest', '/app/key'], hasSucceeded: prints(/^new$/m) },
   keys: { ...READS, args: () => ['keys', 'latest', '/app/'], hasSucceeded: prints(/\/app\/key/) },

@@ -1,0 +1,100 @@
+/** Adds entries to the record. Each write is a new object, so hosts never overwrite each other, and nothing is deleted. */
+import { randomBytes } from 'node:crypto';
+import type { FactOutcome } from '../catalog/facts.ts';
+import { loadSignerIfReadable, settingsOf } from '../catalog/signing/settings.ts';
+import type { JobContext } from '../context.ts';
+import { asError } from '../errors.ts';
+import { newId } from '../format/ids.ts';
+import type { Store } from '../store/types.ts';
+import { silentLogger } from '../telemetry/logger.ts';
+import { raceTimeout } from '../util/timeouts.ts';
+import { newEntry } from './entries.ts';
+import { batchKey, encodeBatch, recordPrefix } from './format.ts';
+import { pendingRunsOf } from './pending.ts';
+import type { CheckRun, Run } from './types.ts';
+
+/** The run is over, and an operator or a heartbeat waits for its result. */
+const WRITE_TIMEOUT_MS = 5_000;
+
+/**
+ * What the run has learned about a store.
+ * * `written`: it has just accepted an object.
+ * * `failed`: it is not asked again.
+ * * `unknown`: it gets the entries only if it has a record, so that a failed run never creates a store.
+ */
+export type StoreContact = 'written' | 'failed' | 'unknown';
+
+type WriteContext = Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>;
+
+/** Never rejects. A store that does not take the entries in time gets them with a later run of this host. */
+export async function recordRuns(
+  stores: readonly Store[],
+  cluster: string,
+  runs: readonly Run[],
+  contactOf: (store: string) => StoreContact,
+  context: WriteContext,
+): Promise<void> {
+  async function recordIn(store: Store): Promise<void> {
+    const contact = contactOf(store.name);
+    const isStored = contact !== 'failed' && (await tryToWrite(store, cluster, runs, contact, context));
+    if (!isStored) await pendingRunsOf(store.name, cluster, context).add(runs);
+  }
+  await Promise.all(stores.map(recordIn));
+}
+
+export type CheckFields = Omit<CheckRun, 'id' | 'time' | 'host'>;
+
+/** Like {@link recordRuns}, for a verification or a drill that has just ended. */
+export function recordCheckRun(
+  fields: CheckFields,
+  stores: readonly Store[],
+  cluster: string,
+  contactOf: (store: string) => StoreContact,
+  context: WriteContext,
+): Promise<void> {
+  return recordRuns(stores, cluster, [{ ...fields, ...newEntry(context.now()) }], contactOf, context);
+}
+
+/** A read-only store has not accepted the check, although this host has kept it. */
+export function contactAfter(outcomes: readonly FactOutcome[], name: string): StoreContact {
+  return outcomes.some(({ store, error, onlyHere }) => store === name && error === undefined && onlyHere !== true) ? 'written' : 'failed';
+}
+
+async function tryToWrite(
+  store: Store,
+  cluster: string,
+  runs: readonly Run[],
+  contact: StoreContact,
+  context: WriteContext,
+): Promise<boolean> {
+  try {
+    return await raceTimeout(WRITE_TIMEOUT_MS, context.signal, async (signal) => {
+      if (contact === 'unknown' && !(await hasRecord(store, cluster, signal))) return false;
+      await writeBatch(store, cluster, runs, { ...context, signal });
+      return true;
+    });
+  } catch (error) {
+    const isSurprise = contact === 'written' && !context.signal.aborted;
+    const fields = { store: store.name, error: asError(error) };
+    context.logger[isSurprise ? 'warn' : 'debug'](
+      fields,
+      'cannot add this run to the record of runs; a later run on this host tries again',
+    );
+    return false;
+  }
+}
+
+async function hasRecord(store: Store, cluster: string, signal: AbortSignal): Promise<boolean> {
+  for await (const _ of store.list(recordPrefix(cluster), { signal })) return true;
+  return false;
+}
+
+async function writeBatch(store: Store, cluster: string, runs: readonly Run[], context: WriteContext): Promise<void> {
+  const { config, signal, now } = context;
+  const pending = pendingRunsOf(store.name, cluster, context);
+  const earlier = await pending.read();
+  // The run itself has reported a key that cannot be read.
+  const signer = loadSignerIfReadable(settingsOf(config, cluster), silentLogger);
+  await store.put(batchKey(cluster, newId(now(), randomBytes)), encodeBatch(cluster, [...earlier, ...runs], signer), { signal });
+  if (earlier.length > 0) await pending.remove(earlier);
+}
