@@ -178,7 +178,7 @@ test('doctor warns of an added directory that the service cannot write, and the 
 
   await host.write('/run/systemd/system/etcd-warden-once.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
   for (const block of blocksOf('once.md', '### Switch from the daemon')) await host.sh(block);
-  await untilSucceeds(host, "journalctl -u etcd-warden-once | grep -E 'Finished|Failed'");
+  await untilSucceeds(host, 'journalctl -u etcd-warden-once | grep Finished');
   expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*offsite.*Finished/s);
   expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
 });
