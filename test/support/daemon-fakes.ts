@@ -159,6 +159,7 @@ export async function runCluster(
     newestMs?: number;
     elected?: boolean;
     startMs: number;
+    storeIds?: () => readonly string[];
   },
 ) {
   const { context, clock, jobs, queue, metrics, lines, logged } = fakeContext(options.startMs, (job, now) => {
@@ -171,21 +172,26 @@ export async function runCluster(
   let wake = new AbortController();
   let probes = 0;
   let lead: (state: ElectionState) => void = () => {};
-  const runner = new ClusterController(options.config ?? clusterConfig(), stateDir, {
-    ...context,
-    wake: () => wake.abort(),
-    startLeadership: (_cluster, _logger, onChange) => {
-      lead = onChange;
-      if (options.elected !== false) onChange({ role: 'leader' });
-      return NO_CANDIDACY;
+  const runner = new ClusterController(
+    options.config ?? clusterConfig(),
+    stateDir,
+    {
+      ...context,
+      wake: () => wake.abort(),
+      startLeadership: (_cluster, _logger, onChange) => {
+        lead = onChange;
+        if (options.elected !== false) onChange({ role: 'leader' });
+        return NO_CANDIDACY;
+      },
+      observe: () => {
+        probes += 1;
+        return Promise.reject(new Error('no member responds'));
+      },
+      readQuota: () => Promise.reject(new Error('no member responds')),
+      openStatusClient: undefined,
     },
-    observe: () => {
-      probes += 1;
-      return Promise.reject(new Error('no member responds'));
-    },
-    readQuota: () => Promise.reject(new Error('no member responds')),
-    openStatusClient: undefined,
-  });
+    options.storeIds,
+  );
   await runner.open();
   const loop = (async (): Promise<void> => {
     while (!stop.signal.aborted) {
