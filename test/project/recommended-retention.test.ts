@@ -25,9 +25,8 @@ test.each(['config/etcd-warden.yaml', 'deploy/sidecar/config.yaml', 'deploy/side
   (path) => expect(readRules(path)).toEqual(new Set(RULES)),
 );
 
-test.each(['deploy/helm/etcd-warden/values.yaml', ...globSync('deploy/kubernetes/*.yaml', { cwd: ROOT })])(
-  "%s has the recommended retention, and the chart's two counts",
-  (path) => expect(readRules(path)).toEqual(new Set([...RULES, 'keepLast: 6', 'keepHourly: 24'])),
+test.each(globSync('deploy/kubernetes/*.yaml', { cwd: ROOT }))("%s has the recommended retention, and the chart's two counts", (path) =>
+  expect(readRules(path)).toEqual(new Set([...RULES, 'keepLast: 6', 'keepHourly: 24'])),
 );
 
 test('the Compose example has the recommended retention', () => {

@@ -87,6 +87,7 @@ function withChartDefault(option: Option, values: readonly Value[]): Option {
   // In `cronjob` mode, either option turns maintenance on.
   if (path === 'maintenance.enabled') return { ...option, computed: 'unset (`true`, except in `cronjob` mode)' };
   if (path === 'maintenance.schedule') return { ...option, meansMoreIfSet: true };
+  if (path === 'retention.keepWithin') return { ...option, computed: '`2d`, unless every count is `0`' };
   const clusterDefaults = values.find((value) => value.path === 'clusterDefaults')!.default as Record<string, object | undefined>;
   const [group = '', key = ''] = path.split('.');
   const isPreset = Object.hasOwn(clusterDefaults[group] ?? {}, key);

@@ -11,11 +11,10 @@ config:
   stores: {}
 
 # Default options for every cluster in `config.clusters`. `config.stores.NAME.retention` replaces the retention rules for one store.
-# Your keep rules are merged over these, and `0` switches one off. The default `keepWithin` applies only beside a count: with every count at
-# `0`, all backups stay, unless the cluster sets its own `keepWithin`, or you set another period here.
+# Your keep rules are merged over these, and `0` switches one off. `keepWithin` defaults to `2d`, unless every count is `0`: then all
+# backups stay until you set it.
 clusterDefaults:
   retention:
-    keepWithin: 2d
     keepLast: 6
     keepHourly: 24
     keepDaily: 7

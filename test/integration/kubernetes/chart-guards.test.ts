@@ -188,15 +188,11 @@ describe('the notes', () => {
     expect(notes).toContain('/var/lib/etcd-warden/backups is on the emptyDir volume state');
   });
 
-  test('warn of drains, compaction and a retention without rules, until their flags are set', async () => {
-    const settings = {
-      ...SIDECAR,
-      'clusterDefaults.retention': { keepLast: 0, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 },
-    };
-    const flags = (await readNotes(settings)).match(/(?<=--set )\S+/g);
-    expect(flags).toEqual(['podDisruptionBudget.enabled=true', `${MAIN}.maintenance.enabled=false`, `${MAIN}.retention.keepWithin=2d`]);
-    const followed = { 'podDisruptionBudget.enabled': true, [`${MAIN}.maintenance.enabled`]: true, [`${MAIN}.retention.keepWithin`]: 0 };
-    expect(await readNotes({ ...settings, ...followed })).not.toMatch(/WARNING|--set/);
+  test('warn of drains and compaction, until their flags are set', async () => {
+    const flags = (await readNotes(SIDECAR)).match(/(?<=--set )\S+/g);
+    expect(flags).toEqual(['podDisruptionBudget.enabled=true', `${MAIN}.maintenance.enabled=false`]);
+    const followed = { 'podDisruptionBudget.enabled': true, [`${MAIN}.maintenance.enabled`]: true };
+    expect(await readNotes({ ...SIDECAR, ...followed })).not.toMatch(/WARNING|--set/);
   });
 
   test('do not announce compaction if it is off', async () => {

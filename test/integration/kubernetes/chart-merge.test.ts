@@ -48,8 +48,8 @@ test.each([1, 2, 3, 4])('generated defaults and clusters give the same options i
   const clusters = Object.fromEntries(
     own.map((options, index) => [`c${index}`, { ...options, endpoints: [`https://10.0.0.${index}:2379`] }]),
   );
-  // Helm adds the defaults of values.yaml, so the file needs them too.
-  const retention = { ...chartDefaults.retention, ...(defaults['retention'] as Values) };
+  // The chart adds its own defaults, so the file needs them too.
+  const retention = { ...chartDefaults.retention, keepWithin: '3d', ...(defaults['retention'] as Values) };
   const clusterDefaults = { ...chartDefaults, ...defaults, user: 'root', retention };
 
   const helm = seed % 2 === 0 ? 'helm' : 'helm-3';

@@ -128,3 +128,8 @@ test.each(['new', 'reused'])('with %s defaults, a rule changes only itself, and 
     'only-age/follows': { ...NO_COUNTS, keepWithinMs: 2 * DAY_MS },
   });
 });
+
+test('a keepWithin that is the only default rule prunes, also if it equals the period that the chart would add', async () => {
+  const policies = await renderPolicies(CHART, { ...NO_COUNTS, keepWithin: '2d' });
+  expect(policies['plain/follows']).toMatchObject({ ...NO_COUNTS, keepWithinMs: 2 * DAY_MS });
+});

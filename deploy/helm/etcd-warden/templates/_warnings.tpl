@@ -32,12 +32,6 @@
 {{- toYaml $reasons -}}
 {{- end -}}
 
-{{- /* Takes the options of a cluster. Is not empty if it has no keep rule, and the values do not confirm that with `keepWithin`. */ -}}
-{{- define "etcd-warden.lacksKeepRules" -}}
-{{- $hasRules := or (hasKey .retention "keepWithin") (include "etcd-warden.hasKeepCounts" .retention) -}}
-{{- if not (or $hasRules (include "etcd-warden.backupsOff" .)) }}true{{ end -}}
-{{- end -}}
-
 {{- /* Takes the options of a cluster. Is not empty if a daemon may compact it, although the Jobs of the same values would not. */ -}}
 {{- define "etcd-warden.onlyDaemonCompacts" -}}
 {{- $maintenance := .maintenance | default dict -}}
