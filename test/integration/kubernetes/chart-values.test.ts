@@ -16,6 +16,18 @@ function jobsOf(manifests: readonly Manifest[]): string[] {
     });
 }
 
+test.each([
+  [{}, '0 * * * *'],
+  [{ 'clusterDefaults.backup.schedule': '5 1 * * *' }, '5 1 * * *'],
+  [{ 'cronjob.suspend': true }, undefined],
+  [{ [`${MAIN}.backup.enabled`]: false }, undefined],
+])('a Job knows the schedule on which it takes backups, for the report: %j', async (settings, schedule) => {
+  const { config, unused } = await install(settings);
+  if (schedule === undefined) expect(config).not.toHaveProperty('clusters.main.backup.schedule');
+  else expect(config).toHaveProperty('clusters.main.backup.schedule', schedule);
+  expect(unused).toEqual([]);
+});
+
 describe('maintenance in cronjob mode', () => {
   const HOURLY = 'etcd-warden, 0 * * * *, run --once';
 

@@ -60,6 +60,11 @@
   {{- if and (eq $mode "cronjob") (not (include "etcd-warden.wantsMaintenance" $merged)) -}}
     {{- $_ := set $merged "maintenance" (set ($merged.maintenance | default dict) "enabled" false) -}}
   {{- end -}}
+  {{- /* A Job cannot see the schedule of its CronJob, which `report` needs. */ -}}
+  {{- $isScheduled := and (eq $mode "cronjob") (not $.Values.cronjob.suspend) (not (include "etcd-warden.backupsOff" $merged)) -}}
+  {{- if and $isScheduled (has ($merged.backup).schedule (list nil "")) -}}
+    {{- $_ := set $merged "backup" (set ($merged.backup | default dict) "schedule" (include "etcd-warden.defaultSchedule" "backup")) -}}
+  {{- end -}}
   {{- $_ := set $clusters $name $merged -}}
 {{- end -}}
 {{- $_ := set $config "clusters" $clusters -}}

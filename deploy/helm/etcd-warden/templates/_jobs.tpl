@@ -37,6 +37,11 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
 {{- append (initial $fields) (join "," $days) | join " " -}}
 {{- end -}}
 
+{{- /* Takes `backup` or `maintenance`. */ -}}
+{{- define "etcd-warden.defaultSchedule" -}}
+{{- eq . "backup" | ternary "0 * * * *" "*/10 * * * *" -}}
+{{- end -}}
+
 {{- /* Lists the CronJobs: `name`, `cluster`, `schedule`, `timeZone`, `args`, and as `work` either `backup` or `maintenance`. */ -}}
 {{- define "etcd-warden.jobs" -}}
 {{- $clusters := (include "etcd-warden.config" . | fromYaml).clusters -}}
@@ -53,7 +58,7 @@ to compact a cluster, and tools such as Argo CD render every upgrade as an insta
   {{- $schedule := (get $options $work | default dict).schedule -}}
   {{- if kindIs "invalid" $schedule }}{{ $schedule = "" }}{{ end -}}
   {{- /* YAML reads an unquoted `off` as false, which must not select the default. */ -}}
-  {{- $schedule = toString $schedule | default ($isBackup | ternary "0 * * * *" "*/10 * * * *") -}}
+  {{- $schedule = toString $schedule | default (include "etcd-warden.defaultSchedule" $work) -}}
   {{- if not (include "etcd-warden.isJobSchedule" $schedule) -}}
   {{- fail (printf "config.clusters.%s.%s.schedule is %q: a CronJob needs five fields, such as 0 * * * *" $cluster $work $schedule) -}}
   {{- end -}}
