@@ -33,7 +33,7 @@ export async function tidyRecord(stores: readonly Store[], cluster: string, cont
   if (settings === undefined) return;
   async function tidyStore(store: Store, signal: AbortSignal): Promise<void> {
     const record = new StoredRecord(store, cluster, { trust: trustOf(settings), signal });
-    await new Tidying(record, loadSignerIfReadable(settings, silentLogger)).run(now().getTime(), settings!.runs.keepMs);
+    await new Tidying(record, loadSignerIfReadable(settings, silentLogger)).run(now().getTime(), settings!.runs.keepMs ?? Infinity);
   }
   const tidyInTime = (store: Store): Promise<void> =>
     raceTimeout(TIDY_TIMEOUT_MS, context.signal, (signal) => tidyStore(store, signal)).catch((error: unknown) =>

@@ -1,7 +1,7 @@
 /** Builds the configuration of a cluster. */
 import { buildEncryption } from './build-encryption.ts';
 import { buildMaintenance } from './build-maintenance.ts';
-import { ambiguityOf, checkRetention, type OwnRetention, withStoreRetention } from './build-retention.ts';
+import { ambiguityOf, checkRetention, hasRule, type OwnRetention, withStoreRetention } from './build-retention.ts';
 import { buildSigning } from './build-signing.ts';
 import { runGaps } from '../formats/cron.ts';
 import { isLoopback } from '../formats/endpoint.ts';
@@ -69,6 +69,8 @@ export function buildCluster(
   const endpointsOrigin = section.entry('endpoints').origin;
   const needsEtcd = context.uses.includes('etcd');
   const hasKeysOfOneRun = !context.fileless && section.entry('kubernetes.encryptionConfig').origin.kind === 'flag';
+  // A call without a file or a rule does not know how long the owner of the store keeps the record.
+  const keepsAllRuns = context.fileless && !hasRule(values.retention) && section.entry('runs.keep').origin.kind === 'default';
   return {
     ...values,
     name,
@@ -98,6 +100,7 @@ export function buildCluster(
     },
     encryption: buildEncryption(section, values.encryption),
     retention,
+    runs: { keepMs: keepsAllRuns ? undefined : values.runs.keepMs },
     verify: scheduled(values.verify),
     drill: scheduled(values.drill),
     maintenance: buildMaintenance(section, values),

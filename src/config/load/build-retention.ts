@@ -61,6 +61,10 @@ export function withStoreRetention(
   return { ...common, stores: Object.fromEntries(names.map((name) => [name, { ...policy, ...stores[name]?.retention }])) };
 }
 
+export function hasRule(policy: object): boolean {
+  return Object.entries(policy).some(([field, value]) => field.startsWith('keep') && value !== 0);
+}
+
 /** Warns about the stores that never lose a backup. */
 export function checkRetention(
   { stores, ...policy }: ClusterRetention,
@@ -69,7 +73,6 @@ export function checkRetention(
 ): void {
   const { fileless, warnings } = section.context;
   if (fileless || section.get('backup.schedule') === 'off') return;
-  const hasRule = (own: object): boolean => Object.entries(own).some(([field, value]) => field.startsWith('keep') && value !== 0);
   const group = section.entry('retention.keepLast').path.replace(/\.\w+$/, '');
   const isPrunedByOthers = (name: string): boolean => used[name]?.appendOnly === true || used[name]?.expireAfterMs !== undefined;
   const names = Object.keys(used);

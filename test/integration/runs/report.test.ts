@@ -43,7 +43,7 @@ function host(stores: object, options: object = {}) {
   return {
     config,
     run,
-    report: async () => (await run('report', '--json')).json<RunReport>(),
+    report: async (since = '90d') => (await run('report', '--since', since, '--json')).json<RunReport>(),
     text: async () => (await run('report')).stdout.replaceAll(/\s+/g, ' '),
   };
 }
@@ -212,6 +212,23 @@ test('expired days are removed, but not under appendOnly or Object Lock, and lis
     expect(proxy.requests.slice(before).filter(({ path }) => path.includes('_runs'))).toEqual([]);
   }
   expect(proxy.requests.filter(({ verb, path }) => verb === 'Delete' && path.includes('append-only'))).toEqual([]);
+});
+
+test('without a configuration file, only a call with a retention rule expires the record', async () => {
+  const disk = newDisk();
+  const { config, report } = host({ disk }, { runs: { keep: '7y' } });
+  const { key, body } = batchOf('main', oldRun(500));
+  const adHoc = ['--cluster', 'main', '--endpoints', etcd.endpoints.join(','), '--state-dir', config.stateDir];
+  const hasOldRun = async (): Promise<boolean> => (await report('2y')).runs.some(({ time }) => time < daysAgo(499));
+  expect((await runInProcess(['backup', '--to', disk.path, ...adHoc])).code).toBe(0);
+  mkdirSync(dirname(join(disk.path, key)), { recursive: true });
+  writeFileSync(join(disk.path, key), body);
+
+  for (const _ of ['bundles', 'would expire']) expect((await runInProcess(['prune', '--from', disk.path, ...adHoc])).code).toBe(0);
+  expect((await runInProcess(['backup', '--to', disk.path, ...adHoc])).code).toBe(0);
+  expect(await hasOldRun()).toBe(true);
+  expect((await runInProcess(['prune', '--from', disk.path, '--keep-last', '5', ...adHoc])).code).toBe(0);
+  expect(await hasOldRun()).toBe(false);
 });
 
 test('without --cluster, the report covers all clusters', async () => {
