@@ -1,5 +1,5 @@
 /** Finds the times without a backup. Pure. */
-import { type Attempt, type History, overlaps, type TimeRange } from './history.ts';
+import { type Attempt, type History, overlaps, type TimeRange, UNCONFIRMED } from './history.ts';
 import type { Slot, SlotAccount } from './slots.ts';
 
 /** From one backup to the next. Times are in RFC 3339. */
@@ -91,7 +91,8 @@ export function storeGapsOf(history: History, period: Period): StoreGaps[] {
     if (spans.length === 0) return [];
 
     const longestFirst = spans.toSorted((a, b) => lengthOf(b) - lengthOf(a));
-    const certain = longestFirst.find((span) => !history.mayLackBackupIn(span));
+    const isUnconfirmed = (attempt: Attempt): boolean => outcomeOf(attempt)!.code === UNCONFIRMED;
+    const certain = longestFirst.find((span) => !history.mayLackBackupIn(span) && !span.between.some(isUnconfirmed));
     const codes = certain?.between.map((attempt) => outcomeOf(attempt)!.code) ?? [];
     const backups = new Set(own.filter((attempt) => attempt.timeMs >= period.sinceMs && isStored(attempt)).map(({ backup }) => backup))
       .size;

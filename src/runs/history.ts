@@ -1,7 +1,10 @@
 /** Joins the recorded runs and the backups that still exist into one sequence of attempts. Pure. */
-import { type Backup, isImported } from '../catalog/types.ts';
+import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { timeOfId } from '../format/ids.ts';
 import type { BackupRun, Recorded, StoreOutcome } from './types.ts';
+
+/** The code for a store that lacks an unrecorded backup, or cannot be listed. Nothing says whether it ever got it. */
+export const UNCONFIRMED = 'unconfirmed';
 
 export interface Attempt {
   readonly timeMs: number;
@@ -33,11 +36,13 @@ export class History {
   /** The periods that end with a backup which is neither recorded nor stored. More backups may lie before it. */
   readonly #holes: readonly TimeRange[];
 
-  constructor(runs: readonly Recorded[], backups: readonly Backup[], nowMs: number) {
+  constructor(runs: readonly Recorded[], { backups, unreachable }: Pick<Catalog, 'backups' | 'unreachable'>, nowMs: number) {
     const recorded = runs.filter((run) => run.kind === 'backup').map(attemptOfRun);
     // A stored backup outranks an entry that may be forged.
     const recordedIds = new Set(recorded.flatMap(({ backup, isUnsigned }) => (isUnsigned ? [] : [backup])));
-    const stored = backups.filter((backup) => !isImported(backup) && !recordedIds.has(backup.id)).map(attemptOfBackup);
+    const stored = backups
+      .filter((backup) => !isImported(backup) && !recordedIds.has(backup.id))
+      .map((backup) => attemptOfBackup(backup, unreachable));
     this.attempts = [...recorded, ...stored].filter(({ timeMs }) => timeMs <= nowMs).sort((a, b) => a.timeMs - b.timeMs);
     this.pausesMs = runs.filter(({ kind }) => kind === 'pause').map(({ time }) => Date.parse(time));
     this.#holes = holesOf(this.attempts);
@@ -69,15 +74,23 @@ function attemptOfRun(run: Recorded<BackupRun>): Attempt {
   };
 }
 
-function attemptOfBackup({ id, timeMs, manifest }: Backup): Attempt {
+/** A manifest does not name the stores that failed while it was published, so the copies count too. */
+function attemptOfBackup({ id, timeMs, manifest, copies, pruned = [] }: Backup, unreachable: Catalog['unreachable']): Attempt {
   const { stores, failedStores = [], parent, timings } = manifest;
+  const isUnlisted = (name: string): boolean => unreachable.some(({ store }) => store === name);
+  const lacking = stores.filter((name) => copies.some((copy) => copy.store === name && copy.manifest === 'missing'));
+  const isPartial = failedStores.length > 0 || lacking.some((store) => !pruned.includes(store) && !isUnlisted(store));
+  function outcomeOf(store: string): StoreOutcome {
+    if (failedStores.includes(store)) return { store, code: 'failed' };
+    return lacking.includes(store) || isUnlisted(store) ? { store, code: UNCONFIRMED } : { store };
+  }
   return {
     timeMs,
     endMs: timeMs + timings.totalMs,
-    outcome: failedStores.length === 0 ? 'taken' : 'partial',
+    outcome: isPartial ? 'partial' : 'taken',
     backup: id,
     previous: parent,
-    stores: stores.map((store) => (failedStores.includes(store) ? { store, code: 'failed' } : { store })),
+    stores: stores.map(outcomeOf),
     run: undefined,
     isUnsigned: false,
   };

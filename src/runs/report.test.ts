@@ -4,6 +4,7 @@ import { HOURLY, idAt, sampleRun } from '../../test/support/backups/runs.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { WardenError } from '../errors.ts';
 import { HOUR_MS } from '../util/units.ts';
 import { reportOf, type RunReport } from './report.ts';
 import type { SlotRules } from './slots.ts';
@@ -14,7 +15,7 @@ const run = (clock: string, fields?: Partial<BackupRun>): BackupRun => sampleRun
 const UNSCHEDULED = { by: 'command', schedule: undefined, slot: undefined } as const;
 const failure = (code: string) => ({ outcome: 'failed', code, backup: undefined, stores: [{ store: 'disk', code }] }) as const;
 
-interface Scenario extends Partial<Pick<Catalog, 'backups' | 'facts'>>, Partial<Pick<SlotRules, 'configured'>> {
+interface Scenario extends Partial<Pick<Catalog, 'backups' | 'facts' | 'unreachable'>>, Partial<Pick<SlotRules, 'configured'>> {
   readonly since?: string;
 }
 
@@ -154,6 +155,23 @@ test('each store has its own longest time without a backup', () => {
   expect(report([run('10:00', both), run('11:00', partial), run('12:00', partial), run('13:00', both)], '13:10').stores).toMatchObject([
     { store: 'disk', backups: 4, longest: { durationMs: HOUR_MS, causes: [] } },
     { store: 's3', backups: 2, longest: { from: at('10:00'), to: at('13:00'), causes: ['store-unavailable'] } },
+  ]);
+});
+
+test.each([
+  ['lacks it', false, { taken: 2, partial: 1 }],
+  ['cannot be listed', true, { taken: 3, partial: 0 }],
+])('an unrecorded backup does not count for a store that %s, nor against it', async (_, isAway, expected) => {
+  const [disk, s3] = [memoryStore('disk'), memoryStore('s3')];
+  seedBackup([disk], { id: idAt(at('11:00')), time: at('11:00'), parent: idAt(at('10:00')), stores: ['disk', 's3'] });
+  if (isAway) s3.fail('list', new WardenError('store-unavailable', 'down'));
+  const { backups, unreachable } = await readCatalog([disk, s3], 'prod', { signal: new AbortController().signal });
+  const both = { stores: [{ store: 'disk' }, { store: 's3' }] };
+  const { slots, stores } = report([run('10:00', both), run('12:00', both)], '12:10', { backups, unreachable });
+  expect([unreachable.length, slots]).toMatchObject([Number(isAway), expected]);
+  expect(stores).toMatchObject([
+    { store: 'disk', backups: 3, atMostMs: undefined },
+    { store: 's3', backups: 2, longest: { ongoing: true }, atMostMs: 2 * HOUR_MS },
   ]);
 });
 

@@ -72,7 +72,7 @@ export function reportOf(
 ): RunReport {
   const { sinceMs, nowMs } = rules;
   const since = new Date(sinceMs).toISOString();
-  const history = new History(record.runs, catalog.backups, nowMs);
+  const history = new History(record.runs, catalog, nowMs);
   const newest = history.attempts.findLast(({ backup }) => backup !== undefined)?.backup;
   const isDismissed = catalog.facts.some((fact) => fact.kind === 'dismissal' && fact.backup === newest);
   const account = slotsOf(history, { ...rules, isDismissed });
