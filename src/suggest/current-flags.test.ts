@@ -86,6 +86,16 @@ test('a suggested command names the configuration file and the cluster, even if 
   expect(usual.addFlags('`etcd-warden disarm`')).toBe('`etcd-warden disarm`');
 });
 
+test('a suggested daemon names no cluster of its file, because it serves all', () => {
+  const clusters = { a: undefined, b: undefined } as unknown as CurrentCommand['config']['clusters'];
+  const config = { file: '/srv/warden.yaml', clusters, stores: {} };
+  const { addFlags } = suggestionsOf({ ...FILELESS, options: { cluster: 'b' }, config, cluster: 'b' });
+  expect(addFlags('`etcd-warden run`')).toBe('`etcd-warden run --config /srv/warden.yaml`');
+  expect(addFlags('`etcd-warden run --once`')).toBe('`etcd-warden run --once --config /srv/warden.yaml --cluster b`');
+  const fileless = suggestionsOf({ ...FILELESS, options: { cluster: 'b' }, cluster: 'b' });
+  expect(fileless.addFlags('`etcd-warden run`')).toBe('`etcd-warden run --cluster b`');
+});
+
 test('etcdctl gets the endpoints and certificates of the cluster, unless it is only mentioned', () => {
   const main = { endpoints: ['https://10.0.0.1:2379'], tls: { caFile: '/my ca.crt' }, user: 'root' };
   const clusters = { main } as unknown as CurrentCommand['config']['clusters'];

@@ -43,7 +43,7 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     if (belowPrefix !== undefined) return belowPrefix;
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
-    const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse) }, suggestion);
+    const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse, suggestion) }, suggestion);
     const needsProtection = fileUse === 'none' && suggestion.usesStores;
     if (!needsProtection) return repeated;
     return [...repeated, ...inheritedProtection(current, selected, suggestion)];
@@ -82,12 +82,18 @@ function selectedClusterOf({ config: { clusters }, cluster }: CurrentCommand): C
 }
 
 /** Another shell may lack the environment variable that selected the file or the cluster, so both become options. */
-function withSelection({ options, config, cluster }: CurrentCommand, fileUse: FileUse): CurrentCommand['options'] {
+function withSelection(
+  { options, config, cluster }: CurrentCommand,
+  fileUse: FileUse,
+  { name, flags }: Suggestion,
+): CurrentCommand['options'] {
   if (fileUse === 'none') return options;
   const completed = { ...options };
   if (fileUse !== 'implied') completed['config'] = config.file;
   const hasSeveralClusters = Object.keys(config.clusters).length > 1;
-  if (cluster !== undefined && hasSeveralClusters) completed['cluster'] = cluster;
+  // The daemon serves all clusters of its file, so `--cluster` would promise a limit that it does not keep.
+  const isDaemon = name === 'run' && !flags.has('--once');
+  if (cluster !== undefined && hasSeveralClusters) completed['cluster'] = isDaemon ? undefined : cluster;
   return completed;
 }
 

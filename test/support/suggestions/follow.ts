@@ -115,7 +115,8 @@ function reachOf({ config, selected }: LoadedConfig, { definition: { name } }: C
   if (!needsEtcd && !needsStores) return {};
   const needsProtection = leadsToBackup(name, call);
   const signs = needsProtection || traitsOf(name).signsRecords === true;
-  const clusterName = selected.cluster ?? Object.keys(config.clusters).join();
+  const servesAllClusters = name === 'run' && !call.flags.has('--once') && config.file !== undefined;
+  const clusterName = selected.cluster ?? (servesAllClusters ? CLUSTER : Object.keys(config.clusters).join());
   const cluster = config.clusters[clusterName]!;
   const namesStores = call.flags.has('--from') || call.flags.has('--to');
   const stores = cluster.backup.stores.map((store) => config.stores[store]!);
