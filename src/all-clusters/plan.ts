@@ -1,6 +1,7 @@
 /** Decides which clusters a command without `--cluster` works on. */
 import { usesStore } from '../config/load/cluster-scope.ts';
-import type { ClusterConfig, Config } from '../config/types.ts';
+import type { LoadedConfig } from '../config/load/load.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import type { Load } from './pace.ts';
 
@@ -13,6 +14,10 @@ export interface Coverage {
   readonly needsBackups?: true;
   /** The command skips clusters that do not use this store. */
   readonly store?: string | undefined;
+  /** The command writes to the stores that it is given, or removes from them. It skips the clusters that the file keeps elsewhere. */
+  readonly changesStores?: true;
+  /** Further flags that need `--cluster` with this command. */
+  readonly flagsOfOneCluster?: readonly string[];
 }
 
 export interface PlannedCluster {
@@ -28,26 +33,37 @@ const FLAGS_OF_ONE_CLUSTER: ReadonlySet<string> = new Set(['--endpoints', '--enc
  * @param flags the given flags, with their dashes
  * @throws WardenError `usage` for a flag that needs `--cluster`, or if every cluster would be skipped
  */
-export function planClusters({ clusters }: Pick<Config, 'clusters'>, coverage: Coverage, flags: Iterable<string>): PlannedCluster[] {
-  const misplaced = [...flags].find(needsOneCluster);
+export function planClusters(loaded: LoadedConfig, coverage: Coverage, flags: Iterable<string>): PlannedCluster[] {
+  const { clusters } = loaded.config;
+  const misplaced = [...flags].find((flag) => needsOneCluster(flag, coverage));
   if (misplaced !== undefined)
     throw usageError(
       `${misplaced} applies to one cluster, but the configuration has several clusters: ${Object.keys(clusters).join(', ')}`,
       'choose one with --cluster',
     );
-  const planned = Object.values(clusters).map((cluster) => ({ name: cluster.name, notRun: reasonToSkip(cluster, coverage) }));
+  const planned = Object.values(clusters).map((cluster) => ({ name: cluster.name, notRun: reasonToSkip(cluster, coverage, loaded) }));
   if (planned.some(({ notRun }) => notRun === undefined)) return planned;
   const reasons = new Set(planned.map(({ notRun }) => notRun));
-  throw usageError(`every cluster would be skipped: ${[...reasons].join(', or ')}`, '`etcd-warden config print` shows their settings');
+  throw usageError(
+    `every cluster would be skipped: ${[...reasons].join(', or ')}`,
+    'choose one with --cluster; `etcd-warden config print` shows their settings',
+  );
 }
 
 /** An operator accepts a risk after looking at one cluster, so no acceptance applies to all. */
-function needsOneCluster(flag: string): boolean {
-  return flag.startsWith('--accept-') || FLAGS_OF_ONE_CLUSTER.has(flag);
+function needsOneCluster(flag: string, { flagsOfOneCluster = [] }: Coverage): boolean {
+  return flag.startsWith('--accept-') || FLAGS_OF_ONE_CLUSTER.has(flag) || flagsOfOneCluster.includes(flag);
 }
 
-function reasonToSkip(cluster: ClusterConfig, { needsBackups, store }: Coverage): string | undefined {
+function reasonToSkip(cluster: ClusterConfig, { needsBackups, store, changesStores }: Coverage, loaded: LoadedConfig): string | undefined {
   if (needsBackups === true && !cluster.backup.enabled) return 'backup.enabled is false';
   if (store !== undefined && !usesStore(cluster, store)) return `it does not use store ${store}`;
-  return undefined;
+  const foreign = changesStores === true ? foreignDestinationOf(cluster.name, loaded) : undefined;
+  return foreign === undefined ? undefined : `it does not use store ${foreign}`;
+}
+
+/** Other people may read the store of another cluster, and other rules may apply to an archive. */
+function foreignDestinationOf(cluster: string, { selected, byCluster }: LoadedConfig): string | undefined {
+  const own = byCluster?.get(cluster)?.storesInFile ?? [];
+  return selected.to.find((store) => !own.includes(store));
 }

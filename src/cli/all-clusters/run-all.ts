@@ -17,7 +17,7 @@ export async function runOnAllClusters(run: WholeRun, coverage: Coverage, onRefu
   const { request, config, reporter, signal } = run;
   let clusters: PlannedCluster[];
   try {
-    clusters = planClusters(config.loaded.config, coverage, callOf(request).flags);
+    clusters = planClusters(config.loaded, coverage, callOf(request).flags);
   } catch (error) {
     await onRefusal(error);
     throw error;

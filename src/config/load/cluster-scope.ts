@@ -10,6 +10,8 @@ export interface ClusterNotes {
   readonly warnings: readonly string[];
   /** A file or a secret of the cluster, or of one of its stores, cannot be read. */
   readonly error: ConfigError | undefined;
+  /** The stores of its backups and its change log, whatever `--from` and `--to` say. */
+  readonly storesInFile: readonly string[];
 }
 
 export function usedClustersOf({ clusters }: Config, scope: ClusterScope, selected: string | undefined): string[] {

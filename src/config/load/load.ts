@@ -207,7 +207,11 @@ function sortByCluster(
   const entries = Map.groupBy(loading.entries, ({ path }) => clusterOfPath(path));
   const byCluster = new Map<string, ClusterNotes>();
   for (const [name, warnings] of clusterWarnings)
-    byCluster.set(name, { warnings: warningsOf({ ...loading, warnings, entries: entries.get(name) ?? [] }), error: errorFor([name]) });
+    byCluster.set(name, {
+      warnings: warningsOf({ ...loading, warnings, entries: entries.get(name) ?? [] }),
+      error: errorFor([name]),
+      storesInFile: storesInFileOf(name, file?.content),
+    });
   const general = warningsOf({ ...loading, entries: entries.get(undefined) ?? [] });
   return { warnings: unique([...general, ...used.clusters.flatMap((name) => byCluster.get(name)?.warnings ?? [])]), byCluster };
 }
@@ -457,13 +461,22 @@ function defaultStoresOf({ override, from, to }: StoreSelection, content: FileCo
 }
 
 /** Returns the stores that the file gives a cluster, and that `--from` or `--to` leaves out. */
-function skippedStoresOf({ given }: FileSection, { override }: StoreSelection, content: FileContent | undefined): string[] {
+function skippedStoresOf(section: FileSection, { override }: StoreSelection, content: FileContent | undefined): string[] {
   if (override === undefined || content === undefined) return [];
   const unselected = [...content.stores.keys()].filter((name) => !override.value.includes(name));
-  const listed = given.get('backup.stores')?.value;
-  if (listed === undefined) return unselected;
-  const names = String(listed).split(/[\s,]+/);
-  return unselected.filter((name) => names.includes(name));
+  const listed = listedStoresOf(section, 'backup.stores');
+  return listed === undefined ? unselected : unselected.filter((name) => listed.includes(name));
+}
+
+function storesInFileOf(cluster: string, content: FileContent | undefined): string[] {
+  const section = content?.clusters.get(cluster);
+  const forBackups = listedStoresOf(section, 'backup.stores') ?? content?.stores.keys() ?? [];
+  return [...forBackups, ...(listedStoresOf(section, 'changes.stores') ?? [])];
+}
+
+function listedStoresOf(section: FileSection | undefined, option: 'backup.stores' | 'changes.stores'): string[] | undefined {
+  const listed = section?.given.get(option)?.value;
+  return listed === undefined ? undefined : String(listed).split(/[\s,]+/);
 }
 
 function filelessCluster(loading: LoadContext): FileSection {

@@ -5,6 +5,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { generateIdentity } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
@@ -204,20 +205,51 @@ test('prune follows the rules of each cluster in a shared store, and --dry-run r
   expect(await backupCounts()).toEqual([2, 1]);
 });
 
-test('copy --missing fills a new store, and --store skips the clusters that do not use it', async () => {
+test('copy --missing fills a new store, and like --store skips the clusters that do not use it', async () => {
   const { warden, entries, configure, directory, disk } = site(both());
   await warden('backup');
   const stores = { disk: { type: 'local', path: disk }, spare: { type: 'local', path: join(directory, 'spare') } };
   configure({ ...both(), b: { endpoints: second.endpoints, backup: { stores: ['disk'] } } }, { stores });
   expect(await entries('copy', '--missing', '--to', 'spare')).toMatchObject([
     { results: [{ to: 'spare' }] },
-    { results: [{ to: 'spare' }] },
+    { exitCode: 0, notRun: 'it does not use store spare' },
   ]);
   expect(await entries('verify', '--store', 'spare')).toMatchObject([
     { exitCode: 0, results: [{ outcome: 'ok' }] },
     { exitCode: 0, notRun: 'it does not use store spare' },
   ]);
   expect(await warden('verify', '--store', 'typo')).toMatchObject({ code: 2, stderr: expect.stringContaining('typo') });
+});
+
+test('only --cluster puts the backups of a cluster into the store of another, or removes them there', async () => {
+  const { warden, entries, configure, directory, disk } = site(both());
+  const [vault, archive] = [join(directory, 'vault'), join(directory, 'archive')];
+  const stores = { disk: { type: 'local', path: disk }, vault: { type: 'local', path: vault } };
+  configure({ ...both(), b: { endpoints: second.endpoints, backup: { stores: ['vault'] } } }, { stores });
+  const withoutB = [{ exitCode: 0, cluster: 'a' }, { notRun: 'it does not use store disk' }];
+  expect(await entries('backup', '--to', disk)).toMatchObject(withoutB);
+  expect(await entries('prune', '--from', 'disk')).toMatchObject(withoutB);
+  expect(['a', 'b'].map((cluster) => existsSync(join(disk, cluster)))).toEqual([true, false]);
+  expect(await entries('backup', '--to', 'vault')).toMatchObject([{ outcome: 'complete' }, { outcome: 'complete' }]);
+
+  for (const args of [
+    ['backup', '--to'],
+    ['copy', '--missing', '--to'],
+    ['prune', '--from'],
+  ])
+    expect(await warden(...args, archive)).toMatchObject({ code: 2, stderr: expect.stringContaining('choose one with --cluster') });
+  expect(existsSync(archive)).toBe(false);
+  expect(await warden('copy', '--missing', '--to', archive, '--cluster', 'b')).toMatchObject({ code: 0 });
+  expect(existsSync(join(archive, 'b'))).toBe(true);
+});
+
+test('the identity of one cluster does not encrypt the backups of the others', async () => {
+  const { warden, directory, disk } = site(both());
+  const identity = join(directory, 'identity');
+  writeFileSync(identity, await generateIdentity(), { mode: 0o600 });
+  const refusal = expect.stringContaining('--identity-file applies to one cluster');
+  expect(await warden('backup', '--identity-file', identity)).toMatchObject({ code: 2, stderr: refusal });
+  expect(existsSync(disk)).toBe(false);
 });
 
 test('a cluster whose backups are off is skipped, and is no fault', async () => {

@@ -79,7 +79,8 @@ export const definition = defineCommand({
   outputs: (_, { metricsFile, terminationMessage }) => ({ files: [metricsFile, terminationMessage] }),
   ignoresFlags: (_, { prune }) =>
     prune === true ? undefined : { flags: [...RETENTION_FLAGS, 'max-removals'], when: 'on old backups without --prune' },
-  allClusters: () => ({ load: 'heavy', output: 'each', needsBackups: true }),
+  // An identity would encrypt the backup of each cluster without recipients, whose daemon would then refuse to take plain ones.
+  allClusters: () => ({ load: 'heavy', output: 'each', needsBackups: true, changesStores: true, flagsOfOneCluster: ['--identity-file'] }),
   async run(invocation) {
     const { loaded, context, output } = invocation;
     const cluster = await selectCluster(invocation);

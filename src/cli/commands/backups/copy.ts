@@ -23,7 +23,7 @@ export const definition = defineCommand({
   hasSideEffects: true,
   createsStores: () => true,
   allClusters: ([id], { missing }) =>
-    id === undefined && missing === true ? { load: 'heavy', output: 'each', needsBackups: true } : undefined,
+    id === undefined && missing === true ? { load: 'heavy', output: 'each', needsBackups: true, changesStores: true } : undefined,
   async run(invocation) {
     const { arguments: args, options, context, loaded, output } = invocation;
     const [id] = args;

@@ -34,7 +34,7 @@ export const definition = defineCommand({
     endpoints: 'comma-separated client URLs of the members. If they lead to an unrelated cluster, nothing is removed',
   },
   hasSideEffects: true,
-  allClusters: () => ({ load: 'heavy', output: 'each', needsBackups: true }),
+  allClusters: () => ({ load: 'heavy', output: 'each', needsBackups: true, changesStores: true }),
   run: async (invocation) =>
     withBackups(invocation, async ({ stores, cluster, settings }) => {
       if (settings === undefined)
