@@ -107,7 +107,8 @@ export function previewValue(key: Buffer, value: Buffer, options: ShowOptions & 
   const shown = showValue(key, value, options);
   const text = previewOf(shown, value);
   const length = options.length ?? 60;
-  const characters = [...text];
+  // A character has at most two code units, and a value can have a million.
+  const characters = [...text.slice(0, 2 * (length + 1))];
   return characters.length > length ? `${characters.slice(0, length - 3).join('')}...` : text;
 }
 
