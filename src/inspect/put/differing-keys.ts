@@ -1,11 +1,13 @@
 /** Narrows a large range down to the keys that may change. It reads the cluster in pages, while a plan sends a request per key. */
 import { WardenError } from '../../errors.ts';
-import { keyText } from '../../etcd/kv/keys-client.ts';
-import { differences, type DiffSide, noDifferences } from '../diff.ts';
+import { keyText, type LiveKey } from '../../etcd/kv/keys-client.ts';
+import { differences, type DiffSide, noDifferences, type SideKey } from '../diff.ts';
 import type { KeyRange } from '../types.ts';
 
 /** Fewer keys are read one by one in a fraction of a second. */
 const MIN_KEYS = 1_000;
+/** The plan requests the live values beyond this size again. */
+const MAX_KEPT_BYTES = 32 * 2 ** 20;
 
 export interface NarrowingRequest {
   readonly backup: DiffSide;
@@ -16,9 +18,14 @@ export interface NarrowingRequest {
   readonly signal: AbortSignal;
 }
 
+/** The state of a key in the cluster. `unread`: it exists, but its value was not kept. */
+export type LiveState = LiveKey | 'absent' | 'unread';
+
+/** The keys are encoded by {@link keyText}. All others of the backup have the same value and lease in the cluster. */
+export type DifferingKeys = ReadonlyMap<string, LiveState>;
+
 export type Narrowing =
-  /** The keys are encoded by {@link keyText}. All others of the backup have the same value and lease in the cluster. */
-  | { readonly kind: 'narrowed'; readonly keys: ReadonlySet<string> }
+  | { readonly kind: 'narrowed'; readonly keys: DifferingKeys }
   | { readonly kind: 'too-many' }
   /** The plan must read every key. */
   | { readonly kind: 'unknown' };
@@ -45,12 +52,21 @@ async function hasManyKeys({ backup, range, signal }: NarrowingRequest): Promise
 }
 
 async function compareRange({ backup, live, range, own, maxChanges, signal }: NarrowingRequest): Promise<Narrowing> {
-  const keys = new Set<string>();
+  const keys = new Map<string, LiveState>();
   let changes = 0;
+  let keptBytes = 0;
+  async function keep({ createRevision, modRevision, lease, value: readValue }: SideKey): Promise<LiveState> {
+    if (keptBytes >= MAX_KEPT_BYTES) return 'unread';
+    // The value is part of a larger buffer, which must not stay in memory.
+    const value = Buffer.from(await readValue(signal));
+    keptBytes += value.length;
+    return { createRevision, modRevision, lease, value };
+  }
+
   const options = { range, own, sameHistory: false, counts: noDifferences(), signal };
   for await (const { key, before, after } of differences(backup, live, options)) {
     if (before === undefined) continue;
-    keys.add(keyText(key));
+    keys.set(keyText(key), after === undefined ? 'absent' : await keep(after));
     // A key with another lease may still have the same value.
     if (after === undefined || after.lease === before.lease) changes += 1;
     if (changes > maxChanges) return { kind: 'too-many' };

@@ -139,7 +139,8 @@ describe('planning a large range', () => {
   function clusterWith(held: readonly MemoryRecord[]) {
     const live = memoryKeys();
     for (const { key, value = '', lease } of held) live.set(key, value, lease);
-    return { live, read: vi.spyOn(live, 'read'), liveSide: snapshotSide(memoryDirectory(held), large.at) };
+    const stored = held.map((record) => ({ ...record, main: Number(live.keys.get(record.key)!.modRevision) }));
+    return { live, read: vi.spyOn(live, 'read'), liveSide: snapshotSide(memoryDirectory(stored), large.at) };
   }
 
   test.each([
@@ -151,11 +152,19 @@ describe('planning a large range', () => {
     expect(read).not.toHaveBeenCalled();
   });
 
-  test('requests only the keys that differ, and gives the same plan', async () => {
+  test('gives the same plan without a request for each key', async () => {
     const { live, read, liveSide } = clusterWith([{ ...records[1]!, value: 'w' }, { ...records[2]!, lease: 5n }, ...records.slice(3)]);
     const found = await plan(live, { ...large, liveSide, maxChanges: 2 });
-    expect(read.mock.calls.flatMap(([keys]) => keys.map(String))).toEqual(['/a/1000', '/a/1001', '/a/1002']);
+    expect(read.mock.calls.flatMap(([keys]) => keys.map(String))).toEqual([]);
     expect(found).toEqual(await plan(live, large));
+  });
+
+  test('keeps 32 MiB of live values, and requests the others again', async () => {
+    const value = 'w'.repeat(16 * 2 ** 20);
+    const { live, read, liveSide } = clusterWith([...records.slice(0, 3).map((record) => ({ ...record, value })), ...records.slice(3)]);
+    const found = await plan(live, { ...large, liveSide, preview: () => '' });
+    expect(read.mock.calls.flatMap(([keys]) => keys.map(String))).toEqual(['/a/1002']);
+    expect(found.changes.map(({ liveBytes }) => liveBytes)).toEqual([value.length, value.length, value.length]);
   });
 
   test('reads each key if the user may not read the whole range', async () => {

@@ -7,7 +7,7 @@ import { isKubernetesKey, mayBeObject } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
-import { findDifferingKeys } from './differing-keys.ts';
+import { type DifferingKeys, findDifferingKeys, type LiveState } from './differing-keys.ts';
 import type { Change, PutPlan, Skipped } from './types.ts';
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
@@ -90,10 +90,8 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
     if (batch.length === 0) return;
     const keys = batch;
     batch = [];
-    const found = await live.read(
-      keys.map(({ entry }) => entry.key),
-      signal,
-    );
+    const names = keys.map(({ entry }) => entry.key);
+    const found = await readLiveKeys(request, differing, names);
     for (const key of keys) await compare(key, found.get(keyText(key.entry.key)));
     compared += keys.length;
     request.onProgress?.(compared);
@@ -118,12 +116,28 @@ export async function planPut(request: PlanRequest): Promise<PutPlan> {
 }
 
 /** @returns the only keys that may change, or undefined if each key must be read */
-async function narrowRange(request: PlanRequest, maxChanges: number): Promise<ReadonlySet<string> | undefined> {
+async function narrowRange(request: PlanRequest, maxChanges: number): Promise<DifferingKeys | undefined> {
   const { directory, liveSide: live, range, at, own, signal } = request;
   if (live === undefined) return undefined;
   const found = await findDifferingKeys({ backup: snapshotSide(directory, at), live, range, own, maxChanges, signal });
   if (found.kind === 'too-many') throw tooManyChanges(maxChanges);
   return found.kind === 'narrowed' ? found.keys : undefined;
+}
+
+/** Requests only what the comparison of the range has not shown. A key that has changed since then is not overwritten. */
+async function readLiveKeys(
+  { live, signal }: PlanRequest,
+  differing: DifferingKeys | undefined,
+  keys: readonly Buffer[],
+): Promise<Map<string, LiveKey>> {
+  const stateOf = (key: Buffer): LiveState => differing?.get(keyText(key)) ?? 'unread';
+  const unread = keys.filter((key) => stateOf(key) === 'unread');
+  const found = await live.read(unread, signal);
+  for (const key of keys) {
+    const state = stateOf(key);
+    if (state !== 'absent' && state !== 'unread') found.set(keyText(key), state);
+  }
+  return found;
 }
 
 function tooManyChanges(maxChanges: number): WardenError {
