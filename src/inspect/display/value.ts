@@ -108,7 +108,8 @@ export function previewValue(key: Buffer, value: Buffer, options: ShowOptions & 
   const text = previewOf(shown, value);
   const length = options.length ?? 60;
   // A character has at most two code units, and a value can have a million.
-  const characters = [...text.slice(0, 2 * (length + 1))];
+  const start = text.slice(0, 2 * (length + 1));
+  const characters = [...start];
   return characters.length > length ? `${characters.slice(0, length - 3).join('')}...` : text;
 }
 
