@@ -64,6 +64,12 @@ describe('slots', () => {
     expect([slots, gaps]).toEqual([expect.objectContaining({ due: 3, taken: 3 }), []]);
   });
 
+  test('one whose backup is partial stays partial when another daemon skips it', () => {
+    const partial = { outcome: 'partial', stores: [{ store: 'disk' }, { store: 's3', code: 'store-denied' }] } as const;
+    const skipped = { outcome: 'skipped', slot: at('10:00'), backup: undefined, stores: [] } as const;
+    expect(report([run('10:00', partial), run('10:01', skipped)], '10:30').slots).toMatchObject({ due: 1, taken: 0, partial: 1 });
+  });
+
   test('one that fell into a long backup is missed for that reason', () => {
     const { slots, gaps } = report([run('10:00', { durationMs: 1.5 * HOUR_MS }), run('12:00')], '12:30');
     expect([slots?.missed, gaps[0]?.causes]).toEqual([1, ['overrun']]);
@@ -109,6 +115,11 @@ describe('no slot is reported as missed', () => {
   test('after a timer may have replaced the daemon, but the time shows as a gap', () => {
     const { slots, gaps } = report([...hours, run('18:00', UNSCHEDULED)], '18:10');
     expect([slots?.missed, gaps]).toMatchObject([0, [{ from: at('10:00'), to: at('18:00') }]]);
+  });
+
+  test('before the first run, which has caught up on a slot just as it ended', () => {
+    const { slots, gaps } = report([run('10:00:01', { slot: at('09:00') }), run('11:00')], '11:30');
+    expect([slots, gaps]).toMatchObject([{ due: 2, taken: 2 }, []]);
   });
 
   test('after the cluster was dismissed', () => {

@@ -63,7 +63,8 @@ export function slotsOf(history: History, rules: SlotRules): SlotAccount {
     while (first < attempts.length && attempts[first]!.timeMs < slotMs) first += 1;
     let end = first;
     while (end < attempts.length && attempts[end]!.timeMs < endMs) end += 1;
-    if (slotMs >= rules.sinceMs) slots.push(slotOf(slotMs, attempts.slice(first, end), attempts[first - 1], history));
+    const precedesFirstRun = end === 0;
+    if (slotMs >= rules.sinceMs && !precedesFirstRun) slots.push(slotOf(slotMs, attempts.slice(first, end), attempts[first - 1], history));
   }
   return { slots, unscheduled };
 }
@@ -71,7 +72,10 @@ export function slotsOf(history: History, rules: SlotRules): SlotAccount {
 function slotOf(timeMs: number, inSlot: readonly Attempt[], before: Attempt | undefined, history: History): Slot {
   const running = before !== undefined && before.endMs > timeMs ? before : undefined;
   // A daemon lets a slot join a backup that it has started for another reason.
-  const attempts = inSlot.length === 0 && running?.run?.by === 'daemon' ? [running] : inSlot;
+  const serving = inSlot.length === 0 && running?.run?.by === 'daemon' ? [running] : inSlot;
+  // A skipped run knows that the slot has a backup, but not whether that is partial.
+  const backups = serving.filter(({ backup }) => backup !== undefined);
+  const attempts = backups.length > 0 ? backups : serving;
   const outcome = SLOT_OUTCOMES.find((each) => attempts.some((attempt) => attempt.outcome === each));
   const deciding = attempts.filter((attempt) => attempt.outcome === outcome);
   const isUnsigned = deciding.length > 0 && deciding.every(({ isUnsigned: lacks }) => lacks);
