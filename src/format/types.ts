@@ -45,7 +45,7 @@ export interface Manifest {
   /** The start time of the backup. */
   readonly time: string;
   readonly label?: string;
-  /** The host that took the backup. Only advice uses it. */
+  /** The host that took the backup. Only advice and the report use it. */
   readonly host?: string;
   /** The cluster ID before and after the snapshot stream. It is `0` for an imported backup, whose cluster is unknown. */
   readonly clusterId: string;

@@ -33,6 +33,7 @@ interface Period {
 }
 
 interface Span extends TimeRange {
+  readonly before: Attempt | undefined;
   readonly after: Attempt | undefined;
   /** The attempts that stored nothing in between. */
   readonly between: readonly Attempt[];
@@ -72,9 +73,24 @@ function gapOf(span: Span, lost: readonly Slot[], { pausesMs }: History): Gap {
 }
 
 function isUnusuallyLong(spans: readonly Span[], index: number): boolean {
-  const neighbors = spans.slice(Math.max(0, index - NEIGHBORS), index + NEIGHBORS + 1).filter(({ after }) => after !== undefined);
-  const usualMs = medianOf(neighbors.map(lengthOf));
-  return lengthOf(spans[index]!) > Math.max(usualMs * GAP_FACTOR, usualMs + MIN_DELAY_MS);
+  const lengthMs = lengthOf(spans[index]!);
+  const exceeds = (usualMs: number): boolean => lengthMs > Math.max(usualMs * GAP_FACTOR, usualMs + MIN_DELAY_MS);
+  const endedWithin = (distance: number): Span[] =>
+    spans.slice(Math.max(0, index - distance), index + distance + 1).filter(({ after }) => after !== undefined);
+  const neighbors = endedWithin(NEIGHBORS);
+  if (!exceeds(medianOf(neighbors.map(lengthOf)))) return false;
+
+  // Hourly timers on three hosts back up at 10:01, 10:02, 10:04 and 11:01. Only the intervals of each host show that schedule.
+  const hostCount = new Set(neighbors.map(({ after }) => after?.host)).size;
+  const ofHostsMs = intervalsOfEachHost(endedWithin(NEIGHBORS * hostCount));
+  // The pods of a CronJob have a new hostname for each run.
+  return ofHostsMs.length === 0 || exceeds(medianOf(ofHostsMs));
+}
+
+function intervalsOfEachHost(spans: readonly Span[]): number[] {
+  const backups = [spans[0]?.before, ...spans.map(({ after }) => after)].filter((backup) => backup !== undefined);
+  const byHost = Map.groupBy(backups, ({ host }) => host);
+  return [...byHost.values()].flatMap((own) => own.slice(1).map(({ timeMs }, index) => timeMs - own[index]!.timeMs));
 }
 
 export function storeGapsOf(history: History, period: Period): StoreGaps[] {
@@ -108,7 +124,7 @@ function spansOf(attempts: readonly Attempt[], isSuccess: (attempt: Attempt) => 
   let between: Attempt[] = [];
   function close(after: Attempt | undefined, toMs: number): void {
     const fromMs = (before ?? between[0])?.timeMs;
-    if (fromMs !== undefined && toMs > fromMs) spans.push({ fromMs, toMs, after, between });
+    if (fromMs !== undefined && toMs > fromMs) spans.push({ fromMs, toMs, before, after, between });
     before = after;
     between = [];
   }

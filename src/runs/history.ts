@@ -10,6 +10,7 @@ export interface Attempt {
   readonly timeMs: number;
   readonly endMs: number;
   readonly outcome: 'taken' | 'partial' | 'failed';
+  readonly host: string | undefined;
   /** Absent after a failure, and if another process took the backup. */
   readonly backup: string | undefined;
   /** The newest backup before this attempt, if the attempt has seen it. */
@@ -59,13 +60,14 @@ export class History {
 }
 
 function attemptOfRun(run: Recorded<BackupRun>): Attempt {
-  const { outcome, backup, previous, stores, durationMs } = run;
+  const { outcome, host, backup, previous, stores, durationMs } = run;
   const timeMs = Date.parse(run.time);
   const isTaken = outcome === 'complete' || outcome === 'skipped';
   return {
     timeMs,
     endMs: timeMs + durationMs,
     outcome: isTaken ? 'taken' : outcome,
+    host,
     backup,
     previous,
     stores,
@@ -88,6 +90,7 @@ function attemptOfBackup({ id, timeMs, manifest, copies, pruned = [] }: Backup, 
     timeMs,
     endMs: timeMs + timings.totalMs,
     outcome: isPartial ? 'partial' : 'taken',
+    host: manifest.host,
     backup: id,
     previous: parent,
     stores: stores.map(outcomeOf),

@@ -160,6 +160,24 @@ test('without a schedule there are no slots, and an interval without its usual r
   expect([slots, gaps]).toMatchObject([undefined, [{ from: at('10:05'), to: at('12:02'), causes: [] }]]);
 });
 
+test.each([2, 3, 5])('with an hourly timer on each of %i hosts, only an hour that all have missed is a gap', (hosts) => {
+  const runs = ['08', '09', '10', '11', '13', '14', '15'].flatMap((hour) =>
+    Array.from({ length: hosts }, (_, index) => run(`${hour}:0${index}`, { ...UNSCHEDULED, host: `cp${index}` })),
+  );
+  expect(report(runs, '15:50').gaps).toMatchObject([{ from: at(`11:0${hosts - 1}`), to: at('13:00') }]);
+});
+
+test('a CronJob whose pods have different hostnames has its gaps too', () => {
+  const runs = ['08', '09', '11', '12'].map((hour) => run(`${hour}:00`, { ...UNSCHEDULED, host: `pod-${hour}` }));
+  expect(report(runs, '12:10').gaps).toMatchObject([{ from: at('09:00'), to: at('11:00') }]);
+});
+
+test('rare manual backups from another host hide no gap of a timer', () => {
+  const timer = ['08:00', '09:00', '10:00', '12:00', '13:00', '14:00'].map((clock) => run(clock, UNSCHEDULED));
+  const manual = ['08:10', '13:50'].map((clock) => run(clock, { ...UNSCHEDULED, host: 'laptop' }));
+  expect(report([...timer, ...manual], '14:10').gaps).toMatchObject([{ from: at('10:00'), to: at('12:00') }]);
+});
+
 test('each store has its own longest time without a backup', () => {
   const both = { stores: [{ store: 'disk' }, { store: 's3' }] };
   const partial = { outcome: 'partial', stores: [{ store: 'disk' }, { store: 's3', code: 'store-unavailable' }] } as const;
