@@ -31,7 +31,7 @@ const FLAGS_OF_ONE_CLUSTER: ReadonlySet<string> = new Set(['--endpoints', '--enc
 
 /**
  * @param flags the given flags, with their dashes
- * @throws WardenError `usage` for a flag that needs `--cluster`, or if every cluster would be skipped
+ * @throws WardenError `usage` for flags that need `--cluster`, or if every cluster would be skipped
  */
 export function planClusters(loaded: LoadedConfig, coverage: Coverage, flags: Iterable<string>): PlannedCluster[] {
   const { clusters } = loaded.config;
@@ -58,12 +58,21 @@ function needsOneCluster(flag: string, { flagsOfOneCluster = [] }: Coverage): bo
 function reasonToSkip(cluster: ClusterConfig, { needsBackups, store, changesStores }: Coverage, loaded: LoadedConfig): string | undefined {
   if (needsBackups === true && !cluster.backup.enabled) return 'backup.enabled is false';
   if (store !== undefined && !usesStore(cluster, store)) return `it does not use store ${store}`;
-  const foreign = changesStores === true ? foreignDestinationOf(cluster.name, loaded) : undefined;
-  return foreign === undefined ? undefined : `it does not use store ${foreign}`;
+  return changesStores === true ? reasonToAvoidDestinations(cluster.name, loaded) : undefined;
 }
 
-/** Other people may read the store of another cluster, and other rules may apply to an archive. */
-function foreignDestinationOf(cluster: string, { selected, byCluster }: LoadedConfig): string | undefined {
-  const own = byCluster?.get(cluster)?.storesInFile ?? [];
-  return selected.to.find((store) => !own.includes(store));
+/**
+ * Other people may read the store of another cluster, and other rules may apply to an archive.
+ * @throws WardenError `usage` if the cluster uses only some of the stores, because a skip would hide that its own got no work
+ */
+function reasonToAvoidDestinations(cluster: string, { selected, byCluster }: LoadedConfig): string | undefined {
+  const storesInFile = byCluster?.get(cluster)?.storesInFile ?? [];
+  const foreign = selected.to.find((store) => !storesInFile.includes(store));
+  if (foreign === undefined) return undefined;
+  const own = selected.to.find((store) => storesInFile.includes(store));
+  if (own === undefined) return `it does not use store ${foreign}`;
+  throw usageError(
+    `cluster ${cluster} uses store ${own}, but not store ${foreign}`,
+    'run the command once for each store, or choose a cluster with --cluster',
+  );
 }

@@ -243,6 +243,16 @@ test('only --cluster puts the backups of a cluster into the store of another, or
   expect(existsSync(join(archive, 'b'))).toBe(true);
 });
 
+test('a cluster that uses only one of two given stores is not skipped as a success', async () => {
+  const { warden, configure, directory, disk } = site(both());
+  const stores = { disk: { type: 'local', path: disk }, vault: { type: 'local', path: join(directory, 'vault') } };
+  configure({ ...both(), b: { endpoints: second.endpoints, backup: { stores: ['vault'] } } }, { stores });
+  const refusal = { code: 2, stderr: expect.stringContaining('cluster b uses store vault, but not store disk') };
+  expect(await warden('backup', '--to', 'disk', '--to', 'vault')).toMatchObject(refusal);
+  expect(await warden('prune', '--from', 'disk', '--from', 'vault')).toMatchObject(refusal);
+  expect(existsSync(disk)).toBe(false);
+});
+
 test('the identity of one cluster does not encrypt the backups of the others', async () => {
   const { warden, directory, disk } = site(both());
   const identity = join(directory, 'identity');
