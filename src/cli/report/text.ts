@@ -28,10 +28,7 @@ export function reportText(report: RunReport): Text {
       ['backups', backupsText(report)],
       ['verifications', outcomesText(verifications)],
       ['drills', outcomesText(drills)],
-      [
-        'gaps',
-        gaps.length > MAX_ROWS ? `${gaps.length}; the longest ${MAX_ROWS} follow, and --json has all` : String(gaps.length || 'none'),
-      ],
+      ['gaps', gapsText(report)],
     ]),
     table(
       GAP_COLUMNS,
@@ -54,6 +51,13 @@ function slotsText({ slots }: RunReport): string {
   const { due, taken, partial, failed, missed, unknown } = slots;
   const known = `${due} due: ${taken} taken, ${partial} partial, ${failed} failed, ${missed} missed`;
   return unknown === 0 ? known : `${known}, ${unknown} unknown`;
+}
+
+function gapsText({ gaps, recordSince, stores }: RunReport): string {
+  if (gaps.length > MAX_ROWS) return `${gaps.length}; the longest ${MAX_ROWS} follow, and --json has all`;
+  if (gaps.length > 0) return String(gaps.length);
+  const isEmpty = recordSince === null && stores.length === 0;
+  return isEmpty ? 'unknown: these stores show no run for this cluster; check its name, and the path or prefix of each store' : 'none';
 }
 
 function backupsText({ runs, unrecordedBackups }: RunReport): string {

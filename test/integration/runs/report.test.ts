@@ -65,6 +65,11 @@ function plant(root: string, { key, body }: ReturnType<typeof batchOf>): void {
   writeFileSync(join(root, key), body);
 }
 
+test('an empty store does not count as a time without gaps', async () => {
+  const mistyped = host({ offsite: bucket('mistyped') });
+  expect(await mistyped.text()).toContain('gaps unknown: these stores show no run for this cluster');
+});
+
 test('a new host reports the backups, verifications and drills of several hosts, after the backups are pruned', async () => {
   const stores = { offsite: bucket('hosts') };
   const [first, second] = [host(stores, { retention: { keepLast: 1 } }), host(stores)];
