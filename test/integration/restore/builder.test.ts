@@ -1,7 +1,7 @@
 // @programs etcd etcd-3.5 etcd-3.6
 import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildMembers } from '../../../src/restore/build/build.ts';
 import { chooseBuilder, type BuilderOptions } from '../../../src/restore/build/builder/choose.ts';
 import type { BuildResult } from '../../../src/restore/build/types.ts';
@@ -150,14 +150,6 @@ describe('the builder', () => {
 });
 
 describe('etcdutl', () => {
-  let environment: NodeJS.ProcessEnv;
-  beforeEach(() => {
-    environment = { ...process.env };
-  });
-  afterEach(() => {
-    process.env = environment;
-  });
-
   test('is replaced by the native builder for a bump, or if the full read finds an alarm', async () => {
     const etcdutl = program('etcdutl', '3.6');
     const content = { ...FULL_CONTENT, bump: 'auto' } as const;
@@ -210,8 +202,8 @@ describe('etcdutl', () => {
   });
 
   test('does not inherit the environment of etcd-warden', async () => {
-    process.env['ETCDUTL_DATA_DIR'] = '/elsewhere';
-    process.env['AWS_SECRET_ACCESS_KEY'] = 'secret';
+    vi.stubEnv('ETCDUTL_DATA_DIR', '/elsewhere');
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'secret');
     await build({ etcdutl: fakeTool(`env >${join(directory, 'said')}; exit 1`) });
     const names = readFileSync(join(directory, 'said'), 'utf8')
       .split('\n')
