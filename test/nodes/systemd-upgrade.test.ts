@@ -126,6 +126,10 @@ describe.each([
 
   test.each([
     ['is only started', `systemctl start ${TIMER}`],
+    [
+      'is a link to the packaged file',
+      `ln -s /usr/lib/systemd/system/${TIMER} ${UNITS}; systemctl daemon-reload; systemctl start ${TIMER}`,
+    ],
     ['is replaced by a cron job', 'mkdir -p /etc/cron.d; echo "0 * * * * root systemctl start etcd-warden-backup" >/etc/cron.d/etcd'],
     ['is replaced by another timer', `printf '[Timer]\\nOnCalendar=daily\\nUnit=etcd-warden-backup.service\\n' >${UNITS}/nightly.timer`],
   ])('keeps the units if the timer %s', async (_, use) => {
