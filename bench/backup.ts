@@ -15,6 +15,8 @@ import { awsEnvironment, BACKUP_RSS_MIB, besideOther, measureBackup } from './wa
 /** Startup weighs more in a small database, and the proof in one with small values. */
 const SMALL_TO_ETCDCTL = { goal: 1.4, limit: 2.1 };
 const TO_ETCDCTL: Partial<Record<Database, Bound>> = { '170MiB': SMALL_TO_ETCDCTL, 'small-values': SMALL_TO_ETCDCTL };
+/** The round trips of a backup do not shrink with the database. */
+const FAR_TO_CHAIN: Partial<Record<Database, Bound>> = { '170MiB': { goal: 0.5, limit: 1.5 } };
 const LIMITS = { toEtcdctl: { goal: 1.0, limit: 1.35 }, s3ToChain: { goal: 0.5, limit: 1.0 } };
 
 /** Compares the default backup command with the equivalent manual commands. */
@@ -92,12 +94,24 @@ async function compareToS3(source: Source, { rounds }: ComparisonOptions): Promi
   await using gateway = await startGateway({ dataRoot: source.work, keepAlive: true });
   await gateway.createBucket('bench');
   using link = await startFarLink(gateway.endpoint);
-  const isNearWithinLimits = await compareToBucket(`backup to S3, ${source.database}`, source, gateway, rounds);
-  const far = { ...gateway, endpoint: link.endpoint };
-  return (await compareToBucket(`backup to a far S3, ${source.database}`, source, far, rounds)) && isNearWithinLimits;
+  const { database } = source;
+  const near = { title: `backup to S3, ${database}`, gateway, ratio: LIMITS.s3ToChain };
+  const far = {
+    title: `backup to a far S3, ${database}`,
+    gateway: { ...gateway, endpoint: link.endpoint },
+    ratio: FAR_TO_CHAIN[database] ?? LIMITS.s3ToChain,
+  };
+  const isNearWithinLimits = await compareToBucket(near, source, rounds);
+  return (await compareToBucket(far, source, rounds)) && isNearWithinLimits;
 }
 
-async function compareToBucket(title: string, { work, endpoint }: Source, gateway: Gateway, rounds: number): Promise<boolean> {
+interface Bucket {
+  readonly title: string;
+  readonly gateway: Gateway;
+  readonly ratio: Bound;
+}
+
+async function compareToBucket({ title, gateway, ratio }: Bucket, { work, endpoint }: Source, rounds: number): Promise<boolean> {
   const { plain } = inputsIn(work);
   const upload = ['--endpoint-url', gateway.endpoint, 's3', 'cp', '--no-progress', `${plain}.zst`, 's3://bench/manual/db.zst'];
   const chain = async (): Promise<Run> =>
@@ -119,7 +133,7 @@ async function compareToBucket(title: string, { work, endpoint }: Source, gatewa
         name: 'backup',
         outputs: [join(gateway.root, 'bench/ours')],
         run: () => measureBackup({ endpoint, to: 's3://bench/ours', gateway }),
-        limits: { ratio: LIMITS.s3ToChain, rssMiB: BACKUP_RSS_MIB },
+        limits: { ratio, rssMiB: BACKUP_RSS_MIB },
       },
     ],
     rounds,

@@ -9,7 +9,7 @@ import { measureCommand } from './command.ts';
 import { type MeasuredDaemon, startMeasuredDaemon } from './endpoints.ts';
 import { INPUTS } from './inputs.ts';
 import { BUCKET, Installation, type Services } from './installation.ts';
-import { cellsOf, type Cost, formatResults, GOAL, meetsGoal, type Result } from './report.ts';
+import { cellsOf, type Cost, formatResults, GOAL, isWithinLimits, type Result } from './report.ts';
 import { type Dimension, isRequest, nameOf, type Row, ROWS, USUAL_SIZES } from './rows.ts';
 
 export interface GrowthOptions {
@@ -42,8 +42,8 @@ async function benchGrowth({ only, scale, executable }: GrowthOptions): Promise<
       results.push(result);
     }
   }
-  const missed = results.filter((result) => !meetsGoal(result)).length;
-  console.log(`\n${formatResults(results)}\n\n${missed} of ${results.length} rows fail, or have a ratio above ${GOAL}`);
+  const missed = results.filter((result) => !isWithinLimits(result)).length;
+  console.log(`\n${formatResults(results)}\n\n${missed} of ${results.length} rows fail, or exceed their limit`);
   return missed === 0;
 }
 
@@ -88,7 +88,7 @@ async function measureRow(row: Row, usualInput: Input, tenfoldInput: Input): Pro
   try {
     const usual = await usualInput.measure(row, MAX_USUAL_CPU_SECONDS);
     const tenfold = await tenfoldInput.measure(row, 2 * GOAL * usual.cpuSeconds);
-    return { name, usual, tenfold };
+    return { name, usual, tenfold, maxRatio: row.maxRatio };
   } catch (error) {
     return { name, failure: (error as Error).message.slice(-FAILURE_CHARACTERS) };
   }

@@ -12,11 +12,11 @@ export interface Cost {
 }
 
 export type Result =
-  | { readonly name: string; readonly usual: Cost; readonly tenfold: Cost }
+  | { readonly name: string; readonly usual: Cost; readonly tenfold: Cost; readonly maxRatio?: number | undefined }
   | { readonly name: string; readonly failure: string };
 
-export function meetsGoal(result: Result): boolean {
-  return !('failure' in result) && cpuRatioOf(result) <= GOAL && !hasTooManyRequests(result);
+export function isWithinLimits(result: Result): boolean {
+  return !('failure' in result) && cpuRatioOf(result) <= (result.maxRatio ?? GOAL) && !hasTooManyRequests(result);
 }
 
 /** A row that failed is the worst. */
@@ -29,7 +29,7 @@ function hasTooManyRequests({ usual, tenfold }: Record<'usual' | 'tenfold', Cost
 }
 
 export function formatResults(results: readonly Result[]): string {
-  const worstFirst = results.toSorted((a, b) => Number(meetsGoal(a)) - Number(meetsGoal(b)) || cpuRatioOf(b) - cpuRatioOf(a));
+  const worstFirst = results.toSorted((a, b) => Number(isWithinLimits(a)) - Number(isWithinLimits(b)) || cpuRatioOf(b) - cpuRatioOf(a));
   return table(['row', 'ratio', 'CPU s', 'peak RSS, MiB', 'requests'], worstFirst.map(cellsOf));
 }
 

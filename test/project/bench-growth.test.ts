@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Cost, formatResults, meetsGoal, type Result } from '../../bench/growth/report.ts';
+import { type Cost, formatResults, isWithinLimits, type Result } from '../../bench/growth/report.ts';
 import { isRequest, nameOf, ROWS, WITHOUT_ROW } from '../../bench/growth/rows.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
 
@@ -34,11 +34,16 @@ function resultWith(name: string, tenfold: Partial<Cost>): Result {
 
 test('ten times the input may take twelve times the CPU time and the requests, and no more', () => {
   const costs = [{ cpuSeconds: 6, requests: 120 }, { cpuSeconds: 6.1 }, { requests: 121 }];
-  expect(costs.map((cost) => meetsGoal(resultWith('list', cost)))).toEqual([true, false, false]);
+  expect(costs.map((cost) => isWithinLimits(resultWith('list', cost)))).toEqual([true, false, false]);
+});
+
+test('a row that misses the goal for a known reason has a limit of its own', () => {
+  const results = [8, 8.1].map((cpuSeconds) => ({ ...resultWith('diff', { cpuSeconds }), maxRatio: 16 }));
+  expect(results.map(isWithinLimits)).toEqual([true, false]);
 });
 
 test('a command that fails misses the goal', () => {
-  expect(meetsGoal({ name: 'list', failure: 'exited with SIGKILL' })).toBe(false);
+  expect(isWithinLimits({ name: 'list', failure: 'exited with SIGKILL' })).toBe(false);
 });
 
 test('the table starts with the failed rows, followed by the worst ratio', () => {
