@@ -44,6 +44,8 @@ const GAP_FACTOR = 1.5;
 const MIN_DELAY_MS = 2_000;
 /** The usual interval is that of this many neighbors on each side, because a timer can be changed. */
 const NEIGHBORS = 5;
+/** Backups are evenly spaced if the longer intervals exceed the usual one by no more than this. */
+const EVEN_FACTOR = 1.2;
 
 export function gapsOf(history: History, { slots, unscheduled }: SlotAccount, period: Period): Gap[] {
   const spans = spansOf(history.attempts, ({ outcome }) => outcome !== 'failed', period.nowMs);
@@ -74,17 +76,27 @@ function gapOf(span: Span, lost: readonly Slot[], { pausesMs }: History): Gap {
 
 function isUnusuallyLong(spans: readonly Span[], index: number): boolean {
   const lengthMs = lengthOf(spans[index]!);
-  const exceeds = (usualMs: number): boolean => lengthMs > Math.max(usualMs * GAP_FACTOR, usualMs + MIN_DELAY_MS);
+  const exceeds = (ms: number): boolean => lengthMs > Math.max(ms * GAP_FACTOR, ms + MIN_DELAY_MS);
   const endedWithin = (distance: number): Span[] =>
     spans.slice(Math.max(0, index - distance), index + distance + 1).filter(({ after }) => after !== undefined);
   const neighbors = endedWithin(NEIGHBORS);
-  if (!exceeds(medianOf(neighbors.map(lengthOf)))) return false;
+  const usualMs = medianOf(neighbors.map(lengthOf));
+  if (!exceeds(usualMs)) return false;
 
   // Hourly timers on three hosts back up at 10:01, 10:02, 10:04 and 11:01. Only the intervals of each host show that schedule.
   const hostCount = new Set(neighbors.map(({ after }) => after?.host)).size;
-  const ofHostsMs = intervalsOfEachHost(endedWithin(NEIGHBORS * hostCount));
+  const rounds = endedWithin(NEIGHBORS * hostCount);
+  // One CronJob that moves between the nodes has long intervals on each node too, but its backups are evenly spaced.
+  if (usualLongestOfRound(rounds, hostCount) <= usualMs * EVEN_FACTOR) return true;
+  const ofHostsMs = intervalsOfEachHost(rounds);
   // The pods of a CronJob have a new hostname for each run.
   return ofHostsMs.length === 0 || exceeds(medianOf(ofHostsMs));
+}
+
+/** In a round, each host takes one backup. */
+function usualLongestOfRound(spans: readonly Span[], hostCount: number): number {
+  const longestFirst = spans.map(lengthOf).sort((a, b) => b - a);
+  return medianOf(longestFirst.slice(0, Math.floor(spans.length / hostCount)));
 }
 
 function intervalsOfEachHost(spans: readonly Span[]): number[] {

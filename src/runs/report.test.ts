@@ -172,6 +172,27 @@ test('a CronJob whose pods have different hostnames has its gaps too', () => {
   expect(report(runs, '12:10').gaps).toMatchObject([{ from: at('09:00'), to: at('11:00') }]);
 });
 
+test('a CronJob on the host network has its gaps too, although it moves between the nodes', () => {
+  const hours = ['06', '07', '08', '09', '12', '13', '14', '15'];
+  const runs = hours.map((hour, index) => run(`${hour}:00`, { ...UNSCHEDULED, host: `cp${index % 3}` }));
+  const ongoing = { from: at('15:00'), ongoing: true };
+  expect(report(runs, '18:30').gaps).toMatchObject([{ from: at('09:00'), to: at('12:00') }, ongoing]);
+});
+
+test('rare manual backups from another host hide no gap of a CronJob', () => {
+  const hours = Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).filter((hour) => hour !== '11');
+  const pods = hours.map((hour) => run(`${hour}:00`, { ...UNSCHEDULED, host: `pod-${hour}` }));
+  const manual = ['08:10', '15:50'].map((clock) => run(clock, { ...UNSCHEDULED, host: 'laptop' }));
+  expect(report([...pods, ...manual], '23:10').gaps).toMatchObject([{ from: at('10:00'), to: at('12:00') }]);
+});
+
+test.each([2, 3, 5])('hourly timers on %i hosts have no gap in their second hour', (hosts) => {
+  const runs = ['08', '09'].flatMap((hour) =>
+    Array.from({ length: hosts }, (_, index) => run(`${hour}:0${index}`, { ...UNSCHEDULED, host: `cp${index}` })),
+  );
+  expect(report(runs, '09:50').gaps).toEqual([]);
+});
+
 test('rare manual backups from another host hide no gap of a timer', () => {
   const timer = ['08:00', '09:00', '10:00', '12:00', '13:00', '14:00'].map((clock) => run(clock, UNSCHEDULED));
   const manual = ['08:10', '13:50'].map((clock) => run(clock, { ...UNSCHEDULED, host: 'laptop' }));
