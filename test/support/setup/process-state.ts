@@ -1,5 +1,5 @@
 /** Runs before each unit and integration test file. One process runs many files, so each must leave its state unchanged. */
-import { afterAll, expect, vi } from 'vitest';
+import { afterAll, vi } from 'vitest';
 
 // A test that forgets its dummy credentials must not send the SDK to the instance metadata of this host.
 process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
@@ -11,7 +11,7 @@ const environment = { ...process.env };
 afterAll(() => {
   vi.useRealTimers();
   vi.unstubAllEnvs();
-  expect(process.env === realEnvironment, 'a copy of process.env does not pass TZ to Node; use vi.stubEnv()').toBe(true);
+  if (process.env !== realEnvironment) throw new Error('a copy of process.env does not pass TZ to Node; use vi.stubEnv()');
   for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
   Object.assign(process.env, environment);
 });
