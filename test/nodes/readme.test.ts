@@ -91,7 +91,7 @@ test('init continues those backups with encryption, and announces compaction', a
   const screen = await type(nextLine('etcd-warden init'));
   expect(screen).toMatch(/history to the last 1h[^]*Set up this host[^]*age-identity/);
   expect(await host.read('/etc/etcd-warden/config.yaml')).toContain('history to the last 1h');
-  expect(await host.sh('ls /srv/backups')).toBe('default\n');
+  expect(await host.sh('LC_ALL=C ls /srv/backups')).toBe('_runs\ndefault\n');
 });
 
 test('the service starts without a migration of its state, and the list has both backups', async () => {
