@@ -31,3 +31,9 @@ test('a kept backup may collect a check every 15 days, but not one from each of 
   expect(afterYear(25)).toEqual([]);
   expect(afterYear(75)).toMatchObject([{ what: 'a backup is checked too often' }]);
 });
+
+test('the last backup before a week without power may get the missed verification and drill too', () => {
+  const after = (days: number, count: number) =>
+    surplusCheckViolations(new Map([['20410101T000000000Z-3m5674', count]]), START_MS + days * DAY_MS).length;
+  expect([after(0, 3), after(0, 4), after(7, 5), after(7, 6)]).toEqual([0, 1, 0, 1]);
+});

@@ -24,6 +24,8 @@ const MAX_GROWTH = 1.5;
 const NEGLIGIBLE: Readonly<Record<string, number>> = { downloads: 4, 'keys in etcd': 4, 'bytes of state': 16_384, 'bytes in etcd': 4_096 };
 /** While a backup is the newest, it may get a deferred proof, a verification and a drill. */
 const CHECKS_OF_NEWEST = 3;
+/** After days without a run, the missed verification and drill can start before the next backup is stored. */
+const CATCH_UP_CHECKS = 2;
 /** An older backup is verified again after half of the default `verify.every`. */
 const CHECK_INTERVAL_MS = 15 * DAY_MS;
 
@@ -75,7 +77,8 @@ export function boundedViolations(hours: readonly MeasuredHour[]): Violation[] {
 export function surplusCheckViolations(checks: ReadonlyMap<string, number>, hourMs: number): Violation[] {
   return [...checks].flatMap(([id, count]): Violation[] => {
     const ageMs = Math.max(0, hourMs - timeOfId(id)!);
-    const limit = CHECKS_OF_NEWEST + Math.floor(ageMs / CHECK_INTERVAL_MS);
+    const catchUps = ageMs >= DAY_MS ? CATCH_UP_CHECKS : 0;
+    const limit = CHECKS_OF_NEWEST + catchUps + Math.floor(ageMs / CHECK_INTERVAL_MS);
     if (count <= limit) return [];
     return [
       {
