@@ -167,6 +167,11 @@ test('after the member with the wrong data was replaced, a backup compares the m
   ]);
 });
 
+test('a backup that falls short is followed by another one, once the cause is fixed', () => {
+  const shortfall: Finding = { code: 'backup-failed', isShortfall: true, measured: 'm2 has no quorum' };
+  expect(stepLines({}, [shortfall])).toEqual([`take a backup once the cause is fixed\n  etcd-warden backup ${FLAGS}`]);
+});
+
 test('no backup is advised if it would fail because etcd-warden cannot connect to the members', () => {
   const unreachable = new WardenError('login-failed', 'etcd rejects the password', { hint: 'correct `auth`' });
   const findings: Finding[] = [outageFinding(FACTS, unreachable), { code: 'no-backup', measured: 'there is none' }];

@@ -24,6 +24,12 @@ const backupSteps: Adviser = ({ measured }, { warden }) => [
   { title: 'take a backup', why: measured, commands: [warden('backup')], answer: '"complete"' },
 ];
 
+/** Only a newer backup ends a shortfall, even if its cause is gone. */
+const shortfallSteps: Adviser = (finding, facts) => {
+  if (finding.isShortfall !== true) return finding.steps ?? [];
+  return backupSteps(finding, facts).map((step) => ({ ...step, title: 'take a backup once the cause is fixed' }));
+};
+
 /** Findings that are not listed here provide their own steps. */
 const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'no-quorum': quorumSteps,
@@ -43,6 +49,7 @@ const ADVISERS: Partial<Record<FindingCode, Adviser>> = {
   'learner-left': learnerSteps,
   'no-backup': backupSteps,
   'too-old': backupSteps,
+  'backup-failed': shortfallSteps,
   'verification-failed': backupSteps,
   'changes-broken': backupSteps,
   'newest-suspect': suspectSteps,
