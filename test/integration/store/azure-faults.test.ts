@@ -435,9 +435,9 @@ describe('the service', () => {
   });
 });
 
-test('an upload uses a fixed set of buffers, with at most two blocks in flight', async () => {
+test('without shared buffers, an upload has two blocks in flight', async () => {
   await using fresh = await startS3FaultProxy(azurite.endpoint);
-  const other = open({ endpoint: `${fresh.url}/${azurite.account}` });
+  const other = open({ endpoint: `${fresh.url}/${azurite.account}` }, { sharedBufferBytes: 0 });
   await other.upload(newKey(), spool(Buffer.alloc(6 * BLOCK)), { signal });
   expect(fresh.concurrent('PutObject')).toBe(2);
   await other.close();

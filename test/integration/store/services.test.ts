@@ -103,7 +103,8 @@ describe('the requests to a bucket, each of which is a round trip if it is far a
     // The proxy's listings have no request ID, so the store does not trust If-None-Match, and looks once before a PUT.
     const smallWrite = ['Head', 'PutObject', 'Head'];
     const findIndex = name === 'copy' ? ['Head'] : [];
-    expect(afterParts).toEqual(['Complete', 'Head', ...smallWrite, ...findIndex, ...smallWrite]);
+    const recordRun = name === 'backup' ? smallWrite : [];
+    expect(afterParts).toEqual(['Complete', 'Head', ...smallWrite, ...findIndex, ...smallWrite, ...recordRun]);
   });
 
   test('import uploads nothing of a file that the bucket has', async () => {
