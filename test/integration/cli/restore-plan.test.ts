@@ -68,7 +68,7 @@ describe('restore --plan', () => {
       ['restore', '--from-data-dir', dataPath, '--plan', '--from', 'own', '--endpoints', endpoint, '--json'],
       { cwd: directory },
     );
-    expect(relative.stdout).toContain(`etcd-warden backup --to ${own}`);
+    expect(relative.stdout).toContain(`etcd-warden backup --accept-no-quorum --to ${own}`);
     expect(relative.stdout).not.toMatch(/--(to|from) own/);
   });
 
