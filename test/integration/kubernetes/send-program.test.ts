@@ -71,7 +71,8 @@ test('an installation that lacks a dependency is refused', async () => {
 test('a checkout arrives with all that its dependencies load', async () => {
   const [node = '', script = ''] = await send({ script: join(ROOT, 'bin/etcd-warden') });
   expect(await run(node, [script, '--version'])).toContain(version);
-  const loadAll =
-    "for (const name in require('./package.json').dependencies) import(name === '@noble/ciphers' ? name + '/chacha.js' : name)";
+  // These packages refuse an import of their root.
+  const entries = JSON.stringify({ '@noble/ciphers': '@noble/ciphers/chacha.js', '@exodus/bytes': '@exodus/bytes/encoding-lite.js' });
+  const loadAll = `for (const name in require('./package.json').dependencies) import(${entries}[name] ?? name)`;
   await run(node, ['-e', loadAll], { cwd: join(script, '../..') });
 });
