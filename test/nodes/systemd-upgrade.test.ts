@@ -1,5 +1,5 @@
 // @programs debian-root ip rpm rpmbuild
-/** Upgrades from the packages of the last release. They have `etcd-warden-backup.timer`, which today's lack. */
+/** Upgrades from the packages of 1.10.0, the last that have `etcd-warden-backup.timer`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -10,9 +10,9 @@ import type { SystemdHost } from '../support/nodes/systemd/host.ts';
 import { type InitOutput, untilSucceeds } from '../support/nodes/systemd/service.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 import { BUILD_TIMEOUT_MS, buildPackages, buildPackagesOf } from '../support/packages.ts';
-import { LAST_RELEASE } from '../support/releases.ts';
 import { removeDirectory, temporaryDirectory } from '../support/watchdog.ts';
 
+const RELEASE_WITH_TIMER = '1093f625';
 const UNITS = '/etc/systemd/system';
 const TIMER = 'etcd-warden-backup.timer';
 const STORE = '/srv/backups';
@@ -32,7 +32,7 @@ let hosts = 0;
 beforeAll(async () => {
   site = await startSite();
   const [old, current] = [temporaryDirectory('release'), temporaryDirectory('package')];
-  const [ofLast, ofToday] = await Promise.all([buildPackagesOf(LAST_RELEASE, old), buildPackages(current, process.arch)]);
+  const [ofLast, ofToday] = await Promise.all([buildPackagesOf(RELEASE_WITH_TIMER, old), buildPackages(current, process.arch)]);
   for (const format of Object.keys(INSTALL)) {
     await site.network.copyIn(ofLast.file(format), `${SHARED}/last.${format}`);
     await site.network.copyIn(ofToday.file(format), `${SHARED}/today.${format}`);
@@ -156,7 +156,7 @@ describe.each([
     await host.sh(`systemctl unmask ${flag} ${TIMER}; systemctl is-enabled ${TIMER}; systemctl start ${TIMER}`);
   });
 
-  test('fails, and leaves the last release in place, if it cannot keep the units', async () => {
+  test('fails, and leaves the old release in place, if it cannot keep the units', async () => {
     const host = await addHost(format);
     await host.sh(`systemctl enable --now ${TIMER}; mount --bind -o ro ${UNITS} ${UNITS}`);
     expect(await host.succeeds(upgrade)).toBe(false);
