@@ -170,17 +170,16 @@ async function revisionOf(etcd: PlainEtcd): Promise<string> {
   return String((JSON.parse(await etcd.etcdctl('get', 'k', '--write-out=json')) as { header: { revision: number } }).header.revision);
 }
 
-test.concurrent('the last release neither sees nor removes the record of runs, and the report counts its backups', async (context) => {
+test.concurrent('both releases add to one record of runs, and each reports the runs of the other', async (context) => {
   const host = new Host(context, encryptedAndSigned);
   await (await host.startEtcd('etcd')).fill(2);
-  const recorded = await host.backUp('today');
-  const unrecorded = await host.backUp('last', '--prune');
+  const backups = [await host.backUp('today'), await host.backUp('last', '--prune')];
   await host.agreedView();
   const withoutFile = await runWarden(['list', '--from', host.store, '--json'], { executable: executables.last });
   context.expect([withoutFile.json(), withoutFile.stderr]).toMatchObject([{ cluster: 'main', oddities: [] }, '']);
-  context
-    .expect(await host.run('today', 'report'))
-    .toMatchObject({ runs: [{ backup: recorded, signed: true }], unrecordedBackups: [unrecorded] });
+  const report = { runs: backups.map((backup) => ({ backup, signed: true })), unrecordedBackups: [] };
+  context.expect(await host.run('today', 'report')).toMatchObject(report);
+  context.expect(await host.run('last', 'report')).toMatchObject(report);
 });
 
 test.concurrent('the source of a signed drill outlasts a run of the last release, and finds the store after a rename', async (context) => {
