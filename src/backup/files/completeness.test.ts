@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import { findFilesGap } from './completeness.ts';
 
@@ -25,6 +25,31 @@ test.each([
   ['RKE2', ['/data/rke2/server/token']],
 ])('the files are complete with %s', async (_, stored) => {
   expect(await findFilesGap(['kubeadm'], stored, true, signal)).toBeUndefined();
+});
+
+describe("on a host of kubeadm's external etcd", () => {
+  const stored = ['/etc/kubernetes/manifests/etcd.yaml', ...inPki('etcd/ca.crt', 'etcd/ca.key', 'apiserver-etcd-client.crt')];
+
+  test('the preset is no shortfall, and a backup of Kubernetes says where the keys are', async () => {
+    expect(await findFilesGap(['kubeadm'], stored, false, signal)).toBeUndefined();
+    expect(await findFilesGap(['kubeadm'], stored, true, signal)).toEqual({
+      code: 'control-plane-keys-missing',
+      message: expect.stringContaining('copy them from a control-plane node') as string,
+    });
+  });
+
+  test.each(['manifests/kube-apiserver.yaml', 'manifests/kube-scheduler.yaml', 'pki/apiserver.crt', 'admin.conf'])(
+    '%s shows a control-plane node that has lost its keys',
+    async (path) => {
+      const gap = await findFilesGap(['kubeadm'], [...stored, `/etc/kubernetes/${path}`], false, signal);
+      expect(gap?.code).toBe('files-incomplete');
+    },
+  );
+
+  test('an API server in a unit shows one too', async () => {
+    const flagFiles = [{ component: 'kube-apiserver', flag: 'client-ca-file', path: '/nonexistent/ca.crt' }] as const;
+    expect((await findFilesGap(['kubeadm'], stored, false, signal, flagFiles))?.code).toBe('files-incomplete');
+  });
 });
 
 test('a CA key that exists but is not stored is missing', async () => {

@@ -15,6 +15,9 @@ const CA_CERTIFICATE = /^ca\.(?:crt|pem)$/;
 const ETCD_CA = /\/etcd\/(?:(?:ssl|pki|tls|certs)\/)?[^/]+$/;
 /** RKE2 and k3s keep their CAs and keys in etcd, encrypted with this token. */
 const SERVER_TOKEN = /\/server\/token$/;
+const ETCD_MANIFEST = /\/manifests\/etcd\.yaml$/;
+/** A client certificate for the API servers, such as apiserver-etcd-client.crt, is also on hosts that run only etcd. */
+const OF_CONTROL_PLANE = /^(?:kube-)?(?:apiserver|controller-manager|scheduler)\.|^(?:admin\.conf|sa\.pub|sa\.key)$/;
 
 /** Returns where kubeadm and cfssl keep the key of a CA. No flag of etcd or the API server names it. */
 export function caKeyPathOf(certificate: string): string {
@@ -38,6 +41,13 @@ function hasServiceAccountKey(stored: readonly string[], flagFiles: readonly Fla
   return stored.some((path) => byFlag.includes(path) || SERVICE_ACCOUNT_KEY.test(basename(path)));
 }
 
+/** Whether this host is part of kubeadm's external etcd. The stored manifest of etcd shows that the others would be readable too. */
+function runsOnlyEtcd(stored: readonly string[], flagFiles: readonly FlagFile[]): boolean {
+  const hasApiServer = flagFiles.some(({ component }) => component === 'kube-apiserver');
+  const hasControlPlane = hasApiServer || stored.some((path) => OF_CONTROL_PLANE.test(basename(path)));
+  return !hasControlPlane && stored.some((path) => ETCD_MANIFEST.test(path));
+}
+
 /** Only a key that certainly does not exist means an external CA. A hung file system must not block the backup. */
 function mayExist(path: string, signal: AbortSignal): Promise<boolean> {
   const found = lstat(path).then(
@@ -52,7 +62,7 @@ function mayExist(path: string, signal: AbortSignal): Promise<boolean> {
 
 /**
  * @param configured `backup.files`, with its presets
- * @param isRequired whether the data belongs to Kubernetes, and the check is enabled. A preset is always checked
+ * @param isRequired whether the data belongs to Kubernetes, and the check is enabled. A preset is always checked on a control-plane node
  */
 export async function findFilesGap(
   configured: readonly string[],
@@ -61,7 +71,8 @@ export async function findFilesGap(
   signal: AbortSignal,
   flagFiles: readonly FlagFile[] = [],
 ): Promise<FilesGap | undefined> {
-  const preset = configured.find((each) => Object.hasOwn(FILE_SETS, each));
+  const isEtcdHost = runsOnlyEtcd(stored, flagFiles);
+  const preset = isEtcdHost ? undefined : configured.find((each) => Object.hasOwn(FILE_SETS, each));
   if (preset === undefined && !isRequired) return undefined;
   if (stored.some((path) => SERVER_TOKEN.test(path))) return undefined;
   const caKeys = caKeyPaths(stored, flagFiles);
@@ -78,8 +89,9 @@ export async function findFilesGap(
     return { code: 'files-incomplete', message: `backup.files has the preset ${preset}, but the stored files lack ${what}` };
   }
   const setting = sandboxOf() === 'pod' ? 'controlPlane.backupFiles=true in the Helm chart' : 'backup.files';
+  const remedy = isEtcdHost ? 'this host runs only etcd, so copy them from a control-plane node, and set' : `set ${setting}, or`;
   return {
     code: 'control-plane-keys-missing',
-    message: `this backup of Kubernetes lacks ${missing.join(' and ')}, so it can be restored on the existing nodes, but cannot rebuild the cluster: set ${setting}, or kubernetes.checkFiles: false if you keep these files elsewhere`,
+    message: `this backup of Kubernetes lacks ${missing.join(' and ')}, so it can be restored on the existing nodes, but cannot rebuild the cluster: ${remedy} kubernetes.checkFiles: false if you keep these files elsewhere`,
   };
 }
