@@ -18,7 +18,7 @@ export interface PrintedConfig {
 }
 
 export function printedConfig(loaded: LoadedConfig): PrintedConfig {
-  const set = loaded.entries.filter((entry) => entry.value !== undefined);
+  const set = loaded.entries.filter((entry) => entry.value !== undefined || entry.isOff === true);
   const values: Record<string, unknown> = {};
   for (const entry of set) setNested(values, entry.path, printedValue(entry));
   return {
@@ -63,6 +63,7 @@ function isShownAsUnset({ option, origin }: Entry): boolean {
 
 function printedValue(entry: Entry): unknown {
   const { value, option, origin } = entry;
+  if (value === undefined) return 'off';
   if (option.format === 'secret') {
     const isReference =
       origin.kind === 'file' || origin.kind === 'credential' ? /^(env|file|credential):.+$/s.test(value as string) : false;

@@ -55,7 +55,7 @@ export function buildCluster(
   if (isBackedUp) checkRetention(retention, usedStores, section);
   else checkWithoutBackups(section);
   const ineffective = ['every', 'size', 'stores'].find((option) => section.entry(`changes.${option}`).origin.kind !== 'default');
-  if (values.changes.keepMs === undefined && ineffective !== undefined)
+  if (values.changes.keepMs === undefined && ineffective !== undefined && section.entry('changes.keep').isOff !== true)
     section.warn(`changes.${ineffective}`, 'has no effect without changes.keep, which enables the change log');
   if (values.tls.insecureSkipVerify)
     section.warn('tls.insecureSkipVerify', 'certificates are not verified, so an attacker on the network can read everything');

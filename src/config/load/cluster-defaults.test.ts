@@ -70,6 +70,43 @@ describe('a cluster', () => {
   });
 });
 
+describe('off', () => {
+  test.each(['off', 'OFF', 'false'])('ends the change log of one cluster, without a warning: %s', (word) => {
+    const { config, warnings } = load(fileWith('changes: {keep: 7d, every: 5s}, retention: {keepLast: 1}', `changes: {keep: ${word}}`));
+    expect([config.clusters['a']!.changes.keepMs, config.clusters['b']!.changes.keepMs]).toEqual([undefined, 7 * 86_400_000]);
+    expect(warnings).toEqual([]);
+  });
+
+  test('ends lists, files, keep rules, and a user with its password', () => {
+    const defaults = `user: root, passwordFile: p, tls: {caFile: ca}, retention: {keepDaily: 7}, encryption: {recipients: [${RECIPIENT}]}`;
+    const own = 'user: off, tls: {caFile: off}, retention: {keepDaily: off}, encryption: {recipients: off}';
+    expect(load(fileWith(defaults, own)).config.clusters['a']).toMatchObject({
+      user: undefined,
+      password: undefined,
+      tls: { caFile: undefined },
+      retention: { keepDaily: 0 },
+      encryption: { recipients: [] },
+    });
+  });
+
+  test.each(['heartbeatUrl', 'heartbeatUrlFile'])('ends a credential without a prefix, but not its own: %s', (option) => {
+    const heartbeatsWith = (text: string, ...credentials: string[]): unknown[] => {
+      const paths = [DEFAULT_FILE, ...credentials.map((name) => `/etc/credstore/etcd-warden.${name}`)];
+      const files: FileAccess = { read: () => text, stat: (path) => (paths.includes(path) ? { kind: 'file', mode: 0o600 } : undefined) };
+      return Object.values(loadConfig({ files, env: {}, uses: [] }).config.clusters).map(({ backup }) => backup.heartbeatUrl?.origin);
+    };
+    const text = fileWith('', `backup: {${option}: off}`);
+    expect(heartbeatsWith(text, 'heartbeat-url')).toEqual([undefined, 'credential heartbeat-url']);
+    expect(heartbeatsWith(printConfig(load(text)), 'heartbeat-url')[0]).toBeUndefined();
+    expect(heartbeatsWith(text, 'heartbeat-url', 'a.heartbeat-url')[0]).toBe('credential a.heartbeat-url');
+  });
+
+  test.each(['maintenance: {keep: off}', 'maintenance: {enabled: off}', 'backup: {filesStores: off}'])(
+    'is an error where the default would turn something on: %s',
+    (own) => expect(errorOf(fileWith('', own)).problems).toHaveLength(1),
+  );
+});
+
 test('config print names the line of each value, and its output loads without the defaults', () => {
   const loaded = load(fileWith('backup: {retries: 7}', 'backup: {retries: 1}'));
   expect(printedConfig(loaded).origins).toMatchObject({

@@ -11,6 +11,21 @@ export const INHERITABLE_OPTIONS: readonly Option[] = OPTIONS.cluster.filter(({ 
 
 const SECRETS = OPTIONS.cluster.filter(({ format }) => format === 'secret').map(({ path }) => path);
 
+const EMPTY_DEFAULTS = new Set(['', '0', '0s']);
+
+/**
+ * `off` unsets an option that is unset or empty by default. With any other default, such as the hour of `maintenance.keep`
+ * or the stores of `backup.stores`, it would turn something on.
+ */
+export function canBeOff(option: Option): boolean {
+  return INHERITABLE_OPTIONS.includes(option) && option.format !== 'names' && EMPTY_DEFAULTS.has(String(option.default ?? ''));
+}
+
+/** Helm reads YAML 1.1, which turns `off` into `false`. */
+export function meansOff(option: Option, { value }: GivenValue): boolean {
+  return canBeOff(option) && (value === false || (typeof value === 'string' && value.toLowerCase() === 'off'));
+}
+
 /** Each option of the cluster replaces its default, also a list. `password` and `passwordFile` count as one option. */
 export function withClusterDefaults(own: Given, defaults: Given): Given {
   const inherited = new Map([...defaults].map(([path, given]) => [path, asInherited(given)]));
@@ -18,11 +33,12 @@ export function withClusterDefaults(own: Given, defaults: Given): Given {
     const forms = [secret, `${secret}File`];
     if (forms.some((path) => own.has(path))) for (const path of forms) inherited.delete(path);
   }
+  if (own.get('user')?.isOff === true) for (const path of ['password', 'passwordFile']) inherited.delete(path);
   return new Map([...inherited, ...own]);
 }
 
-function asInherited({ value, origin }: GivenValue): GivenValue {
-  return { value, origin: origin.kind === 'file' ? { ...origin, isInherited: true } : origin };
+function asInherited({ origin, ...given }: GivenValue): GivenValue {
+  return { ...given, origin: origin.kind === 'file' ? { ...origin, isInherited: true } : origin };
 }
 
 /**

@@ -12,6 +12,8 @@ import { showValue, type ConfigProblem } from './problems.ts';
 export interface GivenValue {
   readonly value: RawValue;
   readonly origin: Origin;
+  /** The file says `off`, so the option counts as unset. */
+  readonly isOff?: true;
 }
 
 /** The given values by option path. */
@@ -29,6 +31,8 @@ export interface Entry {
   readonly origin: Origin;
   /** Set if the user may have meant a different value. It names the option and both readings. */
   readonly ambiguity?: string;
+  /** As in {@link GivenValue}. */
+  readonly isOff?: true;
 }
 
 /** An option in convict's schema. `report` is not part of convict, but survives its deep copy. */
@@ -55,10 +59,11 @@ for (const [name, format] of Object.entries(FORMATS)) {
 export function resolveSection(
   options: readonly Option[],
   prefix: string,
-  given: Given,
+  withOff: Given,
   context: (origin: Origin) => FormatContext,
   problems: ConfigProblem[],
 ): Map<string, Entry> {
+  const given = new Map([...withOff].filter(([, { isOff }]) => isOff !== true));
   const entries = new Map<string, Entry>();
   const tree: Record<string, unknown> = {};
   const unexpected: unknown[] = [];
@@ -66,7 +71,8 @@ export function resolveSection(
     const from = given.get(option.path);
     const origin: Origin = from?.origin ?? { kind: 'default' };
     const path = prefix + option.path;
-    entries.set(option.path, { option, path, value: undefined, given: from?.value, origin });
+    const isOff = withOff.get(option.path)?.isOff;
+    entries.set(option.path, { option, path, value: undefined, given: from?.value, origin, ...(isOff && { isOff }) });
     if (option.required === true && from === undefined) {
       problems.push({ path, origin, expected: FORMATS[option.format].expected, suggestion: 'this option is required' });
     }

@@ -107,16 +107,18 @@ export class Section {
     else if (found.kind === 'unknown') report({ value, ...unreadable(file, found.error) });
   }
 
-  /** Resolves a secret. Its systemd credential may be specific to this cluster or store, or shared by all. */
+  /** Resolves a secret. Its systemd credential may be specific to this cluster or store, or shared by all that do not say `off`. */
   secret(path: string): Secret | undefined {
     const { name, uses, check } = this.context;
     const { option } = this.entry(path);
     const credential = option.credential ?? option.flag!;
+    const own = name === undefined ? [] : [`${name}.${credential}`];
+    const isOff = [path, `${path}File`].some((form) => this.entry(form).isOff);
     return resolveSecret(
       {
         entries: this.entries,
         path,
-        credentials: name === undefined ? [credential] : [`${name}.${credential}`, credential],
+        credentials: isOff ? own : [...own, credential],
         validate: option.validate,
         // A password may end in a space.
         trimSpaces: path !== 'password',

@@ -9,7 +9,7 @@ import type { ConfigProblem } from './problems.ts';
 import type { Given, GivenValue } from './schema.ts';
 import { expectedInYaml } from '../../util/yaml-errors.ts';
 import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
-import { CLUSTER_DEFAULTS, INHERITABLE_OPTIONS, withClusterDefaults } from './cluster-defaults.ts';
+import { CLUSTER_DEFAULTS, INHERITABLE_OPTIONS, meansOff, withClusterDefaults } from './cluster-defaults.ts';
 import { foreignFileOf } from './foreign-file.ts';
 import { indexYaml, type YamlIndex } from './yaml-index.ts';
 
@@ -135,7 +135,7 @@ class FileReader {
       if (Object.hasOwn(nested, key)) nested[key]!(node, origin);
       else if (option !== undefined) {
         const value = this.#readValue(node, option, path, this.#at(valueAt ?? keyAt ?? 0));
-        if (value !== undefined) given.set(option.path, value);
+        if (value !== undefined) given.set(option.path, meansOff(option, value) ? { ...value, value: '', isOff: true } : value);
       } else if (known.has(key)) {
         const child = this.#asMap(node, path, 'a map of options', origin);
         if (child !== undefined) this.#readGroup(child, prefix, `${group}${key}.`, options, given);

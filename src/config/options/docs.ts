@@ -138,10 +138,10 @@ stores:
   local: { type: local, path: /var/backups/etcd }
 \`\`\`
 
-* Groups such as \`retention\` merge option by option. \`0\`, \`false\`, \`off\` and \`[]\` override a default like any other value.
+* Groups such as \`retention\` merge option by option. \`0\`, \`false\` and \`[]\` override a default like any other value.
 * A list replaces the default list. A cluster with its own \`encryption.recipients\` is not encrypted for the default recipients.
 * A secret \`X\` and its \`XFile\` count as one option.
-* A cluster cannot unset an option. If one cluster must do without \`user\`, for example, set it in the others.
+* \`off\` ends the inherited value of an option that is unset, empty or 0 by default, as in \`changes: { keep: off }\`. For a secret, it also ends the [credential](#secrets) without the cluster's prefix. \`user: off\` includes the password.
 * [Watched clusters](#watched) inherit nothing.
 
 \`config print\` shows the merged options of each cluster, and marks an inherited value with \`clusterDefaults at FILE:LINE:COLUMN\`.
