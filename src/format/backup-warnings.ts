@@ -46,6 +46,8 @@ export const BACKUP_WARNINGS = {
 
   // Clients may have written newer data to the other members.
   'no-quorum': { isShortfall: true },
+  // The snapshot has none of the clients' data.
+  'only-v2-data': { isShortfall: true },
 
   // The state of the cluster, which the backup shows as it is. Wrong data makes a backup suspect instead.
   cluster: { isShortfall: false },

@@ -8,7 +8,7 @@ import { pathsInManifests } from '../../platform/encryption-config.ts';
 import type { FlagFile } from '../../platform/instances/flag-files.ts';
 import { decodeText } from '../../util/decode-text.ts';
 
-interface ControlPlaneFile {
+export interface ControlPlaneFile {
   readonly path: string;
   readonly text: string;
 }

@@ -7,11 +7,12 @@ import { hostname } from 'node:os';
 import { collectGarbage } from '../../archive/free-memory.ts';
 import { createScratch } from '../../archive/scratch.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
+import { FILE_SETS } from '../../config/formats/file-sets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { MAX_COMPARED_FILES, MAX_NEEDED_KEYS } from '../../format/manifest.ts';
-import type { ComparedFile, KubernetesNeeds } from '../../format/types.ts';
+import type { ComparedFile, KubernetesNeeds, NeededKey } from '../../format/types.ts';
 import { isSignedBy, publicKeysIn, sharesCa } from '../../kubernetes/control-plane-files.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { type EncryptionConfiguration, encrypts, parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
@@ -21,18 +22,18 @@ import { describeFaults, mergeNeededKeys } from '../../kubernetes/encryption/nee
 import { isObject } from '../../kubernetes/json.ts';
 import { visitLiveKeys } from '../../mvcc/integrity-scan/visit-live-keys.ts';
 import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
-import { findApiServerFile } from '../../platform/encryption-config.ts';
+import { type ApiServerFile, findApiServerFile } from '../../platform/encryption-config.ts';
 import { readKeysCredential, withKeysAdvice } from '../../platform/encryption-credential.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { AttemptResult } from '../take/snapshot/attempt.ts';
 import { FilesReader } from '../files/read.ts';
-import type { ControlPlaneFiles } from './control-plane.ts';
+import type { ControlPlaneFile, ControlPlaneFiles } from './control-plane.ts';
 import type { Warn } from '../../format/backup-warnings.ts';
 import { decodeText } from '../../util/decode-text.ts';
 
 export interface RequirementsOptions {
-  readonly cluster: Pick<ClusterConfig, 'kubernetes' | 'encryption'>;
+  readonly cluster: Pick<ClusterConfig, 'kubernetes' | 'backup'>;
   /** The client URLs of the cluster, which identify its API server. */
   readonly urls: readonly string[];
   /** Undefined without `backup.files`. */
@@ -40,6 +41,16 @@ export interface RequirementsOptions {
   readonly scratchDirectory: string;
   readonly context: JobContext;
   readonly warn: Warn;
+}
+
+/** The encryption configuration that the API server uses. */
+interface UsedFile {
+  /** Undefined if this host has no API server of the cluster. */
+  readonly onHost: ApiServerFile | undefined;
+  /** The path that its settings name. */
+  readonly path: string | undefined;
+  /** The stored files that are that file. */
+  readonly stored: readonly ControlPlaneFile[];
 }
 
 interface FoundConfiguration {
@@ -67,7 +78,8 @@ export async function findRequirements(
   const { scanResult } = attempt;
   const { cluster, warn } = options;
   if ('failure' in scanResult || !cluster.kubernetes.checkKeys || !(scanResult.kubernetes || scanResult.encryptedAtRest)) return undefined;
-  const needs = await checkRequirements(scanResult, attempt.file, options);
+  const used = await findUsedFile(options);
+  const needs = await checkRequirements(scanResult, attempt.file, used, options);
   const faults = needs === undefined ? [] : describeFaults(needs);
   const more = faults.length > MAX_LISTED_PROBLEMS ? `; and ${faults.length - MAX_LISTED_PROBLEMS} more` : '';
   if (faults.length > 0)
@@ -77,18 +89,31 @@ export async function findRequirements(
     );
   for (const { path, what, outcome } of needs?.files ?? [])
     if (outcome === 'other') warn('files-of-other-cluster', `${path} is stored with the backup, but ${DIFFERENCE[what]}`);
-  if (needs?.configuration?.stored === 'no' && cluster.kubernetes.checkFiles)
-    warn(
-      'encryption-config-not-stored',
-      `${needs.configuration.path}, which the API server needs to read this backup, is not stored with it: ${storingAdviceOf(needs.configuration.path)}, or set kubernetes.checkFiles: false if you keep it elsewhere`,
-    );
+  if (needs !== undefined && cluster.kubernetes.checkFiles) warnOfUnstoredConfiguration(needs, used, options);
   if (needs?.untried !== undefined) warn('encryption-keys-untried', `the encryption keys were not tested: ${needs.untried}`);
   return needs;
 }
 
-function storingAdviceOf(path: string): string {
-  if (sandboxOf() !== 'pod') return 'add it to backup.files';
-  return `in the Helm chart, set controlPlane.backupFiles=true and controlPlane.encryptionConfig=${path}`;
+/** A preset stands for all that a new control plane needs, so it falls short without the keys of the encrypted data. */
+function warnOfUnstoredConfiguration({ configuration, keys = [] }: KubernetesNeeds, used: UsedFile, options: RequirementsOptions): void {
+  if (configuration?.stored === 'yes') return;
+  const hasPreset = options.cluster.backup.files.some((each) => Object.hasOwn(FILE_SETS, each));
+  const presetLacksKeys = hasPreset && used.path !== undefined && used.stored.length === 0 && keys.some(isKeptInFile);
+  const path = presetLacksKeys ? used.path : configuration?.path;
+  if (path === undefined) return;
+  const howToStore =
+    sandboxOf() === 'pod'
+      ? `in the Helm chart, set controlPlane.backupFiles=true and controlPlane.encryptionConfig=${path}`
+      : 'add it to backup.files';
+  options.warn(
+    presetLacksKeys ? 'files-incomplete' : 'encryption-config-not-stored',
+    `${path}, which the API server needs to read this backup, is not stored with it: ${howToStore}, or set kubernetes.checkFiles: false if you keep it elsewhere`,
+  );
+}
+
+/** Values that are plain, or encrypted with KMS, need no key from the encryption configuration. */
+function isKeptInFile({ provider }: NeededKey): boolean {
+  return provider !== 'identity' && !provider.startsWith('kms');
 }
 
 /** Names the setting that selects the file. */
@@ -104,11 +129,12 @@ const DIFFERENCE: Readonly<Record<ComparedFile['what'], string>> = {
 async function checkRequirements(
   scanResult: IntegrityScanResult,
   file: AttemptResult['file'],
+  used: UsedFile,
   options: RequirementsOptions,
 ): Promise<KubernetesNeeds | undefined> {
   const { cluster, files, scratchDirectory, context } = options;
   const { signal } = context;
-  const { where, configuration, untried } = await findConfiguration(options);
+  const { where, configuration, untried } = await findConfiguration(used, options);
   // A problem with a file that the user configured explicitly is always reported.
   const unread = untried === undefined || cluster.kubernetes.encryptionConfig === undefined ? undefined : { untried };
   const hasFiles = files !== undefined && files.caCertificates.length + files.accountKeys.length > 0;
@@ -148,8 +174,7 @@ async function checkRequirements(
     MAX_NEEDED_KEYS,
   );
   const compared = comparison.end();
-  // Values encrypted with KMS need no key from the configuration file.
-  const isUntried = configuration === undefined && keys.some(({ provider }) => !provider.startsWith('kms'));
+  const isUntried = configuration === undefined && keys.some(isKeptInFile);
   if (keys.length === 0 && compared.length === 0) return unread;
   return {
     ...(where === undefined || keys.length === 0 ? {} : { configuration: where }),
@@ -159,15 +184,14 @@ async function checkRequirements(
   };
 }
 
-async function findConfiguration(options: RequirementsOptions): Promise<FoundConfiguration> {
+async function findConfiguration(used: UsedFile, options: RequirementsOptions): Promise<FoundConfiguration> {
   const { cluster, files, context } = options;
   const path = cluster.kubernetes.encryptionConfig;
-  const found = path === undefined ? await findUsedFile(options) : await readConfigured(path, context.signal);
+  const found = path === undefined ? filesToTest(used, files) : await readConfigured(path, context.signal);
   if (typeof found === 'string') return { untried: found };
   const [first, other] = found;
   if (first === undefined) return {};
-  const used = path === undefined ? undefined : await findApiServerFile(options.urls, context.signal);
-  if (used?.text !== undefined && used.text !== first.text)
+  if (used.onHost?.text !== undefined && used.onHost.text !== first.text)
     options.warn(
       'encryption-config-unused',
       `the keys in ${path} were tested, but the API server uses ${used.path}, which differs: correct or remove ${settingName()}`,
@@ -191,37 +215,42 @@ async function findConfiguration(options: RequirementsOptions): Promise<FoundCon
  * Only the file that the API server names counts. The stored settings name it if this host has no API server of the
  * cluster.
  */
-async function findUsedFile({ urls, files, context }: RequirementsOptions): Promise<Awaited<ReturnType<typeof readConfigured>>> {
-  const stored = files?.configurations ?? [];
-  const used = await findApiServerFile(urls, context.signal);
-  if (used !== undefined && used.path === undefined) return 'the API server has no --encryption-provider-config';
-  const named = used?.path === undefined ? ((await files?.namedPaths()) ?? []) : [used.path];
+async function findUsedFile({ urls, files, context }: RequirementsOptions): Promise<UsedFile> {
+  const onHost = await findApiServerFile(urls, context.signal);
+  const paths = onHost === undefined ? await files?.namedPaths() : [onHost.path];
+  const named = paths?.filter((path) => path !== undefined) ?? [];
+  const candidates = files?.configurations ?? [];
   // A container may have the files of its host under a prefix, such as /host.
   const [root = ''] = files?.paths.flatMap((path) => /^(.+)\/etc\/kubernetes\/manifests\//.exec(path)?.[1] ?? []) ?? [];
-  const direct = stored.filter(({ path }) => named.includes(path));
-  const exact = direct.length > 0 ? direct : stored.filter(({ path }) => named.some((each) => root + each === path));
+  const direct = candidates.filter(({ path }) => named.includes(path));
+  const exact = direct.length > 0 ? direct : candidates.filter(({ path }) => named.some((each) => root + each === path));
+  if (onHost?.text === undefined) return { onHost, path: named[0], stored: exact };
   // A symlink or a mount can store the same file under another path.
-  if (used?.text !== undefined)
-    return [[...exact, ...stored].find(({ text }) => text === used.text) ?? { path: named[0]!, text: used.text }];
-  if (exact.length > 0) return exact;
-  if (named.length > 0)
+  const same = [...exact, ...candidates].find(({ text }) => text === onHost.text);
+  return { onHost, path: named[0], stored: same === undefined ? [] : [same] };
+}
+
+/** @returns the files, or the reason why there is none */
+function filesToTest({ onHost, path, stored }: UsedFile, files: ControlPlaneFiles | undefined): readonly ControlPlaneFile[] | string {
+  if (stored.length > 0) return stored;
+  if (path !== undefined && onHost?.text !== undefined) return [{ path, text: onHost.text }];
+  if (path !== undefined)
     return withKeysAdvice(
-      `${named[0]}, which the API server uses, ${used === undefined ? '' : 'cannot be read and '}is not stored with the backup`,
-      named[0],
+      `${path}, which the API server uses, ${onHost === undefined ? '' : 'cannot be read and '}is not stored with the backup`,
+      path,
     );
-  if (stored.length === 0) return [];
-  return `no --encryption-provider-config of an API server names ${stored[0]!.path}: if it is in use, set ${settingName()}`;
+  if (onHost !== undefined) return 'the API server has no --encryption-provider-config';
+  const [unnamed] = files?.configurations ?? [];
+  if (unnamed === undefined) return [];
+  return `no --encryption-provider-config of an API server names ${unnamed.path}: if it is in use, set ${settingName()}`;
 }
 
 /**
  * Reads with a timeout, because a hung file system must not block the backup.
  * @returns the file, or the reason why it cannot be read
  */
-async function readConfigured(
-  path: string,
-  signal: AbortSignal,
-): Promise<readonly { readonly path: string; readonly text: string }[] | string> {
-  const found: { path: string; text: string }[] = [];
+async function readConfigured(path: string, signal: AbortSignal): Promise<readonly ControlPlaneFile[] | string> {
+  const found: ControlPlaneFile[] = [];
   const reader = new FilesReader(signal, CONFIGURATION_LIMITS, (real, content) => found.push({ path: real, text: decodeText(content) }));
   for await (const _ of reader.read([path]));
   if (found.length === 1) return found;

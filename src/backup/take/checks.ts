@@ -12,6 +12,7 @@ import { hex } from '../../etcd/ids.ts';
 import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
 import { findSharedDeviceWarning } from '../../platform/shared-device.ts';
 import { command } from '../../util/quote.ts';
+import type { Advice } from '../advisory.ts';
 import type { BackupFiles } from '../files/files.ts';
 import { reviewKeptKeys } from '../inventory/kept-keys.ts';
 import { newerReleaseWarning } from '../inventory/limits.ts';
@@ -21,7 +22,7 @@ import type { StreamedSnapshot } from './snapshot/member-snapshot.ts';
 import { BackupProof, type BackupVerdict } from './snapshot/proof.ts';
 import { findRestoreLoss } from './snapshot/restore-check.ts';
 import { type SideChoice, withUnseenDivergence } from './snapshot/side-choice.ts';
-import { findV2Data } from './snapshot/v2-data.ts';
+import { type V2Data, warnIfOnlyV2Data, warnOfV2Data } from './snapshot/v2-data.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
 import { hasClientRecords } from './snapshot/client-records.ts';
@@ -40,6 +41,7 @@ export interface RunningChecks {
   readonly lastRecorded: Promise<LastRecorded | undefined>;
   /** Resolves when the advisory steps that run during the stream have added their warnings. */
   readonly advised: Promise<unknown>;
+  readonly v2Data: Promise<Advice<'v2-data', V2Data | undefined>>;
   /** The checks keep their temporary files here. */
   readonly directory: string;
 }
@@ -58,10 +60,11 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
   const { request, cluster, access, view, catalog, assignment, context } = run;
   const { signal } = context;
   // These read a file for every process and query every member, so the stream does not wait for them.
+  const v2Data = advise(run, 'v2-data', (limited) => warnOfV2Data(run, limited));
   const advised = Promise.allSettled([
     advise(run, 'shared-device', () => warnOfSharedDevice(run, directory)),
     advise(run, 'volumes', () => warnOfMissingVolumes(run)),
-    advise(run, 'v2-data', (limited) => warnOfV2Data(run, limited)),
+    v2Data,
   ]);
   const proof = new BackupProof({ cluster, access, view, catalog, generationId: assignment.generationId, directory, context });
   const identityRevision = await ensureIdentityRevision(run);
@@ -76,7 +79,7 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
     random: randomBytes,
     signal,
   });
-  return { historyCheck, proof, sides, lastRecorded, advised, directory };
+  return { historyCheck, proof, sides, lastRecorded, advised, v2Data, directory };
 }
 
 /** Gathers the facts for the manifest. The proof comes last, because the members compute their hashes in the meantime. */
@@ -88,6 +91,9 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   await historyCheck.recordFingerprints(attempt.db, attempt.head);
   const isIntact = !('failure' in attempt.scanResult);
   const isEmpty = isIntact && !(await hasClientRecords(attempt.db, run.cluster.keyPrefix, run.context.signal));
+  const v2Advice = await checks.v2Data;
+  const v2Data = v2Advice.kind === 'answered' ? v2Advice.answer : undefined;
+  if (v2Data !== undefined) await advise(run, 'v2-data', (limited) => warnIfOnlyV2Data(run, v2Data, attempt, checks.directory, limited));
   const storedFiles = await files?.waitForArchive();
   const kubernetes = await findKubernetesRequirements(run, attempt, files?.controlPlane, checks.directory);
   await warnOfRestoreLimits(run, received);
@@ -136,11 +142,6 @@ async function warnOfMissingVolumes({ cluster, warn, context }: SnapshotRun): Pr
     'no-lasting-store',
     `no store outlasts this pod or container: use a bucket, or a persistent volume for ${names}; if something else copies the backups out, ${option}`,
   );
-}
-
-async function warnOfV2Data({ access, view, warn }: SnapshotRun, signal: AbortSignal): Promise<void> {
-  const warning = await findV2Data(access, view, signal);
-  if (warning !== undefined) warn('v2-data-not-backed-up', warning);
 }
 
 /** Returns the revision of our identity key. Without it, only records written by clients are compared with the last backup. */

@@ -17,8 +17,24 @@ export async function probeV2Api(access: ClusterAccess, endpoint: string, signal
   if (response?.status !== 200) return undefined;
   // The response lists the top-level keys with their values, so it can be too long to read.
   if (response.body === undefined) return { entries: undefined };
-  const { node } = Object(response.body) as { readonly node?: unknown };
+  const entries = childrenOf(rootOf(response.body));
+  return entries && { entries: entries.length };
+}
+
+/** Whether the v2 store has nothing but directories, which outlast their keys. This makes the member list the whole store. */
+export async function hasOnlyV2Directories(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<boolean> {
+  const response = await fetchJson(access, endpoint, '/v2/keys?recursive=true', { timeoutMs: V2_PROBE_TIMEOUT_MS, signal });
+  const isEmpty = (node: unknown): boolean => childrenOf(node)?.every(isEmpty) === true;
+  return isEmpty(rootOf(response?.body));
+}
+
+function rootOf(body: unknown): unknown {
+  return (Object(body) as { readonly node?: unknown }).node;
+}
+
+/** @returns undefined if the node is no directory */
+function childrenOf(node: unknown): readonly unknown[] | undefined {
   const { dir, nodes } = Object(node) as { readonly dir?: unknown; readonly nodes?: unknown };
   if (dir !== true) return undefined;
-  return { entries: Array.isArray(nodes) ? nodes.length : 0 };
+  return Array.isArray(nodes) ? nodes : [];
 }

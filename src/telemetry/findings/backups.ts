@@ -289,7 +289,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'the stored files lack the keys of the control plane',
     why: 'A preset in `backup.files` stands for these keys, but etcd-warden cannot see or read them. After the loss of all control-plane nodes, the cluster could not be rebuilt.',
-    act: 'In the Helm chart, set `controlPlane.backupFiles=true`. Otherwise run etcd-warden on a control-plane node with permission to read the files, and add a custom certificate directory to `backup.files`. The next backup clears this finding.',
+    act: 'In the Helm chart, set `controlPlane.backupFiles=true`. Otherwise run etcd-warden on a control-plane node with permission to read the files, and add a custom certificate directory to `backup.files`. If the backup names the encryption configuration, store that file, or set `kubernetes.checkFiles: false` if you keep it elsewhere. The next backup clears this finding.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',

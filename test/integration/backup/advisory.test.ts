@@ -29,7 +29,7 @@ const ADVISING: Record<AdvisoryStep, () => MockInstance> = {
   leftovers: () => vi.spyOn(sweep, 'sweepListed'),
   'shared-device': () => vi.spyOn(sharedDevice, 'findSharedDeviceWarning'),
   volumes: () => vi.spyOn(noVolume, 'findStoresOnNoVolume'),
-  'v2-data': () => vi.spyOn(v2Data, 'findV2Data'),
+  'v2-data': () => vi.spyOn(v2Data, 'warnOfV2Data'),
   'host-files': () => vi.spyOn(completeness, 'findFilesGap'),
   'encryption-keys': () => vi.spyOn(requirements, 'findRequirements'),
   'kept-keys': () => vi.spyOn(keptKeys, 'reviewKeptKeys'),

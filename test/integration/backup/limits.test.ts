@@ -1,12 +1,17 @@
-// @programs etcd-3.5
+// @programs age etcd-3.5
 /** An intact backup is not always restorable. The commands must say so. */
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { FILE_SETS } from '../../../src/config/formats/file-sets.ts';
+import { program } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
-import { configurationText, encryptedValue, testKey, type TestKey } from '../../support/kubernetes/encrypted-values.ts';
+import { apiServerManifest, configurationText, encryptedValue, testKey, type TestKey } from '../../support/kubernetes/encrypted-values.ts';
+import { run } from '../../support/processes.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+
+const SECRET_KEY = '/registry/secrets/shop/db';
 
 let directory: string;
 let cluster: Cluster;
@@ -31,6 +36,12 @@ async function textOf(store: string, ...args: readonly string[]): Promise<string
   return `${stdout} ${stderr}`.replaceAll(/\s+/g, ' ');
 }
 
+async function putSecret(key: TestKey): Promise<void> {
+  const value = encryptedValue(key, SECRET_KEY, Buffer.from('{"kind":"Secret"}')).toString('base64');
+  const body = JSON.stringify({ key: Buffer.from(SECRET_KEY).toString('base64'), value });
+  expect((await fetch(`${cluster.members[0]!.direct}/v3/kv/put`, { method: 'POST', body })).status).toBe(200);
+}
+
 test('a rotated key is listed until its backups are gone, and its removal is reported', async () => {
   const [winter, spring] = [testKey('aescbc', 'winter'), testKey('aescbc', 'spring')];
   const path = join(directory, 'enc.json');
@@ -38,10 +49,7 @@ test('a rotated key is listed until its backups are gone, and its removal is rep
   const configure = (...keys: TestKey[]): void => writeFileSync(path, configurationText([{ resources: ['secrets'], keys }]));
   const backUpWith = async (...keys: TestKey[]): Promise<string> => {
     configure(...keys);
-    const key = '/registry/secrets/shop/db';
-    const value = encryptedValue(keys[0]!, key, Buffer.from('{"kind":"Secret"}')).toString('base64');
-    const body = JSON.stringify({ key: Buffer.from(key).toString('base64'), value });
-    expect((await fetch(`${cluster.members[0]!.direct}/v3/kv/put`, { method: 'POST', body })).status).toBe(200);
+    await putSecret(keys[0]!);
     return (await warden('keys', 'backup', '--json', ...flags)).json<{ id: string }>().id;
   };
   const first = await backUpWith(winter);
@@ -65,6 +73,36 @@ test('a rotated key is listed until its backups are gone, and its removal is rep
   expect(await textOf('keys', 'status', ...flags)).not.toContain('winter');
 });
 
+test("a preset falls short without the API server's encryption configuration, if the data needs a key from it", async () => {
+  const preset = join(directory, 'preset');
+  const spy = vi.spyOn(FILE_SETS, 'kubeadm', 'get').mockReturnValue([preset]);
+  onTestFinished(() => spy.mockRestore());
+  const path = join(directory, 'outside.yaml');
+  const key = testKey('aescbc', 'outside');
+  writeFileSync(path, configurationText([{ resources: ['secrets'], keys: [key] }]));
+  for (const name of ['pki', 'manifests']) mkdirSync(join(preset, name), { recursive: true });
+  for (const name of ['ca.crt', 'ca.key', 'sa.key']) writeFileSync(join(preset, 'pki', name), name);
+  writeFileSync(join(preset, 'manifests/kube-apiserver.yaml'), apiServerManifest(path));
+  const recipient = /age1\w+/.exec(await run(program('age-keygen'), []))![0];
+  const backUp = async (...flags: string[]): Promise<unknown> => {
+    const { code, json } = await warden('preset-store', 'backup', '--json', '--recipients', recipient, '--backup-files', ...flags);
+    return { code, shortfalls: json<{ shortfalls: unknown }>().shortfalls };
+  };
+  const success = { code: 0, shortfalls: [] };
+  const message: unknown = expect.stringMatching(/outside.yaml, which the API server needs .* backup.files, .*checkFiles: false/);
+  const shortfall = { code: 3, shortfalls: [{ code: 'files-incomplete', message }] };
+
+  await cluster.etcdctl(['put', SECRET_KEY, 'k8s:enc:kms:v2:vault:sealed']);
+  expect(await backUp('kubeadm')).toEqual(success);
+
+  await putSecret(key);
+  expect(await backUp('kubeadm')).toEqual(shortfall);
+  expect(await backUp('kubeadm', '--encryption-config', path)).toEqual(shortfall);
+  expect(await backUp('kubeadm', '--backup-files', path)).toEqual(success);
+  expect(await backUp('kubeadm', '--no-check-files')).toEqual(success);
+  expect(await backUp(preset)).toEqual(success);
+});
+
 test('data in the v2 store is reported as not backed up, but an empty v2 store is not', async () => {
   expect(await textOf('v2', 'backup')).not.toContain('v2 store');
   await fetch(`${cluster.members[0]!.direct}/v2/keys/service/pg`, { method: 'PUT', body: new URLSearchParams({ value: 'x' }) });
@@ -74,6 +112,27 @@ test('data in the v2 store is reported as not backed up, but an empty v2 store i
   const target = ['--latest', '--data-dir', join(directory, 'without-v2')];
   for (const mode of ['--preview', '--plan'])
     expect(await textOf('v2', 'restore', ...target, mode), mode).toContain('had data of the v2 API');
+});
+
+test('a backup falls short only while clients have keys in v2, and none in v3', async () => {
+  const v2 = (method: string, path: string) => fetch(`${cluster.members[0]!.direct}/v2/keys/${path}`, { method });
+  const backUp = async (): Promise<unknown> => {
+    const { code, json } = await warden('v2-only', 'backup', '--json');
+    return { code, shortfalls: json<{ shortfalls: { code: string }[] }>().shortfalls.map((each) => each.code) };
+  };
+  await v2('PUT', 'service/pg?value=x');
+  await cluster.etcdctl(['put', '/app', 'x']);
+  expect(await backUp()).toEqual({ code: 0, shortfalls: [] });
+
+  // The history of deleted keys is no data.
+  await cluster.etcdctl(['del', '--prefix', '/app']);
+  await cluster.etcdctl(['del', '--prefix', '/registry']);
+  expect(await backUp()).toEqual({ code: 3, shortfalls: ['only-v2-data'] });
+  expect(await warden('v2-only', 'status')).toMatchObject({ code: 1, stdout: expect.stringContaining('FALLS SHORT') });
+
+  // The directory `service` stays.
+  await v2('DELETE', 'service/pg');
+  expect(await backUp()).toEqual({ code: 0, shortfalls: [] });
 });
 
 test("a plan from a member's data has the same fields as a plan from a backup", async () => {
