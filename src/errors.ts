@@ -19,6 +19,8 @@ export const ERRORS = {
   'reverification-failed': { exit: 17, meaning: '`run --once`: a stored backup is damaged, or could not be verified' },
   'copies-missing': { exit: 18, meaning: '`run --once`: a store still lacks copies of earlier backups, or could not be listed' },
   'retention-failed': { exit: 19, meaning: '`run --once`: expired backups could not be removed' },
+  // Installed Jobs retry every exit code above 19, and each retry takes a backup.
+  'metrics-unwritten': { exit: 19, meaning: '`run --once`, `backup`: the file of `--metrics-file` could not be written' },
   interrupted: { exit: 130, meaning: 'a signal or the caller stopped the command' },
   timeout: { exit: 1, meaning: 'a timeout expired, or a stream made no progress' },
   unreachable: { exit: 1, meaning: 'an etcd endpoint does not respond' },

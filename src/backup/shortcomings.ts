@@ -25,9 +25,10 @@ export function acceptingNoQuorum(result: BackupResult): BackupResult {
 }
 
 /** Returns the exit code of `backup`. */
-export function exitCodeOfBackup(result: Outcome, prune: PruneResult | Error | undefined): number {
+export function exitCodeOfBackup(result: Outcome, prune: PruneResult | Error | undefined, metricsError?: Error): number {
   if (result.suspect !== undefined) return ERRORS['verification-failed'].exit;
-  return runShortcomingsOf(result, prune).length > 0 ? ERRORS.partial.exit : 0;
+  if (runShortcomingsOf(result, prune).length > 0) return ERRORS.partial.exit;
+  return metricsError === undefined ? 0 : ERRORS['metrics-unwritten'].exit;
 }
 
 export function runShortcomingsOf(result: Outcome, prune: PruneResult | Error | undefined): string[] {

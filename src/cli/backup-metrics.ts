@@ -48,10 +48,17 @@ interface Sample {
   readonly value: number;
 }
 
-export async function writeRunMetrics(path: string, cluster: ClusterConfig, run: RunOutcome, context: JobContext): Promise<void> {
+/** @returns the error if the file was not written. No alert can then fire, so the run must fail */
+export async function writeRunMetrics(
+  path: string,
+  cluster: ClusterConfig,
+  run: RunOutcome,
+  context: JobContext,
+): Promise<Error | undefined> {
   const { withLostWrites } = await import('../daemon/once/lost-writes.ts');
   const nowMs = context.now().getTime();
-  await writeMetrics(path, cluster, { ...run, problems: await withLostWrites(run.problems, cluster, context) }, nowMs);
+  const problems = await withLostWrites(run.problems, cluster, context);
+  return writeMetrics(path, cluster, { ...run, problems }, nowMs).then(() => undefined, asError);
 }
 
 /**
@@ -94,7 +101,9 @@ async function writeMetrics(path: string, subject: Subject, run: RunOutcome, now
     // The textfile collector runs as a different user.
     await writeReport(path, Buffer.from(text), () => replaceFile(path, text, { synced: true, mode: 0o644 }));
   } catch (error) {
-    throw new WardenError('disk-failed', `cannot write the metrics to ${path}: ${asError(error).message}`);
+    throw new WardenError('metrics-unwritten', `cannot write the metrics to ${path}: ${asError(error).message}`, {
+      hint: 'no alert fires without this file. Let this user or service write to its directory (docs/messages.md#metrics-without-a-daemon)',
+    });
   }
 }
 

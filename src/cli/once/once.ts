@@ -5,7 +5,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { exitCodeOf, hasFailed, type Part } from '../../daemon/once/parts.ts';
 import { type ClusterReport, runOnce } from '../../daemon/once/run-once.ts';
 import { unusedOptionsOf } from '../../daemon/once/unused-options.ts';
-import { asError, usageError } from '../../errors.ts';
+import { asError, errorDetails, ERRORS, explained, usageError } from '../../errors.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { writeRunMetrics } from '../backup-metrics.ts';
 import type { CommandResult, Invocation } from '../command.ts';
@@ -45,13 +45,20 @@ export async function runOnceCommand(invocation: OnceInvocation): Promise<Comman
     throw error;
   }
 
-  const exitCode = exitCodeOf(reports.flatMap(({ parts }) => parts));
-  if (exitCode !== 0) await reportFailure(reports.flatMap(failureLinesOf), invocation);
-  for (const report of reports) await writeMetrics(report, invocation);
+  // With --metrics-file, there is one cluster.
+  const metricsError = await writeMetrics(reports[0]!, invocation);
+  const metricsFailures = metricsError === undefined ? [] : [`METRICS FAILED: ${explained(metricsError)}`];
+  let exitCode = exitCodeOf(reports.flatMap(({ parts }) => parts));
+  if (exitCode === 0 && metricsError !== undefined) exitCode = ERRORS['metrics-unwritten'].exit;
+  if (exitCode !== 0) await reportFailure([...reports.flatMap(failureLinesOf), ...metricsFailures], invocation);
   return {
     exitCode,
-    json: { outcome: exitCode === 0 ? 'done' : 'failed', clusters: reports.map(clusterJson) },
-    text: reports.map(clusterReportText),
+    json: {
+      outcome: exitCode === 0 ? 'done' : 'failed',
+      clusters: reports.map(clusterJson),
+      metricsError: metricsError && errorDetails(metricsError),
+    },
+    text: [reports.map(clusterReportText), metricsFailures],
   };
 }
 
@@ -78,12 +85,11 @@ async function reportFailure(failure: Error | readonly string[], { options, cont
   );
 }
 
-async function writeMetrics(report: ClusterReport, { options, context }: OnceInvocation): Promise<void> {
-  if (options.metricsFile === undefined) return;
-  const outcome = { ...report, exitCode: exitCodeOf(report.parts) };
-  await writeRunMetrics(options.metricsFile, report.cluster, outcome, context).catch((error: unknown) =>
-    context.logger.warn({ error: asError(error) }, 'cannot write the metrics file'),
-  );
+async function writeMetrics(report: ClusterReport, { options, context }: OnceInvocation): Promise<Error | undefined> {
+  if (options.metricsFile === undefined) return undefined;
+  const error = await writeRunMetrics(options.metricsFile, report.cluster, { ...report, exitCode: exitCodeOf(report.parts) }, context);
+  if (error !== undefined) context.logger.error({ error }, 'cannot write the metrics file');
+  return error;
 }
 
 /** A backup that succeeded is named too, because that is the first question about a failed Job. */

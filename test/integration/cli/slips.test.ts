@@ -178,7 +178,11 @@ test('a FIFO without a reader fails an export, but costs no backup', async () =>
   execFileSync('mkfifo', ['fifo']);
   const stderr = expect.stringContaining('fifo is a FIFO without a reader');
   expect(await run('export', snapshot, 'fifo')).toMatchObject({ code: 14, stderr });
-  expect(await run('backup', '--endpoints', endpoint, '--to', 'new', '--metrics-file', 'fifo')).toMatchObject({ code: 0, stderr });
+  expect(await run('backup', '--endpoints', endpoint, '--to', 'new', '--metrics-file', 'fifo')).toMatchObject({
+    code: 19,
+    stdout: expect.stringContaining(': complete'),
+    stderr,
+  });
 });
 
 test('a FIFO with a reader gets the snapshot without --force, and no file appears beside it', async () => {

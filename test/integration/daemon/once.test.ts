@@ -174,6 +174,14 @@ describe('backups', () => {
     expect(await problemsAfter('run --once', empty)).toEqual([]);
   });
 
+  test('an unwritten metrics file fails the run without a retry, and costs neither the backup nor the heartbeat', async () => {
+    const metrics = join(directory, 'missing/warden.prom');
+    const { backup, message } = await runOnce(19, { args: ['--metrics-file', metrics] });
+    expect(backup).toBe('done');
+    expect(message).toContain(`cannot write the metrics to ${metrics}`);
+    expect(countHeartbeats()).toBe(1);
+  });
+
   test('flags alone are enough, and an option that needs the daemon is named', async () => {
     const metrics = join(directory, 'warden.prom');
     const flags = ['--endpoints', cluster.endpoints.join(), '--to', join(directory, 'disk'), '--metrics-file', metrics];

@@ -85,13 +85,14 @@ export const definition = defineCommand({
     const { loaded, context, output } = invocation;
     const cluster = await selectCluster(invocation);
     const { metricsFile } = invocation.options;
-    // Metrics, notifications and the heartbeat only report on the backup, so their failure does not fail the backup.
-    const writeMetrics = async (outcome: BackupAndPruning | Error): Promise<void> => {
-      if (metricsFile === undefined) return;
+    const writeMetrics = async (outcome: BackupAndPruning | Error): Promise<Error | undefined> => {
+      if (metricsFile === undefined) return undefined;
       const { outcomeOfBackup, outcomeOfError, writeRunMetrics } = await import('../../backup-metrics.ts');
       const run =
         outcome instanceof Error ? outcomeOfError(outcome) : outcomeOfBackup(outcome, exitCodeOfBackup(outcome.result, outcome.prune));
-      await writeRunMetrics(metricsFile, cluster, run, context).catch((error: unknown) => printNote(output, asError(error).message));
+      const error = await writeRunMetrics(metricsFile, cluster, run, context);
+      if (error !== undefined) printNote(output, explained(error));
+      return error;
     };
     const messageFile = invocation.options.terminationMessage;
     const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
@@ -117,8 +118,9 @@ export const definition = defineCommand({
     const stored = await takeBackup(cluster.name, invocation).catch(fail);
     const taken = invocation.options.acceptNoQuorum === true ? { ...stored, result: acceptingNoQuorum(stored.result) } : stored;
     const { result, prune } = taken;
-    await writeMetrics(taken);
+    const metricsError = await writeMetrics(taken);
     const shortcomings = runShortcomingsOf(result, prune);
+    if (metricsError !== undefined) shortcomings.push(explained(metricsError));
     if (shortcomings.length > 0) await reportFailure(shortcomings);
     // Cron jobs usually discard standard output.
     for (const reason of shortfallsOf(stored.result)) printNote(output, reason, 'warning');
@@ -129,7 +131,7 @@ export const definition = defineCommand({
       if (error !== undefined) printNote(output, `the heartbeat failed: ${explained(error)}`);
     }
     await notify(taken);
-    return backupCommandResult({ ...result, loss }, prune, invocation);
+    return backupCommandResult({ ...result, loss }, prune, metricsError, invocation);
   },
 });
 
@@ -165,15 +167,17 @@ async function takeBackup(cluster: string, invocation: BackupInvocation): Promis
 function backupCommandResult(
   result: BackupResult & { readonly loss: LossAccount | undefined },
   prune: PruneResult | Error | undefined,
+  metricsError: Error | undefined,
   { options }: BackupInvocation,
 ): CommandResult {
   const shortcomings = runShortcomingsOf(result, prune);
   return {
-    exitCode: exitCodeOfBackup(result, prune),
+    exitCode: exitCodeOfBackup(result, prune, metricsError),
     json: {
       ...result,
       shortfalls: result.warnings.filter(isShortfall),
       prune: prune instanceof Error ? { error: errorDetails(prune) } : prune,
+      metricsError: metricsError && errorDetails(metricsError),
     },
     text: [
       backupText(result),
