@@ -2,7 +2,7 @@
 import { displayKey } from '../inspect/display/text.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
-import { NEWER_OBJECTS_NOTE, restartCaches } from '../restore/plan/restart-caches.ts';
+import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/restart-caches.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { hostOf } from '../util/net/host.ts';
 import { memberArgument } from '../util/names.ts';
@@ -73,7 +73,6 @@ export function stepsAfterRebuild(
     ...evictionSteps(journal, health),
     ...endpointSteps(endpoint, absent, others, member),
     ...(changed === undefined ? [] : stepsAfterNewControlPlane(changed)),
-    ...restartSteps(journal, 'recovered'),
     // With a new CA, the certificates of the old hosts no longer fit.
     ...(controlPlane?.createdKeys.some((key) => key !== 'sa') === true ? [] : returning).map((other) => ({
       title: 'join each old host as soon as it returns',
@@ -90,6 +89,7 @@ export function stepsAfterRebuild(
         commands: [joinCommandOf(member, other, flags)],
         notes: [needsVersion],
       })),
+    ...restartSteps(journal, 'recovered'),
   ];
   return { next, later, laterSummary: isKubeadmControlPlane(member) ? NEW_HOSTS_SUMMARY : undefined };
 }
@@ -181,43 +181,32 @@ function endpointSteps(
     : [{ title: actions.join(', and '), why: found, where: 'the load balancer or DNS', commands: [], decision: true }];
 }
 
-export function restartSteps(
-  {
-    member,
-    rebuild,
-    restoreRecord,
-    apiServers = [],
-  }: Pick<RebuildJournal, 'rebuild' | 'restoreRecord' | 'apiServers'> & { readonly member?: LocalMember },
-  after: 'recovered' | 'undone',
-): Step[] {
+type Restarted = Pick<RebuildJournal, 'rebuild' | 'apiServers'> & { readonly member?: LocalMember };
+
+/** @param journal undefined after the undo of a join, which does not record what the data is for */
+export function restartSteps(journal: Restarted | undefined, after: 'recovered' | 'undone'): Step[] {
+  const notes = after === 'recovered' && journal?.rebuild.omitsLeaderKeys === true ? [PRIMARY_FIRST_NOTE] : [];
+  if (journal?.rebuild.kubernetes !== true) return [{ ...RESTART_CLIENTS, notes, isRoutine: true, decision: true }];
+  const lacksNewerObjects = after === 'recovered' && journal.rebuild.source.kind !== 'disk';
+  const caches = { ...restartCaches('API servers'), isRoutine: true, notes: lacksNewerObjects ? [NEWER_OBJECTS_NOTE, ...notes] : notes };
+  return journal.member?.platform === 'kubeadm' && after === 'recovered' ? [caches] : [restartApiServers(journal, after), caches];
+}
+
+function restartApiServers({ member, rebuild, apiServers = [] }: Restarted, after: 'recovered' | 'undone'): Step {
   const joining = othersOf(rebuild.clusters).filter(({ name }) => after === 'recovered' && rebuild.running.includes(name));
-  const handled = [...(member !== undefined && hasApiServer(member) ? [member] : []), ...joining].flatMap(({ peerUrls }) =>
-    peerUrls.map(hostOf),
-  );
+  const own = member !== undefined && hasApiServer(member) ? [member] : [];
+  const handled = [...own, ...joining].flatMap(({ peerUrls }) => peerUrls.map(hostOf));
   const hosts = apiServers.filter((host) => !handled.includes(host));
-  const scope = member !== undefined && hasApiServer(member) ? 'of other hosts' : 'on all their hosts';
   const units = member?.units ?? [];
-  const isBumped = after === 'recovered' && restoreRecord?.raisedFrom !== undefined;
-  const others: Step = {
-    title: `restart ${rebuild.kubernetes ? `the API servers, controller managers and schedulers ${scope}` : 'the clients that watch or cache keys'}`,
-    why: isBumped ? 'they hold the state of the old cluster' : 'they may have seen higher revisions, and would miss changes',
+  return {
+    title: `restart the API servers, controller managers and schedulers ${own.length > 0 ? 'of other hosts' : 'on all their hosts'}`,
+    why: 'they hold the state of the replaced data',
     where: hosts.length === 0 ? WHERE_PHRASES.sameClients : hosts.join(', '),
     commands: hosts.length === 0 || units.length === 0 ? [] : [command('systemctl', 'restart', ...units)],
     notes: hosts.length === 0 ? [] : ['the data lists API servers at these addresses. `recover --join` restarts the one of its own host'],
     isRoutine: true,
     decision: true,
   };
-  if (!rebuild.kubernetes) return [others];
-  const { title, why, where, commands } = restartCaches({ raised: isBumped ? 'yes' : 'no' }, 'API servers');
-  const caches = {
-    title,
-    why,
-    isRoutine: true,
-    where,
-    commands,
-    notes: rebuild.source.kind === 'disk' || after === 'undone' ? [] : [NEWER_OBJECTS_NOTE],
-  };
-  return member?.platform === 'kubeadm' && after === 'recovered' ? [caches] : [others, caches];
 }
 
 function isKubeadmControlPlane({ platform, pods }: LocalMember): boolean {

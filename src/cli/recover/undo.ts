@@ -45,7 +45,7 @@ export async function undo(call: Call, decision: UndoDecision, given: Command): 
   return resultOf(call, screen, outcome, {
     summary: `UNDONE: ${memberText(member.name)} ${state}.`,
     details: (await readWaysFurtherBack(call)).map(unwrapped),
-    next: [...(built === undefined || written === undefined ? [] : restartSteps(built, 'undone')), ...others],
+    next: [...others, ...restartSteps(built, 'undone')],
     later: [],
     kept: [],
     cleanUp: [],

@@ -32,7 +32,7 @@ describe('the plan text', () => {
       revisions   bumped by 1000000000, from 12345 to 1000012345: clients that watch or cache keys miss
                   changes when the revision goes backward. All older revisions are marked as compacted, so
                   a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in
-                  Kubernetes) and relists. The bump cannot be undone.
+                  Kubernetes). Not every client then reads its keys again. The bump cannot be undone.
 
       warning: the backup is older than the requested time, and is missing all later changes
       warning: the client URLs are guessed from the peer ports: change them if needed
@@ -105,8 +105,12 @@ describe('the plan text', () => {
       8. start the clients, wherever they run
          do this only after the check, which cannot distinguish new writes from incorrect data
 
-      9. after a few days, if the cluster is healthy: remove the old data directories, on each member's
-         host
+      9. restart the clients that watch or cache keys, but not a running Patroni, wherever they run
+         the revisions that they know are no longer valid, and some clients then miss all changes without
+         an error
+
+      10. after a few days, if the cluster is healthy: remove the old data directories, on each
+         member's host
          until then, you need them to roll back. They contain all data of the old cluster
          note: each restore prints the commands that roll back its host: keep that output
          note: look into each directory first: after a manual move, it may also contain backups or keys
@@ -147,7 +151,8 @@ describe('the plan text', () => {
       "7. start etcd, on each member's host",
       '8. check the restored cluster, on this host (m1)',
       '9. start the clients, wherever they run',
-      expect.stringMatching(/^10\. after a few days/),
+      expect.stringMatching(/^10\. restart the clients/),
+      expect.stringMatching(/^11\. after a few days/),
     ]);
     expect(plan).toContain('\n   on m2 (10.0.0.2)\n\n    etcd-warden restore ');
   });

@@ -97,7 +97,7 @@ const SITUATIONS = (['plain', 'systemd', 'docker', 'kubeadm'] as const).flatMap(
 );
 
 describe('the result of a restore', () => {
-  test('has two steps for a single member without a unit', () => {
+  test('has three steps for a single member without a unit', () => {
     expect(screenOf({ platform: 'plain', members: ONE, into: 'beside stopped' })).toMatchInlineSnapshot(`
       "restored backup 20261122T100000123Z-k3f9qa into /srv/restored
         revision 12345, 1234 keys, taken 2h ago; its checksum and hash match

@@ -22,7 +22,7 @@ export function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text 
   return [
     headingOf(around !== undefined, hasOtherHosts),
     indentedCommands(commands, INDENT),
-    'the swap changes nothing while etcd runs, and keeps the current data',
+    'the swap refuses a running etcd, and deletes no data; then restart the clients',
     [...new Set(byMember.map(destinationText))],
     earlier.map((rollback) => earlierText({ ...rollback, command: printed(rollback.command) })),
     hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',

@@ -84,7 +84,7 @@ export function statefulSetOf(invocation: RestoreInvocation, objects: readonly J
             owner: prepared.request.owner,
             backup: viaKubectlExec(unitOf(found.set), commandBuilderFor(invocation)('backup')),
           };
-          return (input, revisions) => planStatefulSet(input, pods, revisions);
+          return (input) => planStatefulSet(input, pods);
         },
       };
     },

@@ -43,7 +43,7 @@ describe('the steps after a restore', () => {
   }
 
   test('stop nothing that a plan has stopped', () => {
-    expect(names(after('kubeadm', {}))).toEqual(['configure', 'start-etcd', 'check', 'start-clients', 'clean-up']);
+    expect(names(after('kubeadm', {}))).toEqual(['configure', 'start-etcd', 'check', 'start-clients', 'restart-caches', 'clean-up']);
   });
 
   test('move back only the manifests that were moved away, or that they move themselves', () => {
@@ -662,13 +662,24 @@ describe('the revision bump', () => {
     expect(stepOf(plan, 'restart-caches').commands[0]).toBe('timeout 15m systemctl restart k3s-agent');
   });
 
-  test('does not replace the restart of caches that do not use watches', () => {
-    const [withBump, withoutBump] = [true, false].map((bumped) =>
-      stepOf(planOf(plannedInput({ content: { ...FULL_CONTENT, bump: bumped ? 'auto' : 'none' }, ...of(true) })), 'restart-caches'),
-    );
-    expect(withBump?.why).toContain('most clients detect');
-    expect(withoutBump?.why).toContain('miss the restored data');
+  test.each(['plain', 'systemd', 'kubeadm', 'k3s'] as const)('does not replace the restart of the clients on %s', (platform) => {
+    for (const kubernetes of [true, false]) {
+      const { steps } = planOf(plannedInput({ platform, ...of(kubernetes) }));
+      expect(steps.at(-2)?.title).toBe('restart the clients that watch or cache keys, but not a running Patroni');
+    }
   });
+});
+
+test('a plan that omits leader keys says in which order Patroni stops and starts', () => {
+  const notesOf = (leaderKeys: 'omit' | undefined): string[] => {
+    const plan = planOf(plannedInput({ content: { ...FULL_CONTENT, leaderKeys }, source: plannedSource({ kubernetes: false }) }));
+    return [...stepOf(plan, 'stop-clients').notes, ...stepOf(plan, 'start-clients').notes].map(String);
+  };
+  expect(notesOf('omit')).toEqual([
+    expect.stringContaining('if its last primary is down, stop its standbys before etcd starts'),
+    expect.stringContaining('start its last primary first'),
+  ]);
+  expect(notesOf(undefined)).toEqual([]);
 });
 
 describe('the warnings of a plan', () => {

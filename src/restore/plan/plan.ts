@@ -8,22 +8,22 @@ import { withOldMembers } from './old-members.ts';
 import { prepareHosts } from './prepare-hosts.ts';
 import { managedSteps } from './rancher-managed.ts';
 import { rancherSteps } from './rancher.ts';
+import { withPatroniNotes } from './restart-caches.ts';
 import { memberSteps } from './steps.ts';
 import type { PlanInput, PlanParts, PlannedRevisionBump, RestorePlan } from './types.ts';
 
 export function planRestore(input: PlanInput): RestorePlan {
   const { source, cluster, platform } = input;
   const { rancher } = PLATFORM_TABLE[platform];
-  const revisions = planRevisionBump(input);
   const { members, steps, jobs } =
     input.planPods !== undefined
-      ? input.planPods(input, revisions)
+      ? input.planPods(input)
       : rancher !== undefined
         ? {
             members: [],
-            steps: input.rancherNode?.managedBy === undefined ? rancherSteps(input, rancher, revisions) : managedSteps(input, rancher),
+            steps: input.rancherNode?.managedBy === undefined ? rancherSteps(input, rancher) : managedSteps(input, rancher),
           }
-        : planHosts(input, revisions);
+        : planHosts(input);
   const { stores, ...facts } = source;
   return {
     source: { ...facts, gapMs: gapMs(input), stores: stores.map(({ name, address, local }) => ({ name, address, local })) },
@@ -35,24 +35,24 @@ export function planRestore(input: PlanInput): RestorePlan {
     etcd: { minor: input.minor, reason: input.minorReason },
     builder: input.builder,
     platform: { name: platform, reason: input.platformReason },
-    revisions,
+    revisions: planRevisionBump(input),
     warnings: warnings(input),
     members,
-    steps: withLeftOut([...prepareHosts(input), ...steps], source),
+    steps: withLeftOut([...prepareHosts(input), ...withPatroniNotes(steps, input.content)], source),
     ...(jobs === undefined ? {} : { jobs }),
     notInSnapshot: notInSnapshot(input),
   };
 }
 
-function planHosts(input: PlanInput, revisions: PlannedRevisionBump): PlanParts {
+function planHosts(input: PlanInput): PlanParts {
   const members = memberPlans(input);
-  return { members, steps: withOldMembers(memberSteps(input, members, revisions), input, members) };
+  return { members, steps: withOldMembers(memberSteps(input, members), input, members) };
 }
 
 const REVISION_CACHE_REASON = 'API servers, kubelets and controllers cache revisions, and miss changes when the revision goes backward';
 const WATCHER_REASON = 'clients that watch or cache keys miss changes when the revision goes backward';
 const BUMP_EFFECT =
-  'All older revisions are marked as compacted, so a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in Kubernetes) and relists. The bump cannot be undone.';
+  'All older revisions are marked as compacted, so a client that watches from an old revision gets an error (ErrCompacted, or 410 Gone in Kubernetes). Not every client then reads its keys again. The bump cannot be undone.';
 
 function planRevisionBump({ source, content, platform }: PlanInput): PlannedRevisionBump {
   if (PLATFORM_TABLE[platform].rancher !== undefined)

@@ -10,6 +10,7 @@ import type { Rancher } from '../../platform/rancher.ts';
 import { quote } from '../../util/quote.ts';
 import { and, withInput } from '../../util/script.ts';
 import { exportedFile, sourceCommand } from './commands.ts';
+import { RESTART_CLIENTS } from './restart-caches.ts';
 import { ssh } from './shell.ts';
 import { exportToStagingDir, removalOf } from './staging.ts';
 import { step } from './step.ts';
@@ -71,6 +72,7 @@ export function managedSteps(input: PlanInput, { server }: Rancher): PlanStep[] 
       where: RANCHER,
       decision: true,
     }),
+    RESTART_CLIENTS,
     step({
       name: 'clean-up',
       title: 'remove the snapshot file',

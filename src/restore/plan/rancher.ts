@@ -18,12 +18,12 @@ import { command } from './shell.ts';
 import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
 import { step } from './step.ts';
 import { restartCaches, restartControllers } from './restart-caches.ts';
-import type { PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
+import type { PlanInput, PlanStep } from './types.ts';
 
 const FIRST_SERVER = 'the first server';
 const OTHER_SERVERS = 'each of the other servers that run etcd';
 
-export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: PlannedRevisionBump): PlanStep[] {
+export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
   const { source, sourceFlags, time, stagingDir } = input;
   const { name: platform, unit, kubectl, port, config, server } = rancher;
   const { stop, start, revive } = PLATFORM_TABLE[platform];
@@ -126,7 +126,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher, revisions: Plan
         `in ${config} on each server, \`server:\` must point to the first server, port ${port}: without that setting, a server with no database would create a new cluster`,
       ],
     }),
-    restartAgents(restartCaches(revisions, 'servers'), rancher),
+    restartAgents(restartCaches('servers'), rancher),
     step({
       name: 'clean-up',
       title: 'remove the snapshot file',

@@ -7,14 +7,15 @@ import { hex } from '../../etcd/ids.ts';
 import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
 import { RESTART_KUBELET } from '../../platform/static-pods.ts';
 import type { Command, Step } from '../../step.ts';
+import { capitalize } from '../../util/capitalize.ts';
 import { described, sequence } from '../../util/script.ts';
 import { settingsToChange } from './changed-settings.ts';
 import { kubeadmConfigReminders } from './configure.ts';
 import { LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { planRestore } from './plan.ts';
-import { restartControllers } from './restart-caches.ts';
+import { PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './restart-caches.ts';
 import { type AroundSwap, aroundSwap } from './rollback-commands.ts';
-import { certificateNotes, hasApiServers, manualStartOf, usesOtherKubernetes } from './steps.ts';
+import { certificateNotes, hasApiServers, manualStartOf } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
 export interface BriefSteps {
@@ -71,7 +72,7 @@ export function briefSteps(input: PlanInput, plan: RestorePlan, members: readonl
   const reminders = kubeadmConfigReminders(input, remaining.restored);
   const startsClients = (remaining.planned('start-clients')?.commands.length ?? 0) > 0;
   return {
-    steps: [...beforeClients, ...startKubernetes(remaining), ...reminders],
+    steps: [...beforeClients, ...startKubernetes(remaining), ...reminders, ...restartClients(remaining)],
     lastBeforeClients: startsClients ? undefined : beforeClients.length,
     aroundSwap: aroundSwap(input),
   };
@@ -142,24 +143,25 @@ function check({ input, restored, others, planned }: Remaining): Step {
 }
 
 function startKubernetes({ input, planned }: Remaining): Step[] {
-  const [clients, caches] = [planned('start-clients'), planned('restart-caches')];
+  const clients = planned('start-clients');
   if (clients === undefined || !hasApiServers(input)) return [];
-  if (usesOtherKubernetes(input))
-    return [{ title: 'Start the API servers, and restart the kubelets and controllers', commands: [], notes: clients.notes }];
+  const notes = clients.notes.filter((note) => note !== PRIMARY_FIRST_NOTE);
+  if (clients.commands.length === 0) return [{ title: 'Start the API servers, controller managers and schedulers', commands: [], notes }];
+  const commands = asOne('Put the manifests back. The API server starts first.', clients.commands);
+  return [{ title: 'Only if that has succeeded, start the control plane', commands, notes }];
+}
 
-  const startApiServers: Step =
-    clients.commands.length === 0
-      ? { title: 'Start the API servers, controller managers and schedulers', commands: [] }
-      : {
-          title: 'Only if that has succeeded, start the control plane',
-          commands: asOne('Put the manifests back. The API server starts first.', clients.commands),
-          notes: clients.notes,
-        };
-  if (caches === undefined) return [startApiServers];
-  const restarts = [RESTART_KUBELET, sequence(restartControllers('kubectl'))];
+function restartClients({ input, planned }: Remaining): Step[] {
+  const hasPatroni = input.content.leaderKeys === 'omit';
+  const clients = { title: capitalize(RESTART_CLIENTS.title), commands: [], notes: hasPatroni ? [PRIMARY_FIRST_NOTE] : [] };
+  const hasKubelets = hasApiServers(input) && (planned('restart-caches')?.commands.length ?? 0) > 0;
+  if (!hasKubelets) return [clients];
   return [
-    startApiServers,
-    { title: "Restart every node's kubelet, then controllers and network plugins", commands: restarts },
     { title: 'Find volumes and nodes newer than this data: Kubernetes has lost them', commands: [] },
+    {
+      title: "Restart the clients that cache keys: each node's kubelet, then controllers",
+      commands: [RESTART_KUBELET, sequence(restartControllers('kubectl'))],
+    },
+    ...(hasPatroni ? [clients] : []),
   ];
 }

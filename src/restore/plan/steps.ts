@@ -10,19 +10,19 @@ import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
-import { restartCaches } from './restart-caches.ts';
+import { RESTART_CLIENTS, restartCaches } from './restart-caches.ts';
 import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
 import { command } from './shell.ts';
 import { removalNoteOf, removalOf } from './staging.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
-import type { HostState, MemberPlan, PlanInput, PlanStep, PlannedRevisionBump } from './types.ts';
+import type { HostState, MemberPlan, PlanInput, PlanStep } from './types.ts';
 import { containerStartOf, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
 
 const ADD_CERTIFICATES_NOTE = 'add --cacert, and --cert and --key if etcd requires a client certificate';
 const THIS_HOST = 'this host';
 const API_SERVERS = 'every host with an API server';
 
-export function memberSteps(input: PlanInput, members: readonly MemberPlan[], revisions: PlannedRevisionBump): PlanStep[] {
+export function memberSteps(input: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   return [
     ...fetchSteps(input, members),
     ...proveReading(input, members),
@@ -33,7 +33,7 @@ export function memberSteps(input: PlanInput, members: readonly MemberPlan[], re
     ...startMembers(input, members),
     check(input, members),
     hasApiServers(input) ? forOwnKubernetes(input, startClients(input)) : startClients(input),
-    ...(input.source.kubernetes === false ? [] : [forOwnKubernetes(input, restartCaches(revisions, 'API servers'))]),
+    input.source.kubernetes === false ? RESTART_CLIENTS : forOwnKubernetes(input, restartCaches('API servers')),
     cleanUp(input, members),
   ];
 }

@@ -156,7 +156,7 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** Set if the plan is printed in a pod, whose configuration and files the hosts do not have. */
   readonly fromPod?: HostNeeds | undefined;
   /** Set for the `statefulset` platform. The planner is passed in because it needs the YAML package, which is slow to load. */
-  readonly planPods?: ((input: PlanInput, revisions: PlannedRevisionBump) => PlanParts) | undefined;
+  readonly planPods?: ((input: PlanInput) => PlanParts) | undefined;
 }
 
 /** How the other hosts read the backup without this host's configuration. It contains no secret. */

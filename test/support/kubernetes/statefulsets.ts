@@ -123,7 +123,7 @@ export function plannedInPods(text: string, changes: Partial<StatefulSetInput> =
       platformReason: 'as requested',
       source: plannedSource({ stores }),
       targets: targetsOf(pods.members),
-      planPods: (all, revisions) => planStatefulSet(all, pods, revisions),
+      planPods: (all) => planStatefulSet(all, pods),
       ...input,
     },
     initialCluster,

@@ -40,7 +40,7 @@ export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<C
     summary: keepsData
       ? `PARTLY UNDONE: the settings of ${name} are as before the recovery. Its data was not changed.`
       : `UNDONE: the pods of ${name} start on their old data again.`,
-    next: journal.mayHaveServed === true && !keepsData ? restartSteps(journal, 'undone') : [],
+    next: keepsData ? [] : restartSteps(journal, 'undone'),
     later: [],
     kept: [],
     cleanUp: [],

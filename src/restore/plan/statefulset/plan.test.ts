@@ -54,6 +54,7 @@ describe('the steps', () => {
       'start-etcd',
       'check',
       'start-clients',
+      'restart-caches',
       'resume-gitops',
       'roll-back',
       'clean-up',
@@ -461,7 +462,8 @@ test('the Node scripts remove only old directories, and move a file aside if it 
 });
 
 test('a plan for a cluster with Kubernetes keys also restarts the caching clients', () => {
-  expect(names(planOf(plannedInPods(sidecarManifest(), {}, { source: plannedSource({ kubernetes: true }) })))).toContain('restart-caches');
+  const plan = planOf(plannedInPods(sidecarManifest(), {}, { source: plannedSource({ kubernetes: true }) }));
+  expect(plan.steps.flatMap(({ commands }) => commands)).toContain('systemctl restart kubelet');
 });
 
 test('the plan survives a JSON round trip', () => {

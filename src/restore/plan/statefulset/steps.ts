@@ -7,8 +7,8 @@ import { unitOf } from '../../../platform/statefulset/read.ts';
 import { type Command, noteWith, WHERE_PHRASES } from '../../../step.ts';
 import { plural } from '../../../util/plural.ts';
 import { OPTIONAL_BACKUP_NOTE, step } from '../step.ts';
-import { restartCaches } from '../restart-caches.ts';
-import type { PlanStep, PlannedRevisionBump } from '../types.ts';
+import { RESTART_CLIENTS, restartCaches } from '../restart-caches.ts';
+import type { PlanStep } from '../types.ts';
 import { and, described } from '../../../util/script.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
 import { JOB_LABEL, restoreSecretName } from './job-manifest.ts';
@@ -21,7 +21,7 @@ import { inlineSecretNames } from './warden-container.ts';
 const KUBECTL_HOST = 'a host with kubectl';
 const EXAMPLES = [argoOf('argocd', 'NAME'), fluxOf('helmrelease', 'NAMESPACE', 'NAME')];
 
-export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], revisions: PlannedRevisionBump): PlanStep[] {
+export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[]): PlanStep[] {
   const { input, pods } = plan;
   const kubectl = (...args: readonly string[]): string => kubectlFor(unitOf(pods.set), ...args);
   const object = `statefulset/${pods.set.name}`;
@@ -102,7 +102,7 @@ export function statefulSetSteps(plan: JobPlan, jobs: readonly PlannedJob[], rev
       why: 'do this only after the check, which cannot distinguish new writes from incorrect data',
       where: WHERE_PHRASES.sameClients,
     }),
-    ...(input.source.kubernetes === true ? [restartCaches(revisions, 'API servers')] : []),
+    input.source.kubernetes === true ? restartCaches('API servers') : RESTART_CLIENTS,
     step({
       name: 'resume-gitops',
       title: gitOps.length === 0 ? 'resume Argo CD or Flux, if you paused it' : `resume ${controllerNames(gitOps)}`,
