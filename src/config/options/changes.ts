@@ -1,10 +1,11 @@
 /** Cluster options for the change log. */
-import type { Option } from './option.ts';
+import type { ClusterOption } from './option.ts';
 
 export const CHANGES_OPTIONS = [
   {
     path: 'changes.keep',
     format: 'period',
+    protects: false,
     min: '1h',
     max: '1y',
     doc: 'How far back point-in-time recovery reaches. Setting this makes the daemon record every change of the cluster in the change log. If unset, no changes are recorded.',
@@ -14,6 +15,7 @@ export const CHANGES_OPTIONS = [
   {
     path: 'changes.every',
     format: 'duration',
+    protects: false,
     default: '20s',
     meansMoreIfSet: true,
     min: '1s',
@@ -24,6 +26,7 @@ export const CHANGES_OPTIONS = [
   {
     path: 'changes.size',
     format: 'size',
+    protects: false,
     default: '8MiB',
     meansMoreIfSet: true,
     min: '64KiB',
@@ -34,6 +37,7 @@ export const CHANGES_OPTIONS = [
   {
     path: 'changes.stores',
     format: 'names',
+    protects: false,
     filled: true,
     computed: '`backup.stores`',
     doc: 'Stores for the change log. A store that is not in `backup.stores` also gets the base backups that its change log needs.',
@@ -42,6 +46,7 @@ export const CHANGES_OPTIONS = [
   {
     path: 'changes.folder',
     format: 'folder',
+    protects: false,
     computed: '`stateDir` with the suffix `-changes`',
     doc: 'Local directory for changes that have not been uploaded yet. Do not delete it, or those changes are lost. It holds keys and values in plaintext, readable only by the owner.',
     example: '/var/lib/etcd-warden-changes',
@@ -50,9 +55,10 @@ export const CHANGES_OPTIONS = [
   {
     path: 'changes.limit',
     format: 'size',
+    protects: false,
     default: '10GiB',
     min: '64MiB',
     doc: 'Size limit of the local change log directory, which grows while a store is down. At the limit, the daemon stops recording until the changes have been uploaded, and then starts over with a backup.',
     flag: 'changes-limit',
   },
-] as const satisfies readonly Option[];
+] as const satisfies readonly ClusterOption[];

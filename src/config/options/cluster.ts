@@ -1,5 +1,5 @@
 /** Cluster options: connection, backups, proofs, verification, encryption and retention. */
-import type { Option } from './option.ts';
+import type { ClusterOption } from './option.ts';
 import { CHANGES_OPTIONS } from './changes.ts';
 import { validateIdentity, validateUrl } from '../formats/secret-validators.ts';
 import { MAINTENANCE_OPTIONS } from './maintenance.ts';
@@ -18,6 +18,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'endpoints',
     format: 'endpoints',
+    protects: false,
     required: true,
     computed: 'the only etcd on this host, else `http://127.0.0.1:2379`; required in a configuration file',
     doc: 'Client URLs of the members. Without a scheme, https is used if a CA or a client certificate is configured, otherwise http.',
@@ -29,15 +30,24 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'tls.caFile',
     format: 'file',
+    protects: false,
     computed: 'the system CAs',
     doc: "PEM file with the CA certificates that verify the members' certificates.",
     flag: 'cacert',
     etcdctl: 'ETCDCTL_CACERT',
   },
-  { path: 'tls.certFile', format: 'file', doc: 'PEM file with the client certificate.', flag: 'cert', etcdctl: 'ETCDCTL_CERT' },
+  {
+    path: 'tls.certFile',
+    format: 'file',
+    protects: false,
+    doc: 'PEM file with the client certificate.',
+    flag: 'cert',
+    etcdctl: 'ETCDCTL_CERT',
+  },
   {
     path: 'tls.keyFile',
     format: 'file',
+    protects: false,
     doc: 'PEM file with the private key of the client certificate.',
     flag: 'key',
     etcdctl: 'ETCDCTL_KEY',
@@ -45,6 +55,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'tls.serverName',
     format: 'text',
+    protects: false,
     doc: "Server name to expect in the members' certificates instead of the endpoint's host.",
     flag: 'tls-server-name',
     argument: 'name',
@@ -52,6 +63,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'tls.insecureSkipVerify',
     format: 'boolean',
+    protects: false,
     default: false,
     doc: 'Skip certificate verification. Use this only for testing: an attacker on the network could read the data and the password.',
     flag: 'insecure-skip-tls-verify',
@@ -60,6 +72,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'user',
     format: 'user',
+    protects: false,
     doc: 'User name for etcd authentication. Snapshots require the `root` role.',
     flag: 'user',
     etcdctl: 'ETCDCTL_USER',
@@ -67,6 +80,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'password',
     format: 'secret',
+    protects: false,
     credential: 'etcd-password',
     doc: 'Password of the etcd user. It is sent only to the `endpoints`.',
     flag: 'password',
@@ -75,6 +89,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'discover',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Discover the other members from the member list. With authentication over http, a discovered member must prove that it belongs to the cluster; if it cannot, add its URL to `endpoints`.',
     help: 'Use only the configured endpoints',
@@ -83,6 +98,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'member',
     format: 'member',
+    protects: false,
     default: 'leader',
     doc: 'Take the snapshot from the `leader`, a `follower`, a `learner` or the given endpoint. If that member is unavailable, another one is used.',
     flag: 'member',
@@ -90,6 +106,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'dialTimeout',
     format: 'duration',
+    protects: false,
     default: '5s',
     min: '10ms',
     max: '10m',
@@ -100,6 +117,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'requestTimeout',
     format: 'duration',
+    protects: false,
     default: '10s',
     min: '10ms',
     max: '1h',
@@ -110,6 +128,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'streamIdleTimeout',
     format: 'duration',
+    protects: false,
     default: '1m',
     min: '100ms',
     max: '1d',
@@ -119,6 +138,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'coordinate',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Coordinate with other etcd-warden processes through leader election and a lock in etcd.',
     help: 'Run without the cluster lock. Under NOSPACE, commands need this while a daemon is running. At other times, make sure that no other process is working on the members',
@@ -127,6 +147,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'keyPrefix',
     format: 'key-prefix',
+    protects: false,
     default: DEFAULT_KEY_PREFIX,
     doc: 'Prefix of the few keys that etcd-warden stores in etcd.',
     flag: 'key-prefix',
@@ -134,6 +155,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'dataDir',
     format: 'folder',
+    protects: false,
     computed: 'detected automatically',
     doc: 'Data directory of etcd on this host. etcd-warden warns if backups are stored on the same disk, and checks its free space.',
     flag: 'data-dir',
@@ -141,6 +163,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.enabled',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Let the daemon take and monitor backups. With `false`, the cluster needs no store, and gets only maintenance and doctor runs (docs/maintenance.md).',
     help: 'Disable backups: the daemon only maintains and examines the cluster, and needs no store',
@@ -149,6 +172,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.schedule',
     format: 'cron',
+    protects: false,
     default: '0 * * * *',
     meansMoreIfSet: true,
     doc: 'Schedule on which the daemon takes backups. If you set it, `status` expects backups at this interval: see `backup.maxAge`.',
@@ -159,6 +183,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.timeZone',
     format: 'timezone',
+    protects: false,
     default: 'UTC',
     doc: 'Time zone for all schedules and windows of the cluster, and for the days that retention counts. Names such as `CST` and `Etc/GMT+8` may not mean the zone you expect, so they cause a warning.',
     example: 'Europe/Berlin',
@@ -167,6 +192,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.jitter',
     format: 'duration',
+    protects: false,
     default: '0s',
     max: '1d',
     doc: 'Delay each backup by a random time up to this value, so that many clusters do not start at the same time. Must be shorter than the interval between backups.',
@@ -175,6 +201,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.stores',
     format: 'names',
+    protects: false,
     filled: true,
     computed: 'all stores; none if `backup.enabled` is `false`',
     doc: 'Stores that each backup is written to.',
@@ -183,6 +210,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.maxAge',
     format: 'duration',
+    protects: false,
     filled: true,
     min: '1s',
     max: '3650d',
@@ -190,10 +218,19 @@ export const CLUSTER_OPTIONS = [
     doc: 'Maximum age of the newest backup. `/readyz` fails if the newest backup that is in all its stores is older, and `status` fails if no store has a newer one. If neither this nor a schedule is set, for example when cron runs the backups, `status` and `--metrics-file` use twice the typical interval between the last ten backups, plus 15 minutes, and at least 2h15m.',
     flag: 'max-age',
   },
-  { path: 'backup.retries', format: 'count', default: 3, max: '100', doc: 'How many times to retry a failed backup.', flag: 'retries' },
+  {
+    path: 'backup.retries',
+    format: 'count',
+    protects: false,
+    default: 3,
+    max: '100',
+    doc: 'How many times to retry a failed backup.',
+    flag: 'retries',
+  },
   {
     path: 'backup.retryDelay',
     format: 'duration',
+    protects: false,
     default: '30s',
     min: '10ms',
     max: MAX_TIMER,
@@ -203,6 +240,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.maxRate',
     format: 'rate',
+    protects: false,
     default: '0',
     doc: 'Rate limit for the snapshot; `0` means unlimited. A slower snapshot loads the member for longer.',
     example: '100MiB/s',
@@ -211,12 +249,14 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.label',
     format: 'text',
+    protects: false,
     doc: 'Label to store with each backup. `backup --label` overrides it.',
     env: 'ETCD_WARDEN_LABEL',
   },
   {
     path: 'backup.timeout',
     format: 'duration',
+    protects: false,
     default: '6h',
     min: '1s',
     max: MAX_TIMER,
@@ -226,6 +266,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.catchUp',
     format: 'duration',
+    protects: false,
     default: '1d',
     max: '365d',
     doc: 'If the daemon was down at a scheduled time, it takes the latest missed backup up to this long afterwards.',
@@ -234,6 +275,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.heartbeatUrl',
     format: 'secret',
+    protects: false,
     validate: validateUrl,
     use: 'daemon',
     doc: 'URL to request (GET) after each complete backup, unless it is suspect or its member had no quorum. A service such as healthchecks.io or Uptime Kuma alerts you if the requests stop. Use a separate URL for each cluster.',
@@ -242,6 +284,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.files',
     format: 'paths',
+    protects: false,
     default: [],
     doc: 'Files and directories on this host to store with each backup, such as certificates. The presets `kubeadm`, `rke2` and `k3s` include what these platforms need besides etcd (docs/backups.md). Requires `encryption.recipients`.',
     example: '[kubeadm, /etc/haproxy]',
@@ -250,6 +293,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'backup.filesStores',
     format: 'names',
+    protects: false,
     filled: true,
     computed: '`backup.stores`',
     doc: 'Stores for `backup.files`.',
@@ -258,6 +302,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'index.enabled',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Build a key index for each backup, so that `get`, `keys` and `history` do not have to read the whole backup.',
     help: 'Do not build a key index',
@@ -266,6 +311,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'runs.keep',
     format: 'period',
+    protects: false,
     default: '400d',
     min: '2d',
     doc: 'How long the stores keep the record of backups, verifications and drills that `report` reads (docs/report.md).',
@@ -274,6 +320,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'kubernetes.encryptionConfig',
     format: 'file',
+    protects: false,
     mayBeMissing: true,
     computed: 'from the API server on this host, else found among `backup.files`',
     doc: 'Encryption configuration of the Kubernetes API server, as passed to its `--encryption-provider-config` flag. Each backup tests these encryption keys against the data (docs/backups.md). An unreadable file causes a warning.',
@@ -283,6 +330,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'kubernetes.checkKeys',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Check for each backup which encryption keys of the API server it needs, and whether they decrypt the data.',
     help: 'Do not check the encryption keys of the API server',
@@ -291,6 +339,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'kubernetes.checkFiles',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Warn if a backup of Kubernetes lacks the CA, the service account key or the encryption configuration, which a new control plane needs (`backup.files`). Set to `false` if you keep these files elsewhere.',
     help: 'Do not warn if a backup of Kubernetes lacks the CA and the service account key',
@@ -299,6 +348,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.enabled',
     format: 'boolean',
+    protects: false,
     default: true,
     doc: 'Prove each backup by comparing it with the hash of a member (HashKV). Requires the `root` role.',
     help: 'Do not compare the backup with the hash of a member',
@@ -307,6 +357,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.members',
     format: 'choice',
+    protects: false,
     choices: ['follower', 'all'],
     default: 'follower',
     doc: 'Compare each backup with one follower, in rotation, or with all members, one at a time. HashKV blocks writes on the member.',
@@ -315,6 +366,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.allEvery',
     format: 'duration',
+    protects: false,
     default: '1d',
     max: '365d',
     doc: 'Compare with all members at least this often; `0s` means never.',
@@ -323,6 +375,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.maxStall',
     format: 'duration',
+    protects: false,
     default: '2s',
     min: '1ms',
     max: '10m',
@@ -332,6 +385,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.timeout',
     format: 'duration',
+    protects: false,
     default: '5m',
     min: '100ms',
     max: '6h',
@@ -341,6 +395,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.window',
     format: 'window',
+    protects: false,
     default: 'off',
     doc: 'Start of a window in which `proof.maxStall` does not apply, in `backup.timeZone` (UTC by default). The daemon uses it to catch up on skipped comparisons.',
     example: "'0 3 * * *'",
@@ -349,6 +404,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'proof.windowLength',
     format: 'duration',
+    protects: false,
     default: '1h',
     min: '1m',
     max: MAX_TIMER,
@@ -360,6 +416,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'doctor.schedule',
     format: 'cron',
+    protects: false,
     default: '*/15 * * * *',
     doc: 'Schedule on which the daemon runs the checks of `etcd-warden doctor`. They write nothing and read no snapshot.',
     flag: 'doctor-schedule',
@@ -367,6 +424,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'verify.schedule',
     format: 'cron',
+    protects: false,
     default: '30 3 * * *',
     doc: 'Schedule on which the daemon verifies stored backups: the newest in each store, some older ones, and the change log with its base backups.',
     flag: 'verify-schedule',
@@ -374,6 +432,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'verify.level',
     format: 'choice',
+    protects: false,
     choices: ['stored', 'content', 'proved'],
     default: 'proved',
     doc: 'What to verify: `stored` checks the checksum of the stored file, `content` that of its content, and `proved` also the structure and the hash. Encrypted backups require `encryption.identity` for levels above `stored`.',
@@ -383,6 +442,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'verify.every',
     format: 'duration',
+    protects: false,
     default: '30d',
     min: '1h',
     max: '3650d',
@@ -393,6 +453,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'encryption.recipients',
     format: 'recipients',
+    protects: 'data',
     default: [],
     doc: 'Public age keys (`age1…`) to encrypt backups for. If there are none, an identity that the file or a flag names gives the key. Without any key, backups are not encrypted.',
     example: '[age1…]',
@@ -401,6 +462,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'encryption.identity',
     format: 'secret',
+    protects: 'data',
     credential: 'age-identity',
     validate: validateIdentity,
     use: 'stores',
@@ -408,10 +470,18 @@ export const CLUSTER_OPTIONS = [
     flag: 'identity',
   },
   ...SIGNING_OPTIONS,
-  { path: 'retention.keepLast', format: 'count', default: 0, doc: 'Keep this many of the newest backups.', flag: 'keep-last' },
+  {
+    path: 'retention.keepLast',
+    format: 'count',
+    protects: false,
+    default: 0,
+    doc: 'Keep this many of the newest backups.',
+    flag: 'keep-last',
+  },
   {
     path: 'retention.keepHourly',
     format: 'count',
+    protects: false,
     default: 0,
     doc: 'Keep the newest backup of each hour, for this many hours. Hours without a backup do not count.',
     flag: 'keep-hourly',
@@ -419,6 +489,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.keepDaily',
     format: 'count',
+    protects: false,
     default: 0,
     doc: 'Keep the newest backup of each day, for this many days that have a backup.',
     flag: 'keep-daily',
@@ -426,6 +497,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.keepWeekly',
     format: 'count',
+    protects: false,
     default: 0,
     doc: 'Keep the newest backup of each week, for this many weeks that have a backup. Weeks start on Monday.',
     flag: 'keep-weekly',
@@ -433,6 +505,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.keepMonthly',
     format: 'count',
+    protects: false,
     default: 0,
     doc: 'Keep the newest backup of each month, for this many months that have a backup.',
     flag: 'keep-monthly',
@@ -440,6 +513,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.keepYearly',
     format: 'count',
+    protects: false,
     default: 0,
     doc: 'Keep the newest backup of each year, for this many years that have a backup.',
     flag: 'keep-yearly',
@@ -447,6 +521,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.keepWithin',
     format: 'period',
+    protects: false,
     default: '0s',
     max: '100y',
     doc: 'Keep every backup that is newer than this, such as `90min`, `3d`, `6mo` or `1y`. `6m` is ambiguous, and stops pruning.',
@@ -456,6 +531,7 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.timeZone',
     format: 'timezone',
+    protects: false,
     filled: true,
     computed: '`backup.timeZone`',
     doc: 'Time zone in which hours, days, weeks, months and years start for the retention rules.',
@@ -464,9 +540,10 @@ export const CLUSTER_OPTIONS = [
   {
     path: 'retention.maxRemovals',
     format: 'count',
+    protects: false,
     default: 50,
     min: '1',
     doc: 'Remove at most this many backups per run. This gives you time to notice a mistake in the retention rules.',
     flag: 'max-removals',
   },
-] as const satisfies readonly Option[];
+] as const satisfies readonly ClusterOption[];

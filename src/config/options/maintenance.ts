@@ -1,10 +1,11 @@
 /** Cluster options for compaction, defragmentation and the NOSPACE alarm. */
-import type { Option } from './option.ts';
+import type { ClusterOption } from './option.ts';
 
 export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.enabled',
     format: 'boolean',
+    protects: 'history',
     default: true,
     doc: 'Let the daemon compact, defragment and disarm NOSPACE (docs/maintenance.md). The `maintain`, `compact`, `defrag` and `disarm` commands work regardless.',
     help: 'Disable automatic maintenance: the daemon neither compacts nor defragments',
@@ -13,6 +14,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.schedule',
     format: 'cron',
+    protects: false,
     default: '*/10 * * * *',
     doc: 'Schedule on which the daemon checks whether maintenance is due, in `backup.timeZone`. It also acts when a probe finds NOSPACE, or a threshold crossed.',
     flag: 'maintenance-schedule',
@@ -20,6 +22,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.window',
     format: 'window',
+    protects: false,
     default: 'off',
     doc: 'Start of a maintenance window, in `backup.timeZone` (UTC by default). If set, the daemon defragments only in this window, unless a member is near its quota. In the window, `maintenance.maxFreeze` does not apply.',
     help: 'Start of a maintenance window, in the zone of --time-zone (backup.timeZone), which is UTC by default. If set, members are defragmented only in this window, unless they are near their quota. In the window, `maintenance.maxFreeze` does not apply',
@@ -29,6 +32,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.windowLength',
     format: 'duration',
+    protects: false,
     default: '1h',
     min: '1m',
     max: '24d',
@@ -38,6 +42,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.compaction',
     format: 'choice',
+    protects: 'history',
     choices: ['auto', 'on', 'off'],
     default: 'auto',
     doc: 'Compact the history regularly. `auto` compacts unless Kubernetes or etcd itself already does. Near the quota, the oldest history is cut whoever compacts. `off` stops that too, and NOSPACE recovery then only defragments, unless `maintenance.emergencyKeep` or `maintenance.emergencyKeepRevisions` is set.',
@@ -46,6 +51,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.keep',
     format: 'history',
+    protects: 'history',
     default: '1h',
     meansMoreIfSet: true,
     doc: 'History that a regular compaction keeps: a number of revisions, or a duration. The default gives way to the retention that etcd is set to.',
@@ -55,6 +61,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.emergencyKeep',
     format: 'duration',
+    protects: 'history',
     default: '10m',
     meansMoreIfSet: true,
     max: '365d',
@@ -64,6 +71,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.emergencyKeepRevisions',
     format: 'count',
+    protects: 'history',
     default: 10_000,
     meansMoreIfSet: true,
     min: '1',
@@ -74,6 +82,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.quotaShare',
     format: 'percent',
+    protects: false,
     default: '80%',
     min: '1',
     max: '99',
@@ -83,6 +92,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.freeShare',
     format: 'percent',
+    protects: false,
     default: '45%',
     min: '1',
     max: '99',
@@ -92,6 +102,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.minFree',
     format: 'size',
+    protects: false,
     default: '100MiB',
     doc: 'Minimum free space in the database for `maintenance.freeShare` to apply. The default covers every case in which the etcd alert `etcdDatabaseHighFragmentationRatio` fires.',
     flag: 'min-free',
@@ -99,6 +110,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.minGain',
     format: 'size',
+    protects: false,
     default: '32MiB',
     doc: 'Near the quota, defragment only if it would reclaim at least this much space. Elsewhere, `maintenance.minFree` is the minimum. It does not apply to NOSPACE recovery, or if the defragmentation takes a member above 95 % of its quota out of danger.',
     flag: 'min-gain',
@@ -106,6 +118,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.cooldown',
     format: 'duration',
+    protects: false,
     default: '6h',
     max: '365d',
     doc: 'Wait this long before defragmenting the same member again, except above 95 % of its quota.',
@@ -114,6 +127,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.maxFreeze',
     format: 'duration',
+    protects: false,
     default: '20s',
     min: '1ms',
     max: '1d',
@@ -123,6 +137,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.allowSingleMember',
     format: 'boolean',
+    protects: false,
     default: false,
     meansMoreIfSet: true,
     doc: 'Let the daemon defragment clusters with one or two voters, although this blocks the whole cluster. Unless you set `false` explicitly, it does so anyway under NOSPACE, and near the quota if the file would stay smaller and the pause is short enough for the leases of the clients.',
@@ -131,6 +146,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.allowHazardousVersions',
     format: 'boolean',
+    protects: false,
     default: false,
     doc: 'Defragment even on etcd releases in which defragmentation can corrupt data.',
     flag: 'allow-hazardous-versions',
@@ -138,6 +154,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.restartQuiet',
     format: 'duration',
+    protects: false,
     default: '10m',
     max: '1d',
     doc: 'On releases affected by etcd bug #20271, wait this long after a member starts: defragmentation could corrupt a database that the member is still receiving. There is no wait under NOSPACE.',
@@ -146,6 +163,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.settle',
     format: 'duration',
+    protects: false,
     default: '30s',
     meansMoreIfSet: true,
     max: '1h',
@@ -155,6 +173,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.quota',
     format: 'size',
+    protects: false,
     computed: "what the members report, else etcd's default of 2 GiB",
     doc: "The members' `--quota-backend-bytes`. Needed for releases before 3.6.6 if their metrics are not readable. It must match etcd: a wrong value can block NOSPACE recovery.",
     example: '8GiB',
@@ -163,6 +182,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.metricsUrl',
     format: 'text',
+    protects: false,
     computed: "the member's client URL with `/metrics`",
     doc: "URL of the members' metrics, if etcd runs with `--listen-metrics-urls`. `{host}` stands for the host of each member. Without a path, `/metrics` is tried too.",
     example: "'http://{host}:2381/metrics'",
@@ -172,6 +192,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.metricsCaFile',
     format: 'file',
+    protects: false,
     computed: '`tls.caFile`',
     doc: 'PEM file with the CA certificates for the metrics URL.',
     flag: 'metrics-cacert',
@@ -179,6 +200,7 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.metricsCertFile',
     format: 'file',
+    protects: false,
     computed: '`tls.certFile`',
     doc: 'PEM file with the client certificate for the metrics URL.',
     flag: 'metrics-cert',
@@ -186,8 +208,9 @@ export const MAINTENANCE_OPTIONS = [
   {
     path: 'maintenance.metricsKeyFile',
     format: 'file',
+    protects: false,
     computed: '`tls.keyFile`',
     doc: 'PEM file with the private key of the client certificate for the metrics URL.',
     flag: 'metrics-key',
   },
-] as const satisfies readonly Option[];
+] as const satisfies readonly ClusterOption[];

@@ -68,6 +68,11 @@ export interface Option {
   /** The path within its section (the top level, a cluster or a store), such as `backup.maxAge`. */
   readonly path: string;
   readonly format: FormatName;
+  /**
+   * Protection follows the data: a call with flags inherits it from the default file, and an environment variable can add it
+   * beside a file. `data` marks the keys of the backups, and `history` the limits of compaction.
+   */
+  readonly protects?: 'data' | 'history' | false;
   /** The default, as a user would write it. */
   readonly default?: RawValue;
   /** Describes a default that the code computes. */
@@ -106,6 +111,9 @@ export interface Option {
   readonly use?: Use;
 }
 
+/** Every option of a cluster must say whether it is protection. */
+export type ClusterOption = Option & Required<Pick<Option, 'protects'>>;
+
 /** Describes the default for a reference table, in Markdown. A default that users must not copy is shown as unset. */
 export function describeDefault({ default: value, computed, required, meansMoreIfSet }: Option): string {
   if (computed !== undefined) return computed;
@@ -138,6 +146,7 @@ export function withSecretFiles(options: readonly Option[]): readonly Option[] {
       {
         path: `${option.path}File`,
         format: 'file',
+        protects: option.protects ?? false,
         doc: `File that contains \`${option.path}\`.`,
         // The help has no line for the secret itself.
         help: `File with the ${uncapitalized(firstSentence)}`,

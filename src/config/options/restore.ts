@@ -1,10 +1,11 @@
 /** Cluster options for restores and drills. */
-import type { Option } from './option.ts';
+import type { ClusterOption } from './option.ts';
 
 export const RESTORE_OPTIONS = [
   {
     path: 'restore.initialCluster',
     format: 'initial-cluster',
+    protects: false,
     doc: 'Members of the restored cluster, as in `etcd --initial-cluster`. `restore --plan` then covers all members, and `restore --member NAME` needs no `--initial-cluster`.',
     example: 'm1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380',
     flag: 'initial-cluster',
@@ -13,12 +14,14 @@ export const RESTORE_OPTIONS = [
   {
     path: 'restore.dataDir',
     format: 'folder',
+    protects: false,
     computed: "`dataDir`, else the platform's default",
     doc: 'Data directory of each restored member.',
   },
   {
     path: 'restore.walDir',
     format: 'folder',
+    protects: false,
     computed: '`member/wal` in the data directory',
     doc: 'WAL directory of each restored member, if etcd runs with `--wal-dir`.',
     flag: 'wal-dir',
@@ -26,6 +29,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'restore.platform',
     format: 'choice',
+    protects: false,
     choices: ['auto', 'systemd', 'kubeadm', 'rke2', 'k3s', 'docker', 'statefulset', 'plain'],
     default: 'auto',
     doc: 'How etcd is deployed. This determines the steps before and after a restore. `auto` uses the etcd on this host that belongs to the cluster.',
@@ -35,6 +39,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'restore.etcdVersion',
     format: 'text',
+    protects: false,
     computed: 'the etcd version that the backup was taken from',
     doc: 'Version of etcd that will run on the restored data.',
     example: "'3.6'",
@@ -44,6 +49,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'restore.builder',
     format: 'choice',
+    protects: false,
     choices: ['auto', 'native', 'etcdutl'],
     default: 'auto',
     doc: 'Tool that writes the data directories. `auto` uses etcd-warden (`native`). For etcd 3.8, or if `restore.etcdutl` is set, it prefers an etcdutl of that release that supports the restore.',
@@ -53,6 +59,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'restore.etcdutl',
     format: 'text',
+    protects: false,
     computed: '`etcdutl` on the PATH',
     doc: 'Path to the etcdutl binary, or to etcdctl for etcd 3.4.',
     example: '/usr/local/bin/etcdutl',
@@ -62,6 +69,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.schedule',
     format: 'cron',
+    protects: false,
     default: '0 4 * * 0',
     doc: 'Schedule on which the daemon restores the newest backup of each store into a temporary etcd on this host (docs/drill.md).',
     flag: 'drill-schedule',
@@ -69,6 +77,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.maxAge',
     format: 'duration',
+    protects: false,
     default: '15d',
     min: '1h',
     max: '3650d',
@@ -78,6 +87,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.timeout',
     format: 'duration',
+    protects: false,
     default: '1h',
     min: '1m',
     max: '24d',
@@ -87,6 +97,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.etcd',
     format: 'text',
+    protects: false,
     computed: '`etcd` on the PATH, else that of a unit',
     doc: 'Path to the etcd binary for drills. If this binary cannot start on the backup, the drill counts as not done. Without any etcd binary, the drill only checks the restored files. `restore --from-data-dir` also uses it, to replay the WAL of a member.',
     example: '/usr/local/bin/etcd',
@@ -96,6 +107,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.folder',
     format: 'folder',
+    protects: false,
     computed: '`stateDir`',
     doc: 'Directory for the temporary etcd of a drill. It needs free space for twice the database size.',
     flag: 'drill-folder',
@@ -103,6 +115,7 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.sharedDisk',
     format: 'boolean',
+    protects: false,
     default: false,
     doc: 'Allow drills on a disk that another etcd uses. Drills slow that etcd down, which can cause leader elections.',
     flag: 'drill-shared-disk',
@@ -110,8 +123,9 @@ export const RESTORE_OPTIONS = [
   {
     path: 'drill.sample',
     format: 'count',
+    protects: false,
     default: 100,
     doc: 'Number of values that a drill compares with the backup.',
     flag: 'drill-sample',
   },
-] as const satisfies readonly Option[];
+] as const satisfies readonly ClusterOption[];
