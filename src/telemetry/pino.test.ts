@@ -73,7 +73,7 @@ describe('logger', () => {
   test('a terminal gets one line of text, in color unless NO_COLOR is set', () => {
     const plain = collect(true);
     createLogger({ level: 'info', format: 'auto', stream: plain.stream, environment: { NO_COLOR: '1' } }).warn(
-      { cluster: 'prod', why: 'two words' },
+      { cluster: 'prod', why: 'two\u202ewords' },
       'x\n\u001b[2Jy',
     );
     expect(plain.lines[0]).toMatch(/^\d\d:\d\d:\d\d warn {2}x \[2Jy {2}cluster=prod why="two words"\n$/);

@@ -110,7 +110,7 @@ function textLine(json: string, options: { color: boolean; time: boolean }): str
   const clock = options.time && typeof time === 'string' ? `${time.slice(11, 19)} ` : '';
   const rest = Object.entries(fields).map(([key, value]) => ` ${key}=${valueText(value)}`);
   const label = options.color && name in COLORS ? styleText(COLORS[name as keyof typeof COLORS], shown, { validateStream: false }) : shown;
-  return `${clock}${label} ${printable(typeof message === 'string' ? message : '')}${rest.length > 0 ? ' ' : ''}${rest.join('')}\n`;
+  return `${clock}${label} ${printable(typeof message === 'string' ? message : '')}${rest.length > 0 ? ' ' : ''}${printable(rest.join(''))}\n`;
 }
 
 /** JSON lines duplicate the error from these fields in `error`, for queries. A text line shows it only once. */
@@ -141,8 +141,7 @@ function errorText(error: SerializedError): string {
   return `${messageWithCauses(error)} (${error.code})${error.hint === undefined ? '' : `; ${error.hint}`}`;
 }
 
-/** Keeps a server's message from moving the cursor or faking another line. */
+/** Keeps a server's message from moving the cursor, reversing text or faking another line. */
 function printable(text: string): string {
-  // oxlint-disable-next-line no-control-regex -- this removes control characters
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]+/g, ' ');
+  return text.replace(/[\p{Cc}\p{Bidi_Control}]+/gu, ' ');
 }

@@ -53,6 +53,7 @@ describe('failures', () => {
 
   test('replaces control characters', () => {
     expect(describeFailure(new Error('a\u001b[2Jb')).text).toBe('a\\x1b[2Jb');
+    expect(describeFailure(new Error('denied: \u202eko')).text).toBe('denied: \\u{202e}ko');
     const named = new WardenError('disk-failed', 'cannot read /srv/a\nerror: b', { hint: 'rename a\nb' });
     expect(describeFailure(named).text).toBe('cannot read /srv/a\\x0aerror: b\nhint: rename a\\x0ab');
   });

@@ -61,10 +61,12 @@ export function labelled(label: 'note' | 'warning' | 'cause', sentences: readonl
   return label === 'note' ? lines : lines.map((line) => colored(label === 'cause' ? 'red' : 'yellow', line));
 }
 
-/** Escapes control characters, which could manipulate the terminal or break a table. */
+/** Escapes control characters and direction overrides, which could manipulate the terminal or break a table. */
 export function printable(text: string): string {
-  // eslint-disable-next-line no-control-regex
-  return text.replaceAll(/[\u0000-\u001f\u007f-\u009f]/g, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  return text.replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, (character) => {
+    const code = character.charCodeAt(0).toString(16).padStart(2, '0');
+    return code.length === 2 ? `\\x${code}` : `\\u{${code}}`;
+  });
 }
 
 /** Breaks lines at spaces where possible, and never splits a character. */
