@@ -24,7 +24,7 @@ interface ListedCluster {
 interface ListingOptions {
   readonly signal: AbortSignal;
   readonly namesOnly?: boolean;
-  /** Called for each object. */
+  /** Called for each object and each page. */
   readonly onResponse?: () => void;
   /** Called for each object in a directory that is not ours. Returns a directory to skip. */
   readonly onForeign?: ((key: string) => string | undefined) | undefined;
@@ -34,7 +34,8 @@ interface ListingOptions {
 async function* listStoreClusters(store: Store, options: ListingOptions): AsyncGenerator<ListedCluster> {
   const { signal, onResponse } = options;
   let directory: TopDirectory | undefined;
-  let listing = store.list('', { signal });
+  const listOptions = { signal, onResponse, unneeded: RUNS_DIRECTORY };
+  let listing = store.list('', listOptions);
   for (;;) {
     let directoryToSkip: string | undefined;
     for await (const info of listing) {
@@ -50,7 +51,7 @@ async function* listStoreClusters(store: Store, options: ListingOptions): AsyncG
       if (directoryToSkip !== undefined) break;
     }
     if (directoryToSkip === undefined) break;
-    listing = store.list('', { signal, startAfter: endOf(directoryToSkip) });
+    listing = store.list('', { ...listOptions, startAfter: endOf(directoryToSkip) });
   }
   if (directory?.isCluster === true) yield directory;
 }
@@ -199,7 +200,7 @@ class ClusterCursor {
   }
 
   #timeoutError(): WardenError {
-    return new WardenError('store-slow', `${this.store.name} did not respond for ${formatDurationShort(this.#idleTimeoutMs)}`, {
+    return new WardenError('store-unavailable', `${this.store.name} did not respond for ${formatDurationShort(this.#idleTimeoutMs)}`, {
       // The store may have rejected every attempt while the client was still retrying.
       hint: '`etcd-warden config check --connect` shows the reason',
     });

@@ -8,6 +8,7 @@ import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-
 import { RoundTrips } from '../../test/support/stores/round-trips.ts';
 import { filesKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
+import { errorDetails } from '../errors.ts';
 import { readCatalog } from './read.ts';
 import { retentionView } from './retention-view.ts';
 import type { StoredCheck, Manifest } from '../format/types.ts';
@@ -127,10 +128,13 @@ describe('the catalog', () => {
       return hangs ? new Promise(() => {}) : get(...args);
     };
     const unreachable = async (): Promise<unknown> =>
-      (await readCatalog([quick, large], 'prod', { signal, timeoutMs: 30 })).unreachable.map(({ store }) => store);
+      (await readCatalog([quick, large], 'prod', { signal, timeoutMs: 30 })).unreachable.map(({ store, error }) => [
+        store,
+        errorDetails(error).code,
+      ]);
     expect(await unreachable()).toEqual([]);
     hangs = true;
-    expect(await unreachable()).toEqual(['large']);
+    expect(await unreachable()).toEqual([['large', 'store-unavailable']]);
   });
 
   test('a store that was not queried is reported and does not make a backup partial', async () => {

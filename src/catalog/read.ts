@@ -1,6 +1,6 @@
 /** Determines which backups exist, where they are stored, and which of them are verified. */
 import { formatDurationShort } from '../util/units.ts';
-import { WardenError } from '../errors.ts';
+import { type ErrorCode, WardenError } from '../errors.ts';
 import { queryStores } from '../store/grace-period.ts';
 import { withRecovery } from '../store/recovery.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';
@@ -18,7 +18,8 @@ export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
   /**
    * How long to wait for the other stores after the first store has been read. A number counts from the last response,
    * so a large store that keeps responding gets more time. A function receives the partial catalog. Slower stores are
-   * reported in `unreachable` with the code `store-slow`. The default is to wait for every store.
+   * reported in `unreachable`: as `store-unavailable` after a number, because they have stopped responding, and
+   * otherwise as `store-slow`. The default is to wait for every store.
    */
   readonly timeoutMs?: number | ((soFar: Catalog) => number) | undefined;
   /** Retries a store that has failed, for as long as no store has responded and another is still being read. */
@@ -68,17 +69,18 @@ export async function readCatalog(
     typeof timeoutMs === 'number' ? Math.max(sinceMs, lastResponseMs) + timeoutMs : sinceMs + timeoutMs(assemble(soFar)),
   );
   const tookMs = performance.now() - startedMs;
-  return assemble(new Map(stores.map((store) => [store, results.get(store) ?? slowStoreError(store, tookMs)])));
+  const code = typeof timeoutMs === 'number' ? 'store-unavailable' : 'store-slow';
+  return assemble(new Map(stores.map((store) => [store, results.get(store) ?? lateStoreError(store, code, tookMs)])));
 }
 
-function slowStoreError(store: Store, tookMs: number): WardenError {
+function lateStoreError(store: Store, code: ErrorCode, tookMs: number): WardenError {
   const trouble = store.retryReason?.();
   const why = trouble === undefined ? '' : `: ${trouble}`;
   return new WardenError(
-    'store-slow',
+    code,
     `${store.name} could not be listed within ${formatDurationShort(tookMs)}, although another store could${why}`,
     {
-      hint: 'this run continues without that store; investigate why it is slow',
+      hint: 'this run continues without that store; `etcd-warden config check --connect` tests it',
     },
   );
 }

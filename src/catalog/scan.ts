@@ -80,7 +80,7 @@ export async function scanStore(store: Store, cluster: string, options: ScanOpti
   const listedManifests: Listed<'manifest'>[] = [];
   const listedChecks: Listed<'check'>[] = [];
   const listedAcceptances: Listed<'acceptance'>[] = [];
-  for await (const info of listed ?? store.list(clusterPrefix(cluster), { signal })) {
+  for await (const info of listed ?? store.list(clusterPrefix(cluster), { signal, onResponse })) {
     onResponse();
     const parsed = parseKey(info.key);
     if (parsed === undefined) report(info, 'foreign', 'etcd-warden does not use this object name and ignores the object');

@@ -91,7 +91,7 @@ export interface Calls<Settings extends CallSettings = CallSettings> extends Tar
   call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T>;
   /** Waits for the backoff after this number of failures, or longer if the server requested it. */
   backOff(failures: number, diagnosis: Diagnosis, signal: AbortSignal): Promise<void>;
-  /** Returns the last fault that is being retried, or undefined after a success. */
+  /** Returns the last fault that is being retried, or that the store has never responded. Undefined after a success. */
   retryReason(): string | undefined;
   errorOf(diagnosis: Diagnosis, what: string, attempts: number, cause: unknown): WardenError;
   /** Returns a timeout that is long enough for a slow link. */
@@ -102,10 +102,12 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
   const { requestTimeoutMs, retries, location, logger, tuning, unexpanded } = target;
   const quota = new RequestQuota(location, logger);
   let retryReason: string | undefined;
+  let wasCalled = false;
 
   async function call<T>(what: string, attempt: (signal: AbortSignal) => Promise<T>, settings: Settings): Promise<T> {
     const { signal, slot, watch, deadlineMs = requestTimeoutMs, expects = [] } = settings;
     const correct = service.corrector();
+    wasCalled = true;
     for (let failures = 0; ;) {
       if (slot !== undefined) await slot.acquire(signal);
       try {
@@ -184,7 +186,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
     quota,
     call: (what, attempt, settings) => awaitStore(target.name, call(what, attempt, settings)),
     backOff: pause,
-    retryReason: () => retryReason,
+    retryReason: () => retryReason ?? (wasCalled && service.route()?.hasResponded !== true ? 'no response' : undefined),
     errorOf,
     deadlineFor: (bytes) => requestTimeoutMs + (bytes / tuning.minRate) * 1000,
   };

@@ -64,10 +64,10 @@ export function withLocalResults(store: RemoteStore, directory: string): RemoteS
       const path = localPathOf(key);
       return (path === undefined ? undefined : await statLocalObject(path, key)) ?? store.head(key, options);
     },
-    list: (prefix, { signal, startAfter = '' }) =>
+    list: (prefix, options) =>
       mergeSorted(
-        store.list(prefix, startAfter === '' ? { signal } : { signal, startAfter }),
-        listLocalObjects(directory, { prefix, startAfter, signal }),
+        store.list(prefix, options),
+        listLocalObjects(directory, { prefix, startAfter: options.startAfter ?? '', signal: options.signal }),
       ),
     async forget(key) {
       const path = localPathOf(key);

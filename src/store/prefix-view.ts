@@ -24,8 +24,8 @@ export function prefixView(store: Store, prefix: string): Store {
       const info = await store.head(root + key, options);
       return info && { ...info, key };
     },
-    async *list(start, { signal, startAfter = '' }) {
-      for await (const info of store.list(root + start, startAfter === '' ? { signal } : { signal, startAfter: root + startAfter }))
+    async *list(start, options) {
+      for await (const info of store.list(root + start, { ...options, startAfter: options.startAfter && root + options.startAfter }))
         yield { ...info, key: info.key.slice(root.length) };
     },
     forget: async (key) => store.forget?.(root + key),

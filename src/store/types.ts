@@ -59,6 +59,14 @@ export interface CheckOptions extends CallOptions {
   readonly wasListed?: boolean;
 }
 
+export interface ListOptions extends CallOptions {
+  readonly startAfter?: string | undefined;
+  /** The caller needs no directory of this name, and may skip others. A store that cannot start after a key lists by directory. */
+  readonly unneeded?: string | undefined;
+  /** Called for each page of a store that yields nothing before the last one. */
+  readonly onResponse?: (() => void) | undefined;
+}
+
 export interface GetOptions extends StoreReadOptions {
   readonly maxLength?: number;
 }
@@ -176,11 +184,11 @@ export interface Store {
   /** Undefined when the object does not exist. */
   head(key: string, options: CallOptions): Promise<(ObjectInfo & { readonly crc32?: string | undefined }) | undefined>;
   /** Lists the objects after `startAfter`, sorted by the UTF-8 bytes of their keys. */
-  list(prefix: string, options: CallOptions & { readonly startAfter?: string }): AsyncIterable<ObjectInfo>;
+  list(prefix: string, options: ListOptions): AsyncIterable<ObjectInfo>;
   delete(key: string, options: CallOptions): Promise<DeleteResult>;
   /** Removes our temporary files and unfinished uploads whose writers are gone. */
   sweep(options: SweepOptions): Promise<SweepReport>;
-  /** Returns why the current calls are being retried, or undefined if there is no fault. */
+  /** Returns why the current calls fail or have no response yet, or undefined if the store works. */
   retryReason?(): string | undefined;
   /** @throws WardenError `refused` while a process that cannot be killed may still change backups in this store */
   requireModifiable?(signal?: AbortSignal): Promise<void>;

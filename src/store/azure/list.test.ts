@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../telemetry/logger.ts';
+import type { ListOptions } from '../types.ts';
 import type { Container } from './container.ts';
 import { listBlobs } from './list.ts';
 import { watchOldVersions } from './old-versions.ts';
@@ -32,8 +33,8 @@ function containerWith(pages: Readonly<Record<string, Page>>): Container {
   } as unknown as Container;
 }
 
-const keys = async (container: Container, startAfter = ''): Promise<string[]> =>
-  (await Array.fromAsync(listBlobs(container, '', { signal, startAfter }))).map(({ key }) => key);
+const keys = async (container: Container, options: Partial<ListOptions> = {}): Promise<string[]> =>
+  (await Array.fromAsync(listBlobs(container, '', { signal, ...options }))).map(({ key }) => key);
 
 describe('a blob listing', () => {
   test('of an account with a hierarchical namespace omits directories and has the same order as other stores', async () => {
@@ -43,7 +44,6 @@ describe('a blob listing', () => {
       a: { names: [directory('etcd/prod-eu'), 'etcd/prod-eu/1'] },
     });
     expect(await keys(container)).toEqual(['prod-eu/1', 'prod/1', 'prod/2']);
-    expect(await keys(container, 'prod/1')).toEqual(['prod/2']);
   });
 
   test('continues after empty pages, and lists a blob only once if it moved to the next page', async () => {
@@ -65,6 +65,54 @@ describe('a blob listing', () => {
       code: 'store-misbehaves',
       message: expect.stringContaining('does not terminate'),
     });
+  });
+});
+
+describe('a listing whose caller skips objects', () => {
+  const numbered = (prefix: string, suffix = ''): string[] => Array.from({ length: 150 }, (_, index) => `${prefix}${100 + index}${suffix}`);
+
+  /** Serves pages of 100 entries, and counts them. */
+  function containerOf(names: readonly string[]): { container: Container; pageSizes: number[] } {
+    const pageSizes: number[] = [];
+    const list = (delimiter: string | undefined, { prefix }: { prefix: string }) => ({
+      byPage: ({ continuationToken = '0' } = {}) => ({
+        async next() {
+          const cut = (name: string): string => name.slice(0, (delimiter && name.indexOf(delimiter, prefix.length) + 1) || undefined);
+          const all = [...new Set(names.filter((name) => name.startsWith(prefix)).map(cut))].sort();
+          const end = Number(continuationToken) + 100;
+          const page = all.slice(end - 100, end).map((name) => ({ name, properties: { contentLength: 1 } }));
+          pageSizes.push(page.length);
+          const { true: blobPrefixes, false: blobItems = [] } = Object.groupBy(page, ({ name }) => `${name.endsWith('/')}`);
+          return { value: { segment: { blobItems, blobPrefixes }, continuationToken: end < all.length ? String(end) : '' } };
+        },
+      }),
+    });
+    const client = { listBlobsByHierarchy: list, listBlobsFlat: (query: { prefix: string }) => list(undefined, query) };
+    const call = async (_what: string, attempt: (container: unknown) => unknown) => attempt(client);
+    return { container: { prefix: '', call } as unknown as Container, pageSizes };
+  }
+
+  test('does not request an unneeded directory, nor more than a page of one below a prefix', async () => {
+    const { container, pageSizes } = containerOf([...numbered('_runs/prod/'), 'prod/1', ...numbered('team/_runs/prod/'), 'team/prod/1']);
+    expect([await keys(container, { unneeded: '_runs' }), pageSizes]).toEqual([
+      ['prod/1', 'team/prod/1'],
+      [3, 1, 100, 2, 1],
+    ]);
+  });
+
+  test('does not request the directories before its start', async () => {
+    const { container, pageSizes } = containerOf([...numbered('a/'), 'b/1', 'b/2', 'c']);
+    expect([await keys(container, { startAfter: 'b/1' }), pageSizes]).toEqual([
+      ['b/2', 'c'],
+      [3, 2],
+    ]);
+  });
+
+  test('is flat for many small directories, and each page counts as a response', async () => {
+    const { container, pageSizes } = containerOf(numbered('', '/check'));
+    let responses = 0;
+    expect(await keys(container, { unneeded: '_runs', onResponse: () => (responses += 1) })).toEqual(numbered('', '/check'));
+    expect([pageSizes.length, responses]).toEqual([4, 4]);
   });
 });
 

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { ListObjectsV2Command } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { compareKeys, validPrefix } from '../keys.ts';
-import type { CallOptions, ObjectInfo } from '../types.ts';
+import type { ListOptions, ObjectInfo } from '../types.ts';
 import type { Bucket } from './bucket.ts';
 import { takeEntries, type ListedEntry } from './list-entries.ts';
 
@@ -12,11 +12,7 @@ const MAX_EMPTY_PAGES = 1_000;
 const MAX_REPEATS = 3;
 
 /** Sorts each page, and retries a page that repeats earlier objects. */
-export async function* listObjects(
-  bucket: Bucket,
-  prefix: string,
-  { startAfter = '', signal }: CallOptions & { readonly startAfter?: string },
-): AsyncGenerator<ObjectInfo> {
+export async function* listObjects(bucket: Bucket, prefix: string, { startAfter = '', signal }: ListOptions): AsyncGenerator<ObjectInfo> {
   const fullPrefix = bucket.prefix + validPrefix(prefix);
   // Garage lists nothing if StartAfter lies before the prefix.
   const after = compareKeys(startAfter, prefix) < 0 || startAfter === '' ? '' : bucket.prefix + startAfter;

@@ -108,6 +108,17 @@ describe.concurrent('while a store is slow', () => {
     expect((await instance.backup(request)).stores).toMatchObject([{ outcome: 'failed' }, { outcome: 'stored' }]);
   });
 
+  test.for([
+    ['does not respond', 'stall'],
+    ['fails', { status: 503, code: 'ServiceUnavailable' }],
+  ] as const)('a bucket that %s is unavailable, not slow', async ([, action], context) => {
+    const instance = await subject(context, { s3Options: { retries: 8, requestTimeout: '1m' } });
+    await instance.backup();
+    instance.failAllRequests(action);
+    const { stores } = await instance.backup({ deadline: new Date(Date.now() + 600_000).toISOString() });
+    expect(stores).toMatchObject([{ outcome: 'stored' }, { error: { code: 'store-unavailable' } }]);
+  });
+
   // These run alone: beside the others, the bucket can miss the grace period of the listing, which defers the upload too.
   test.for([
     ['no upload starts if the deadline would cancel it at the maxRate of the bucket', 10, 'partial'],
@@ -244,8 +255,8 @@ describe.concurrent('while a store is slow', () => {
       // One that waits for its requests needs minutes.
       expect(second! - first!, name).toBeLessThan(60_000);
     }
-    expect(await daemon.metric('etcd_warden_backup_stores_deferred_total', { cluster: 'main', store: 's3' })).toBeGreaterThan(0);
-    expect(daemon.log().find(({ message }) => String(message).includes('copied there later'))).toMatchObject({ store: 's3' });
+    const partial = daemon.log().find(({ message }) => String(message).startsWith('backup partial'));
+    expect(partial).toMatchObject({ missing: [{ store: 's3', code: 'store-unavailable' }] });
 
     instance.proxy.clear();
     await until(

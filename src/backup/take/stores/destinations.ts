@@ -224,10 +224,17 @@ export class Destinations {
       error: errorDetails(storeSlowError(name, UPLOAD_UNFINISHED_MESSAGE)),
     }));
     const absent = this.#failed().filter((failed) => !results.some(({ store }) => store === failed.store));
-    const all = [...results, ...left, ...absent];
+    const all = [...results, ...left, ...absent].map((result) => this.#withOutage(result));
     if (!all.some((result) => result.outcome === 'stored')) throw allStoresFailedError(all);
     const position = (name: string): number => this.#all.findIndex((store) => store.name === name);
     return all.sort((a, b) => position(a.store) - position(b.store));
+  }
+
+  /** A store that fails or has never responded is not slow, although the backup has stopped waiting before its last retry. */
+  #withOutage(result: StoreResult): StoreResult {
+    const reason = this.#all.find(({ name }) => name === result.store)?.retryReason?.();
+    if (result.error?.code !== 'store-slow' || reason === undefined) return result;
+    return { ...result, error: { ...result.error, code: 'store-unavailable', message: `${result.store} is unavailable: ${reason}` } };
   }
 
   #drop(name: string, error: Error): void {
