@@ -165,6 +165,7 @@ function assembleBackup(
     unasked,
     ...(facts.some(({ check }) => check?.objects !== undefined && check.signature !== undefined) && { signedLater: true }),
     held: holdIn(facts),
+    ...sharedChecksIn(facts),
     ...upgraded,
     proof,
     drills: drillsIn(facts),
@@ -185,6 +186,12 @@ function holdIn(facts: readonly FoundCheck[]): string | undefined {
   const newest = facts.find(({ kind }) => kind === 'hold' || kind === 'release');
   if (newest?.kind !== 'hold') return undefined;
   return newest.check === undefined ? `${newest.key} cannot be read` : (newest.check.reason ?? 'no reason given');
+}
+
+function sharedChecksIn(facts: readonly LocatedCheck[]): Pick<Backup, 'sharedChecks'> {
+  const shared = facts.filter(({ kind }) => kind === 'hold' || kind === 'release' || kind === 'suspect');
+  const byKey = new Map(shared.map(({ key, kind, holders }) => [key, { key, kind, holders }]));
+  return byKey.size === 0 ? {} : { sharedChecks: [...byKey.values()] };
 }
 
 function suspicionIn(facts: readonly FoundCheck[]): string | undefined {

@@ -31,6 +31,14 @@ export interface Copy {
   readonly verified: boolean;
 }
 
+/** A hold, a release or a mark `suspect`. */
+export interface SharedCheck {
+  readonly key: string;
+  readonly kind: StoredCheck['kind'];
+  /** The listed stores that have it. */
+  readonly holders: readonly string[];
+}
+
 export interface Backup {
   readonly id: string;
   readonly cluster: string;
@@ -70,6 +78,8 @@ export interface Backup {
   /** The reason for the hold, if the backup is held. */
   readonly held: string | undefined;
   readonly suspect: string | undefined;
+  /** The checks that decide `held` and `suspect`, newest first. They are about the backup, not one copy. Absent if there are none. */
+  readonly sharedChecks?: readonly SharedCheck[];
   /** The ID of the cluster that counts instead of the one that took this backup. Such a backup is used only by its ID. */
   readonly supersededBy?: string | undefined;
   /** Its generation is a clone. `supersededBy` is then the ID of the original. */

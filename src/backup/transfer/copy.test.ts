@@ -6,15 +6,16 @@ import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { readCatalog } from '../../catalog/read.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
-import { keyOfData, keyOfManifest, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
+import { keyOfData, keyOfManifest, seedAcceptance, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
-import { seededBytes } from '../../../test/support/backups/manifests.ts';
+import { GENERATION_TWO, seededBytes } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { trustedSigner } from '../../../test/support/backups/signing-keys.ts';
 import { findUnsigned, signBackup } from '../../catalog/signing/sign-existing.ts';
 import { WardenError } from '../../errors.ts';
 import { copyBackup, copyMissing, tryCopy } from './copy.ts';
 import { missingOn } from './missing.ts';
+import { copyAsRequested } from './requested-copy.ts';
 import { sweepStores } from '../cleanup/sweep.ts';
 import type { ProgressEvent } from '../../context.ts';
 
@@ -172,6 +173,83 @@ describe('completing a copy', () => {
     });
     expect((await tryCopy(backups[0]!, [a, b], b, context())).error?.hint).toContain('remove it manually');
     expect(b.objects.get(keyOfManifest(manifest))!.body.toString()).toBe('{}');
+  });
+});
+
+describe('a requested copy', () => {
+  const at = (hour: number) => ({ time: `2026-11-22T0${hour}:00:00.000Z` });
+  const backupsOn = async (store: MemoryStore) => (await readCatalog([store], 'prod', context())).backups;
+  async function copy(from: readonly MemoryStore[], to: MemoryStore, id?: string) {
+    const warnings: string[] = [];
+    const request = { cluster: 'prod', id, sources: from, destinations: [to], areDestinationsNamed: true, unnamedSources: [] };
+    return { ...(await copyAsRequested({ ...request, onWarning: (message) => void warnings.push(message) }, context())), warnings };
+  }
+
+  test('of one backup carries a hold that only a third store has, and no acceptance', async () => {
+    const [a, b, c] = [memoryStore('a'), memoryStore('b'), memoryStore('c')];
+    const { id } = seedBackup([a], { stored });
+    seedCheck([c], { id, kind: 'hold', reason: 'audit' });
+    const acceptance = seedAcceptance([a]);
+    await copy([a, c], b, id);
+    expect(await backupsOn(b)).toMatchObject([{ id, held: 'audit' }]);
+    expect(b.objects.has(acceptance)).toBe(false);
+  });
+
+  test('publishes no backup whose hold it cannot write', async () => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    const { id } = seedBackup([a], { stored });
+    b.fail('put', new WardenError('store-denied', 'denied'), seedCheck([a], { id, kind: 'hold' }));
+    expect((await copy([a], b)).backups).toMatchObject([{ id, outcome: 'failed' }]);
+    expect(await backupsOn(b)).toEqual([]);
+  });
+
+  test('adds a later hold and its release to an earlier copy', async () => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    const { id } = seedBackup([a, b], { stored });
+    seedCheck([a], { id, kind: 'hold', reason: 'audit', ...at(1) });
+    expect((await copy([a], b)).backups).toMatchObject([{ id, from: 'a', outcome: 'copied' }]);
+    expect(await backupsOn(b)).toMatchObject([{ held: 'audit' }]);
+    seedCheck([a], { id, kind: 'release', ...at(2) });
+    await copy([a], b, id);
+    expect(await backupsOn(b)).toMatchObject([{ held: undefined }]);
+    expect(await copy([a], b)).toMatchObject({ backups: [], isIncomplete: false });
+  });
+
+  test('does not end a hold that only the destination has', async () => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    const { id } = seedBackup([a, b], { stored });
+    seedCheck([b], { id, kind: 'hold', reason: 'archive', ...at(1) });
+    seedCheck([a], { id, kind: 'release', ...at(2) });
+    await copy([a], b);
+    expect(await backupsOn(b)).toMatchObject([{ held: 'archive' }]);
+  });
+
+  test("never brings acceptances into a store with another cluster's backups", async () => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    seedBackup([b], { stored, ...at(1) });
+    seedBackup([a], { stored, lineage: GENERATION_TWO, ...at(2) });
+    const acceptance = seedAcceptance([a]);
+    for (const run of ['first', 'second']) {
+      expect((await copy([a], b)).warnings, run).toContainEqual(expect.stringContaining('gets no acceptances'));
+      expect(b.objects.has(acceptance), run).toBe(false);
+    }
+  });
+
+  test.each<[string, (source: MemoryStore, id: string, manifestKey: string) => unknown]>([
+    ['no store has an intact copy', (source, id) => seedCheck([source], { id, kind: 'verify', store: 'a', outcome: 'failed' })],
+    ['its manifest on a cannot be used', (source, _, key) => source.objects.set(key, { body: Buffer.from('{'), modified: source.now })],
+  ])('is incomplete, and names the backup, if %s', async (reason, damage) => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    const manifest = seedBackup([a], { stored });
+    damage(a, manifest.id, keyOfManifest(manifest));
+    const skipped = [{ id: manifest.id, to: 'b', reason: expect.stringContaining(reason) }];
+    expect(await copy([a], b)).toMatchObject({ skipped, isIncomplete: true });
+  });
+
+  test('is incomplete if a source cannot be listed', async () => {
+    const [a, b] = [memoryStore('a'), memoryStore('b')];
+    a.fail('list', new WardenError('store-unavailable', 'no route'));
+    expect(await copy([a], b)).toMatchObject({ warnings: [expect.stringContaining('no route')], isIncomplete: true });
   });
 });
 

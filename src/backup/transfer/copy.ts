@@ -1,6 +1,6 @@
 /**
  * Copies backups from a store that has them to a store that lacks them. The SHA-256 is checked during the copy, and the
- * manifest is written last.
+ * manifest is written last, so that no store lists a backup without its hold.
  */
 import { join } from 'node:path';
 import { hashStored } from '../../archive/decode.ts';
@@ -33,6 +33,7 @@ import { copyFiles, lacksFiles } from '../files/copy.ts';
 import { prepareSpoolDirectory } from '../take/stores/spool-directory.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 import { verifyHint } from '../../catalog/verify-hint.ts';
+import { copyFacts, missingChecksOf } from './copy-facts.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
 import { hasDamagedBytes, pendingCopiesFor } from './missing.ts';
 
@@ -131,9 +132,13 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
   const { id, manifest } = backup;
   await to.requireModifiable?.(context.signal);
   const isDamaged = hasDamagedBytes(backup, to.name);
-  if (hasCompleteCopy(backup, to.name) && !isDamaged && lacksFiles(backup, to.name)) {
-    const from = backup.copies.find(({ files }) => files === 'present')!.store;
-    return { id, from, to: to.name, outcome: 'copied', bytes: await copyFiles(backup, stores, to, context) };
+  const checks = missingChecksOf(backup, stores, to);
+  if (hasCompleteCopy(backup, to.name) && !isDamaged) {
+    const filesSource = lacksFiles(backup, to.name) ? backup.copies.find(({ files }) => files === 'present') : undefined;
+    const checkBytes = await copyFacts(checks, stores, to, context.signal);
+    const filesBytes = filesSource === undefined ? 0 : await copyFiles(backup, stores, to, context);
+    const from = filesSource?.store ?? checks[0]?.holders[0] ?? '';
+    return { id, from, to: to.name, outcome: 'copied', bytes: checkBytes + filesBytes };
   }
   let lastError: Error | undefined;
   for (const name of sourcesToCopyFrom(backup)) {
@@ -153,6 +158,7 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
         readStoredManifest(manifest, from, context.signal),
         copySignatures(from, to, manifest, context.signal),
       ]);
+      await copyFacts(checks, stores, to, context.signal);
       await putManifest(manifest, body, to, context.signal);
       // The copy is valid without its key index, which the daemon builds later.
       const { copyIndex } = await import('../key-index.ts');

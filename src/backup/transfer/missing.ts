@@ -1,6 +1,7 @@
 /** Finds the backups that a store lacks. */
-import { hasCompleteCopy, isIntendedFor, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
+import { hasCompleteCopy, isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { mayBeCopied } from '../../catalog/encryption/plain-data.ts';
+import { idOfManifest } from '../../catalog/find.ts';
 import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import { wantedOn } from '../../catalog/store-retention.ts';
@@ -14,12 +15,19 @@ export function missingOn(catalog: Catalog, store: string): Backup[] {
   return allowed.filter((backup) => !isPresent(backup, store) && sourcesOf(backup).length > 0 && !isRetiredOn(catalog, store, backup.id));
 }
 
-/** Returns the backups that one of these stores lacks, and whose only sources have a failure that may have been synced. */
-export function missingWithDoubtfulSource({ backups }: Catalog, stores: readonly string[]): Backup[] {
-  const withoutSource = backups.filter((backup) => sourcesOf(backup).length === 0);
-  const mayBeRepaired = (backup: Backup, store: string): boolean =>
-    !isPresent(backup, store) && possibleSourcesOf(backup).some((source) => source !== store);
-  return withoutSource.filter((backup) => stores.some((store) => mayBeRepaired(backup, store)));
+/** A backup that the catalog leaves out, because its manifest is unreadable, untrusted or too new in every store. */
+export interface UnusableManifest {
+  readonly id: string;
+  readonly stores: readonly string[];
+  readonly detail: string;
+}
+
+export function unusableManifestsOf({ backups, anomalies }: Catalog): UnusableManifest[] {
+  const listed = new Set(backups.map(({ id }) => id));
+  const byId = Map.groupBy(anomalies, ({ key }) => idOfManifest(key));
+  return [...byId].flatMap(([id, found]) =>
+    id === undefined || listed.has(id) ? [] : { id, stores: found.map(({ store }) => store), detail: found[0]!.detail },
+  );
 }
 
 /** Whether the store has a complete, undamaged copy of the backup, including its extra files. */

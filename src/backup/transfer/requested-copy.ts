@@ -13,9 +13,10 @@ import { withHeadroom } from '../../platform/headroom/rule.ts';
 import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { type CopyLine, tryCopy, tryGate } from './copy.ts';
+import { copyFacts, hasOtherCluster, listMissingAcceptances, missingChecksOf } from './copy-facts.ts';
 import { copySegments, type SegmentCopyLine } from './copy-segments.ts';
-import { doubtfulSourceWarning, foreignClusterWarning } from './copy-warnings.ts';
-import { isPresent, missingOn, missingWithDoubtfulSource, pendingCopiesFor } from './missing.ts';
+import { foreignClusterWarning, type SkippedBackup, skippedBackupsOf } from './copy-warnings.ts';
+import { isPresent, missingOn, pendingCopiesFor } from './missing.ts';
 import { type SkippedPlainData, skippedPlainDataOf } from './plain-copies.ts';
 
 export interface CopyRequest {
@@ -36,9 +37,11 @@ export interface CopyRequest {
 export interface CopyReport {
   readonly backups: readonly CopyLine[];
   readonly segments: readonly SegmentCopyLine[];
-  /** The number of missing backups that were left out, because every copy has a failed check. */
-  readonly skipped: number;
+  readonly acceptances: readonly CopyLine[];
+  readonly skipped: readonly SkippedBackup[];
   readonly skippedPlain: readonly SkippedPlainData[];
+  /** The destinations were to get every backup, and may lack some. An operator must not retire the sources. */
+  readonly isIncomplete: boolean;
 }
 
 /** @throws WardenError if a destination is unreachable and the others need nothing, if no backup matches the ID, or it is plain and must not be copied */
@@ -52,7 +55,9 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
   const settings = settingsOf(context.config, cluster);
   const gate = await openGate({ settings, catalog, stores, acceptsPlainData }, context);
   const skippedPlain: SkippedPlainData[] = [];
+  const skipped: SkippedBackup[] = [];
   const backups: CopyLine[] = [];
+  const acceptances: CopyLine[] = [];
   const segments: SegmentCopyLine[] = [];
   const unreached: { readonly store: string; readonly error: Error }[] = [];
   for (const unreachable of catalog.unreachable) {
@@ -61,6 +66,8 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
     else request.onWarning(unlistedText(unreachable));
   }
   for (const to of destinations.filter(({ name }) => !unreached.some(({ store }) => store === name))) {
+    // These come first, so that an interrupted copy never shows the backup of a clone or a superseded cluster as the latest.
+    if (wantsMissing) pushAll(acceptances, await copyAcceptancesTo(to, catalog, request, context));
     pushAll(backups, await copyBackupsTo(to, { catalog, gate }, request, context));
     if (!wantsMissing) continue;
     const line = await withHeadroom(context.config, cluster, () => copySegments({ catalog, changes, sources, to, gate }, context));
@@ -68,8 +75,9 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
     const wanted = missingFor(to, withoutBan(catalog), request, context);
     const plain = skippedPlainDataOf({ catalog, changes, to: to.name }, wanted, context.now().getTime());
     if (plain !== undefined) skippedPlain.push(plain);
+    pushAll(skipped, skippedBackupsOf(catalog, to.name, request));
   }
-  const hasCopied = segments.length > 0 || backups.some(({ outcome }) => outcome !== 'present');
+  const hasCopied = segments.length + acceptances.length > 0 || backups.some(({ outcome }) => outcome !== 'present');
   if (unreached[0] !== undefined && !hasCopied) throw unreached[0].error;
   for (const { store, error } of unreached)
     backups.push({
@@ -80,10 +88,9 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
       bytes: 0,
       error: errorDetails(error),
     });
-  const destinationNames = destinations.map(({ name }) => name);
-  const skipped = wantsMissing ? missingWithDoubtfulSource(catalog, destinationNames) : [];
-  for (const backup of skipped) request.onWarning(doubtfulSourceWarning(backup, request.unnamedSources));
-  return { backups, segments, skipped: skipped.length, skippedPlain };
+  const leavesBackups = skipped.length + skippedPlain.length + catalog.unreachable.length > 0;
+  const isIncomplete = wantsMissing && request.areDestinationsNamed && leavesBackups;
+  return { backups, segments, acceptances, skipped, skippedPlain, isIncomplete };
 }
 
 function missingFor(to: Store, catalog: Catalog, { cluster, areDestinationsNamed }: CopyRequest, { config }: JobContext): Backup[] {
@@ -91,6 +98,27 @@ function missingFor(to: Store, catalog: Catalog, { cluster, areDestinationsNamed
   return areDestinationsNamed || settings === undefined
     ? missingOn(catalog, to.name)
     : pendingCopiesFor(catalog, to.name, settings.retention);
+}
+
+/** @returns no line if nothing is copied */
+async function copyAcceptancesTo(to: Store, catalog: Catalog, request: CopyRequest, { signal }: JobContext): Promise<CopyLine[]> {
+  if (catalog.facts.length === 0) return [];
+  const sources = request.sources.filter(({ name }) => !catalog.unreachable.some(({ store }) => store === name));
+  const line = { id: 'acceptances', from: '', to: to.name };
+  try {
+    const missing = await listMissingAcceptances(catalog.cluster, sources, to, signal);
+    if (missing.length === 0) return [];
+    if (hasOtherCluster(catalog, to.name)) {
+      const warning = `${to.name} has backups of a cluster that the other stores do not know, so it gets no acceptances. If it is the same cluster, run \`etcd-warden accept-cluster\` when \`status\` asks for it`;
+      if (request.areDestinationsNamed) request.onWarning(warning);
+      return [];
+    }
+    await to.requireModifiable?.(signal);
+    return [{ ...line, from: missing[0]!.holders[0]!, outcome: 'copied', bytes: await copyFacts(missing, sources, to, signal) }];
+  } catch (error) {
+    signal.throwIfAborted();
+    return [{ ...line, outcome: 'failed', bytes: 0, error: errorDetails(error) }];
+  }
 }
 
 async function copyBackupsTo(
@@ -102,7 +130,11 @@ async function copyBackupsTo(
   const { cluster, id, sources, areDestinationsNamed } = request;
   const settings = settingsOf(context.config, cluster);
   const pending = settings === undefined ? [] : pendingCopiesFor(catalog, to.name, settings.retention);
-  const wanted = id === undefined ? missingFor(to, catalog, request, context) : [findOnSources(catalog, sources, id)];
+  const lacksOnlyChecks = (backup: Backup): boolean => isPresent(backup, to.name) && missingChecksOf(backup, sources, to).length > 0;
+  const wanted =
+    id === undefined
+      ? [...catalog.backups.filter(lacksOnlyChecks), ...missingFor(to, catalog, request, context)]
+      : [findOnSources(catalog, sources, id)];
   // With --missing --to, the store is meant to have every backup, so none is removed for another.
   const keepsEveryBackup = areDestinationsNamed && id === undefined;
   const mayMakeRoom = new Set(keepsEveryBackup ? [] : pending.map((backup) => backup.id));
@@ -110,6 +142,10 @@ async function copyBackupsTo(
   for (const backup of wanted) {
     const warning = areDestinationsNamed ? foreignClusterWarning(catalog, backup, to.name) : undefined;
     if (warning !== undefined) request.onWarning(warning);
+    if (lacksOnlyChecks(backup)) {
+      lines.push(await tryCopy(backup, sources, to, context));
+      continue;
+    }
     if (isPresent(backup, to.name)) {
       lines.push({ id: backup.id, from: '', to: to.name, outcome: 'present', bytes: 0 });
       continue;

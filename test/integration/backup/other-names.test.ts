@@ -106,7 +106,7 @@ test.each(['--config', '--from --to', '--config --to', '--to=mirror --to'])(
       return [flag, path(value)];
     });
     const skipped = await runInProcess(['copy', '--missing', ...where]);
-    expect(skipped).toMatchObject({ code: 0, stdout: 'nothing was copied' });
+    expect(skipped).toMatchObject({ code: where.includes('--to') ? 3 : 0, stdout: expect.stringContaining('nothing was copied') });
     const advice = /was not copied.*`etcd-warden (verify [^`]+)`/.exec(skipped.stderr)![1]!;
     await runInProcess(advice.split(' '));
     const repaired = await runInProcess(['copy', '--missing', '--json', ...where]);

@@ -1,13 +1,18 @@
 // @programs age etcd-3.6
 /** Settings get lost. Without its encryption, a backup is refused. Otherwise it goes on, with a word, and the last complete one stays. */
+import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupResult } from '../../../src/backup/backup.ts';
 import { isShortfall } from '../../../src/format/backup-warnings.ts';
+import { encodeCheck } from '../../../src/format/facts.ts';
+import { checkKey } from '../../../src/format/object-keys.ts';
+import type { StoredCheck } from '../../../src/format/types.ts';
 import * as container from '../../../src/util/container.ts';
 import { program } from '../../../tools/programs.ts';
+import { sampleCheck } from '../../support/backups/manifests.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC, PEM_KEY } from '../../support/backups/signing-keys.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
@@ -108,9 +113,51 @@ test('copy names the plain backups that it skips, and copies them with the flag'
   const copy = (...args: string[]) => warden('copy', ...args, '--to', join(directory, 'offsite'), '--json');
   expect(await copy(id)).toMatchObject({ code: 14 });
   const missing = await copy('--missing');
-  expect(missing.code).toBe(0);
+  expect(missing.code).toBe(3);
   expect(missing.json()).toMatchObject({ results: [{ id: encrypted.id, outcome: 'copied' }], skippedPlain: [{ backups: [id] }] });
   expect((await copy('--missing', '--accept-less-protection')).json()).toMatchObject({ results: [{ id, outcome: 'copied' }] });
+});
+
+test('a store that copy --missing has filled prunes as its source does, and has no results of its checks', async () => {
+  const [old, moved] = [join(directory, 'move-old'), join(directory, 'move-new')];
+  const earlier = await startCluster({ minor: '3.6', members: 1 });
+  onTestFinished(() => earlier.stop());
+  const succeed = async (...args: string[]) => {
+    const result = await runInProcess([...args, '--cluster', 'main', '--json']);
+    expect(result.code, result.stdout + result.stderr).toBe(0);
+    return result;
+  };
+  const backUp = async ({ endpoints }: Cluster, ...flags: string[]): Promise<string> =>
+    (await succeed('backup', '--endpoints', endpoints[0]!, '--to', old, ...flags)).json<BackupResult>().id;
+  const record = (fields: Partial<StoredCheck> & Pick<StoredCheck, 'id' | 'kind'>): void => {
+    const now = new Date();
+    const path = join(old, checkKey('main', fields.id, now, fields.kind, randomBytes));
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, encodeCheck(sampleCheck({ ...fields, time: now.toISOString() })));
+  };
+  const planOf = async (store: string): Promise<{ id: string; action: string }[]> => {
+    const flags = ['--from', store, '--endpoints', cluster.endpoints[0]!, '--keep-last', '1'];
+    return (await succeed('prune', '--dry-run', ...flags)).json<{ lines: { id: string; action: string }[] }>().lines;
+  };
+
+  const [ofEarlier, lastOfEarlier] = [await backUp(earlier), await backUp(earlier)];
+  const held = await backUp(cluster, '--accept-cluster');
+  const [released, lastGood, suspect] = [await backUp(cluster), await backUp(cluster), await backUp(cluster)];
+  for (const id of [held, released]) await succeed('hold', id, '--reason', 'audit', '--from', old);
+  for (const id of [released, lastOfEarlier]) await succeed('release', id, '--from', old);
+  await succeed('verify', lastGood, '--from', old);
+  record({ id: lastGood, kind: 'drill', store: 'local', outcome: 'ok' });
+  record({ id: suspect, kind: 'suspect', reason: 'the members have other data' });
+
+  await succeed('copy', '--missing', '--from', old, '--to', moved);
+  const plan = await planOf(moved);
+  expect(plan).toEqual(await planOf(old));
+  const removed = plan.filter(({ action }) => action === 'remove').map(({ id }) => id);
+  expect(removed.toSorted()).toEqual([ofEarlier, lastOfEarlier, released]);
+  const kinds = readdirSync(join(moved, 'main/checks'), { recursive: true, encoding: 'utf8' }).flatMap(
+    (name) => /Z-([a-z]+)-\w+\.json$/.exec(name)?.[1] ?? [],
+  );
+  expect(new Set(kinds)).toEqual(new Set(['accept', 'hold', 'release', 'suspect']));
 });
 
 test('a backup that has only the keys for reading is encrypted for its identity, and says that it is not signed', async () => {

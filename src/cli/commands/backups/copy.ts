@@ -1,5 +1,5 @@
 import type { CopyLine } from '../../../backup/transfer/copy.ts';
-import { usageError } from '../../../errors.ts';
+import { ERRORS, usageError } from '../../../errors.ts';
 import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
@@ -9,8 +9,12 @@ import { defineCommand } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 
 export const definition = defineCommand({
-  description: `Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what \`prune\` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
-  exitCodes: { 3: 'some backups could not be copied', 13: 'no intact copy exists', 14: 'refused: the backup is not encrypted' },
+  description: `Copies one backup, or with --missing all backups that a store lacks. The checksum is verified during the copy. Holds and the mark \`suspect\` are copied too, and with --missing also acceptances.\nWithout --to, each configured store receives only the backups that are intended for it and that its retention rules would keep, and the segments and base backups of its change log. A full store loses what \`prune\` would remove to make room for such a backup, except with --missing --to.\nIf the cluster encrypts its backups, unencrypted ones are not copied, and --missing names them.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
+  exitCodes: {
+    3: 'some backups could not be copied, or --missing --to has left some behind',
+    13: 'no intact copy exists',
+    14: 'refused: the backup is not encrypted',
+  },
   examples: [
     ['etcd-warden copy --missing --to s3 --config /etc/etcd-warden/config.yaml', 'every backup that the store named s3 lacks'],
     ['etcd-warden copy latest --from /var/backups/etcd --to s3://bucket/prefix', 'without a configuration file'],
@@ -37,7 +41,7 @@ export const definition = defineCommand({
       const { copyAsRequested } = await import('../../../backup/transfer/requested-copy.ts');
       const { skippedPlainDataText } = await import('../../../backup/transfer/plain-copies.ts');
       const cluster = await resolveCluster(invocation, sources);
-      const { backups, segments, skipped, skippedPlain } = await copyAsRequested(
+      const { backups, segments, acceptances, skipped, skippedPlain, isIncomplete } = await copyAsRequested(
         {
           cluster,
           id,
@@ -51,18 +55,25 @@ export const definition = defineCommand({
         context,
       );
       for (const each of skippedPlain) printNote(output, skippedPlainDataText(each));
-      const nothingCopied = skipped + skippedPlain.length === 0 ? 'nothing is missing' : 'nothing was copied';
-      const rows = [...backups, ...segments.map(asCopyLine)];
+      for (const each of skipped) printNote(output, `${each.id} was not copied to ${each.to}, because ${each.reason}`, 'warning');
+      const nothingCopied = skipped.length + skippedPlain.length === 0 && !isIncomplete ? 'nothing is missing' : 'nothing was copied';
+      const rows = [...acceptances, ...backups, ...segments.map(asCopyLine)];
       const hints = [...new Set(rows.flatMap(({ error }) => error?.hint ?? []))];
+      const exitCode = commonExitCode(rows.map(({ error }) => error?.code));
       return {
-        exitCode: commonExitCode(rows.map(({ error }) => error?.code)),
+        exitCode: exitCode === 0 && isIncomplete ? ERRORS.partial.exit : exitCode,
         json: {
           cluster,
           results: backups,
           ...(segments.length > 0 && { changes: segments }),
+          ...(acceptances.length > 0 && { acceptances }),
+          ...(skipped.length > 0 && { skipped }),
           ...(skippedPlain.length > 0 && { skippedPlain }),
         },
-        text: rows.length === 0 ? nothingCopied : [table(COLUMNS, rows), hints.map((hint) => hintLine(hint))],
+        text: [
+          rows.length === 0 ? nothingCopied : [table(COLUMNS, rows), hints.map((hint) => hintLine(hint))],
+          isIncomplete && 'INCOMPLETE: not every backup was copied, so keep the other stores',
+        ],
       };
     });
   },
