@@ -6,6 +6,7 @@ type Load = typeof import('../src/config/load/load.ts');
 type Stores = typeof import('../src/store/stores.ts');
 type Read = typeof import('../src/catalog/read.ts');
 type Choose = typeof import('../src/restore/changes/recovery-point-choice.ts');
+type Gap = typeof import('../src/restore/changes/gap.ts');
 type Database = typeof import('../src/restore/changes/database.ts');
 type Logger = typeof import('../src/telemetry/logger.ts');
 
@@ -19,6 +20,7 @@ const { loadConfig } = await loadCompiled<Load>('config/load/load.js');
 const { withStores } = await loadCompiled<Stores>('store/stores.js');
 const { readCatalog } = await loadCompiled<Read>('catalog/read.js');
 const { chooseRecoveryPoint } = await loadCompiled<Choose>('restore/changes/recovery-point-choice.js');
+const { recordingOf } = await loadCompiled<Gap>('restore/changes/gap.js');
 const { buildRecoveryPoint } = await loadCompiled<Database>('restore/changes/database.js');
 const { silentLogger: logger } = await loadCompiled<Logger>('telemetry/logger.js');
 
@@ -31,7 +33,7 @@ await withStores(config, Object.keys(config.stores), logger, async (stores) => {
   const { recoveryPoint } = await chooseRecoveryPoint(
     catalog,
     { revision: BigInt(revision) },
-    { ...readOptions, now: now(), command: (args) => args },
+    { ...readOptions, now: now(), command: (args) => args, recording: recordingOf('default', { config, now, signal }) },
   );
   if (recoveryPoint === undefined) throw new Error(`the change log does not reach revision ${revision}`);
   const context = { config, logger, signal, now, progress: () => undefined };

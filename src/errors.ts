@@ -83,6 +83,7 @@ export const ERRORS = {
     meaning: 'a backup manifest, or a check, acceptance or restore record, is damaged or has an unknown format',
   },
   'manifest-too-long': { exit: 1, meaning: 'a manifest or restore record would exceed its limit of 8 KiB' },
+  'time-zone-missing': { exit: 14, meaning: 'a time has no zone, and selects different data in UTC and in local time' },
   ambiguous: { exit: 2, meaning: 'several backups match; the hint lists them' },
   'object-exists': { exit: 1, meaning: 'the store already contains an object with this key, and etcd-warden never overwrites objects' },
   'object-missing': { exit: 1, meaning: 'the store contains no object with this key' },

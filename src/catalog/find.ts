@@ -4,18 +4,14 @@ import { WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { parseKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
-import { DAY_MS } from '../util/units.ts';
 import { shortList } from '../util/plural.ts';
 import { MARKS } from './choice/marks.ts';
 import { backupsFor, countsFor, excludingMarkOf, newestFor } from './choice/selectors.ts';
 import { requireSignedMarks } from './signing/unsigned-marks.ts';
+import { periodOf, readingsOf, requireSameData } from './time.ts';
 import type { Backup, Catalog } from './types.ts';
 import { requireLatestWithData } from './generations/emptied.ts';
 import { acceptedAlternativeTo, unacceptedError } from './generations/unaccepted.ts';
-
-/** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */
-const TIME =
-  /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2})(?::(\d{2})([.,]\d{1,9})?)?)?(?: ?(?:(Z|UTC|GMT)|([+-]\d{2})(?::?(\d{2}))?(?: [A-Z]{3,5})?))?$/i;
 
 /** The maximum number of candidates listed in an error. */
 const MAX_LISTED_CANDIDATES = 5;
@@ -28,7 +24,8 @@ const MAX_LISTED_CANDIDATES = 5;
  * - a time, such as `2026-11-22` or `2026-11-22T10:00`, in UTC unless it includes a time zone: like `latest`, but
  *   limited to backups that started by the end of that day, minute or second. So `10:00` finds the backup that was
  *   scheduled for 10:00.
- * @throws WardenError `nothing-found`, `ambiguous`; `refused` if `latest` would be an emptied cluster, or an unsigned mark decides
+ * @throws WardenError `nothing-found`, `ambiguous`; `refused` if `latest` would be an emptied cluster, or an unsigned mark decides;
+ *   `time-zone-missing`
  */
 export function findBackup(catalog: Catalog, reference: string): Backup {
   const { cluster, backups } = catalog;
@@ -39,9 +36,12 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
     requireSignedMarks(catalog, { id: newest.id });
     return newest;
   }
-  const untilMs = periodOf(reference)?.untilMs;
-  if (untilMs !== undefined) {
-    const candidates = backups.filter((backup) => latestMs(backup) < untilMs);
+  if (periodOf(reference) !== undefined) {
+    const candidatesAt = (time: string): Backup[] => backups.filter((backup) => latestMs(backup) < periodOf(time)!.untilMs);
+    const idAt = (time: string): string => newestFor('read-by-time', candidatesAt(time))?.id ?? 'no backup';
+    const readings = readingsOf(reference, new Date());
+    if (readings !== undefined) requireSameData(reference, { utc: idAt(readings.utc), local: idAt(readings.local) });
+    const candidates = candidatesAt(reference);
     const newest = requireFound(newestFor('read-by-time', candidates), catalog, ` from ${reference} or earlier`, candidates);
     requireSignedMarks(catalog, { id: newest.id, candidates });
     return newest;
@@ -62,11 +62,11 @@ export function findBackup(catalog: Catalog, reference: string): Backup {
 }
 
 /**
- * Like {@link findBackup}, for a backup that other tools will restore.
+ * Like {@link findBackup}, for a command that hands out the data.
  * @param rerun formats the current command with another source
  * @throws WardenError also `refused` if `latest` or a time selects a cluster that nobody has accepted
  */
-export function findBackupToExport(catalog: Catalog, reference: string, rerun: (...source: string[]) => string): Backup {
+export function findAcceptedBackup(catalog: Catalog, reference: string, rerun: (...source: string[]) => string): Backup {
   const backup = findBackup(catalog, reference);
   const isNamedById = backup.id.startsWith(reference);
   const accepted = isNamedById ? undefined : acceptedAlternativeTo(backup, catalog);
@@ -133,26 +133,6 @@ function requireFound(found: Backup | undefined, catalog: Catalog, period: strin
       ? `there is no backup of ${clusterText(cluster)}`
       : `there is no undamaged backup of ${clusterText(cluster)}${period}`,
   );
-}
-
-export interface Period {
-  readonly fromMs: number;
-  /** The exclusive end of the period. */
-  readonly untilMs: number;
-  /** False if the reference had no time zone and was read as UTC. */
-  readonly hasZone: boolean;
-}
-
-/** Returns the day, minute, second or millisecond that a reference denotes. */
-export function periodOf(reference: string): Period | undefined {
-  const parts = TIME.exec(reference.trim());
-  if (parts === null) return undefined;
-  const [, date, minute = '00:00', second = '00', fraction = '', utc, hours, minutes = '00'] = parts;
-  const zone = hours === undefined ? 'Z' : `${hours}:${minutes}`;
-  const fromMs = Date.parse(`${date}T${minute}:${second}.${fraction.slice(1, 4).padEnd(3, '0')}${zone}`);
-  if (Number.isNaN(fromMs)) return undefined;
-  const lengthMs = parts[4] !== undefined ? 1 : parts[3] !== undefined ? 1000 : parts[2] === undefined ? DAY_MS : 60_000;
-  return { fromMs, untilMs: fromMs + lengthMs, hasZone: utc !== undefined || hours !== undefined };
 }
 
 /**

@@ -6,6 +6,8 @@ import type { Invocation } from './command.ts';
 import type { Flag, Flags } from './options.ts';
 
 const SOURCE_FLAGS = ['--latest', '--at', '--revision'];
+/** etcdutl's names for the member. They may contradict another --initial-cluster. */
+const SINGLE_MEMBER_FLAGS = ['--name', '--initial-advertise-peer-urls'];
 
 type CurrentCall = Pick<Invocation, 'arguments' | 'definition'> & {
   readonly options: object;
@@ -13,19 +15,25 @@ type CurrentCall = Pick<Invocation, 'arguments' | 'definition'> & {
 };
 
 /**
- * Returns a function that takes a backup ID and its selector flags. The first argument of the command must be its source.
+ * Returns a function that takes a backup ID with its selector flags, or only flags. These replace the flags of the same name.
+ * The first argument of the command must be its source.
  * @param omitted further flags that are not repeated
  */
 export function rerunWithSource(call: CurrentCall, omitted: readonly string[] = []): ((...source: string[]) => string) | undefined {
-  const { definition, context } = call;
-  if (definition === undefined) return undefined;
-  const flags = repeatFlags(definition.options ?? [], call.options, [...SOURCE_FLAGS, ...omitted]);
-  const rest = call.arguments.slice(1);
-  return (...source) => {
-    const line = command('etcd-warden', definition.name, ...source.slice(0, 1), ...rest, ...source.slice(1), ...flags);
-    // A hint in JSON gets no flags at print time.
-    return completeCommand(line, context.flagsFor ?? (() => []));
+  if (call.definition === undefined) return undefined;
+  return (...given) => {
+    const [source = '', ...flags] = given;
+    const replaced = [...omitted, ...given, ...(given.includes('--initial-cluster') ? SINGLE_MEMBER_FLAGS : [])];
+    if (source.startsWith('--')) return repeatCommand(call, given, replaced);
+    return repeatCommand({ ...call, arguments: call.arguments.toSpliced(0, 1, source) }, flags, [...SOURCE_FLAGS, ...replaced]);
   };
+}
+
+export function repeatCommand(call: CurrentCall, added: readonly string[] = [], dropped: readonly string[] = []): string {
+  const { name = '', options: own = [] } = call.definition ?? {};
+  const line = command('etcd-warden', name, ...call.arguments, ...added, ...repeatFlags(own, call.options, dropped));
+  // A hint in JSON gets no flags at print time.
+  return completeCommand(line, call.context.flagsFor ?? (() => []));
 }
 
 /** Returns those of a command's own flags that were given, with their values. */

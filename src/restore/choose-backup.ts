@@ -3,7 +3,8 @@ import { backupsFor, countsFor, newestFor } from '../catalog/choice/selectors.ts
 import { acceptedAlternativeTo } from '../catalog/generations/unaccepted.ts';
 import { isComplete } from '../catalog/copies.ts';
 import { defectOf, isEligible } from '../catalog/eligible.ts';
-import { findBackup, latestMs, periodOf, type Period, unsignedBackups, nothingFound } from '../catalog/find.ts';
+import { findBackup, latestMs, unsignedBackups, nothingFound } from '../catalog/find.ts';
+import { periodOf, type Period } from '../catalog/time.ts';
 import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
@@ -157,7 +158,7 @@ function requirePeriod(time: string): Period {
   if (period !== undefined) return period;
   throw usageError(
     `--at ${JSON.stringify(time)} is not a valid time`,
-    'give a time such as 2026-11-22T10:00 (UTC) or 2026-11-22T10:00+01:00, or `now` for the end of the change log',
+    'give a time such as 2026-11-22T10:00Z or 2026-11-22T10:00+01:00, or `now` for the end of the change log',
   );
 }
 

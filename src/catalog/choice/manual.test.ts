@@ -37,9 +37,15 @@ ${PURPOSE_ROWS.join('\n')}
 
 For \`verify\`, a damaged backup counts, or a second run would verify an older one and report success. If the newest backup is lagging, it also verifies the one that a restore uses.
 
-A schedule backs up whatever runs at its endpoints, so the newest backup can be of a cluster that nobody has accepted. If \`latest\`, a time or a revision selects such a backup, \`restore\`, \`export\` and \`recover\` refuse, and print two commands: for that backup, and for the same point in the accepted cluster. Run one of them, or \`accept-cluster\` if the cluster was rebuilt. \`recover\` without a source, drills and \`verify\` go on.
+A schedule backs up whatever runs at its endpoints, so the newest backup can be of a cluster that nobody has accepted. If \`latest\`, a time or a revision selects such a backup, every command that hands out data refuses: \`restore\`, \`recover\`, \`export\`, \`copy\`, \`get\`, and \`history\` or \`diff\` with \`--values\`. It prints two commands: for that backup, and for the same point in the accepted cluster. Run one of them, or \`accept-cluster\` if the cluster was rebuilt. \`recover\` without a source, listings, drills and \`verify\` go on.
 
 If the cluster has [lost its data](backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups-reference.md#retention-rules) has its own rules.
+
+## Times
+
+Give a time with its zone: \`2026-11-22T10:00Z\` for UTC, or \`2026-11-22T11:00+01:00\`. The times that etcd-warden prints have one.
+
+A time without a zone is UTC, unless the host's local time would select different data. The command then prompts. With \`--yes\`, with \`--json\` or without a terminal, it exits with 14, and prints the command for each zone. This applies to \`--at\`, \`--since\`, and a time in place of an ID. A local time in the future does not count, and a date in \`report --since\` is always UTC.
 `;
 
 test('the manual shows what the commands mean by latest', () => {

@@ -1,6 +1,6 @@
 /** The part of the change log that the arguments and flags of `changes` select. */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { periodOf } from '../../catalog/find.ts';
+import { compareReadings, periodOf } from '../../catalog/time.ts';
 import type { Dated } from '../../changes/dated-changes.ts';
 import { readChangesSince, type Gap } from '../../changes/changes-since.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
@@ -69,6 +69,14 @@ export async function withChangeLog(
         const range = prefixRange(prefix);
         const hasPrefix: Matcher = ({ key }) => !target.certain && isInRange(key, range);
         const matches: Matcher = (record) => hasPrefix(record) || objects?.(record) === true;
+        const generationIds = catalog.generations.map(({ id }) => id);
+        await compareReadings(invocation.options.since ?? '', context.now(), async (time) => {
+          const since = { generationIds, sinceMs: periodOf(time)!.fromMs };
+          const keep = ({ main }: Revision, record: KeyValue) => (matches(record) ? main : undefined);
+          for await (const { kept } of readChangesSince(segments, since, { stores, identities, signal }, keep, () => undefined))
+            return `the changes from revision ${kept}`;
+          return 'no change';
+        });
         return {
           head: {
             cluster,
@@ -80,7 +88,7 @@ export async function withChangeLog(
           read: (keep) =>
             readChangesSince(
               segments,
-              { generationIds: catalog.generations.map(({ id }) => id), sinceMs },
+              { generationIds, sinceMs },
               { stores, identities, signal, note },
               (revision, record) => (matches(record) ? keep(revision, record) : undefined),
               (gap) => {
@@ -162,12 +170,7 @@ export function sinceOption(invocation: ChangesInvocation): number | undefined {
   const sinceMs = agoMs === undefined ? periodOf(text)?.fromMs : nowMs - agoMs;
   if (sinceMs === undefined)
     throw usageError(`--since must be a time such as 2026-11-22T10:00, or a duration such as 2h, not ${JSON.stringify(text)}`);
-  // The user may have meant local time. An empty result would then wrongly suggest that nothing has changed.
-  if (sinceMs > nowMs)
-    printNote(
-      invocation.output,
-      `--since ${isoTime(sinceMs)} is in the future: times are in UTC unless they end with an offset such as +01:00`,
-    );
+  if (sinceMs > nowMs) printNote(invocation.output, `--since ${isoTime(sinceMs)} is in the future`);
   return sinceMs;
 }
 

@@ -59,7 +59,7 @@ export const KEYS_FLAGS = [
 export const HISTORY_FLAGS = [['--all', 'search all backups of the same cluster'], VALUES, SHOW_SECRETS, ...SELECTION] as const;
 
 export const CHANGES_FLAGS = [
-  ['--since <time>', 'show only changes after this time, such as 2026-11-22T10:00 (UTC) or 2h'],
+  ['--since <time>', 'show only changes after this time, such as 2026-11-22T10:00Z or 2h'],
   VALUES,
   SHOW_SECRETS,
   ['--summary', 'show counts of writes, bytes and no-op writes instead of the changes'],

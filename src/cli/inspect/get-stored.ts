@@ -1,5 +1,5 @@
 /** Implements `get` for a backup or a file. */
-import { periodOf } from '../../catalog/find.ts';
+import { periodOf } from '../../catalog/time.ts';
 import { WardenError } from '../../errors.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';

@@ -1,11 +1,12 @@
 /** Opens the data at a point in time between two backups, for the commands that inspect data. */
-import { findBackup, periodOf } from '../../catalog/find.ts';
-import { laterInMinuteNote } from '../../catalog/later-in-minute.ts';
+import { findAcceptedBackup, findBackup } from '../../catalog/find.ts';
+import { laterInMinuteNote } from '../../catalog/time.ts';
 import { isFileReference } from '../../inspect/open.ts';
+import { namesBackupId } from '../../restore/choose-backup.ts';
 import { command } from '../../util/quote.ts';
 import { revisionOption } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import { rerunWithSource } from '../rerun.ts';
+import { repeatCommand, rerunWithSource } from '../rerun.ts';
 import { selectorFor, type RecoveryPointSelector } from '../restore/recovery-point-selector.ts';
 import type { CommandResult } from '../command.ts';
 import { checksSignatures, type InspectedSnapshot, type Sources, withSnapshot, withSources } from './shared.ts';
@@ -31,32 +32,37 @@ export async function withRecoveryPoint<Result>(
   selection: RecoveryPointSelector,
   work: (opened: InspectedSnapshot) => Promise<Result>,
 ): Promise<Result> {
-  const { catalog, stores, changeStores, identities, cluster } = sources;
+  const { catalog, stores, changeStores, identities } = sources;
   const selector = selectorFor(reference, selection, catalog);
-  const isTime = catalog !== undefined && periodOf(reference) !== undefined;
-  const late = isTime ? laterInMinuteNote(reference, findBackup(catalog, reference)) : undefined;
-  if (late !== undefined) printNote(invocation.output, late);
-  // A part of a backup has no checksum of its own, so a signature covers only a backup that was read in full.
-  const trust = checksSignatures(invocation) && !isFileReference(reference) ? catalog?.trust : undefined;
-  if ((selector === undefined && trust === undefined) || catalog === undefined || cluster === undefined)
+  if (catalog === undefined || (selector === undefined && isFileReference(reference)))
     return withSnapshot(invocation, sources, reference, work);
   const { context, output } = invocation;
   const { signal } = context;
-  const { chooseRecoveryPoint } = await import('../../restore/changes/recovery-point-choice.ts');
-  const { openRecoveryPoint } = await import('../../restore/changes/open.ts');
   const note = (sentence: string): void => printNote(output, sentence);
+  const rerun = rerunOf(invocation, reference);
+  const handsOutData = invocation.definition?.name === 'get' || Reflect.get(invocation.options, 'values') === true;
+  // A part of a backup has no checksum of its own, so a signature covers only a backup that was read in full.
+  const trust = checksSignatures(invocation) ? catalog.trust : undefined;
+  let named = selector;
+  if (named === undefined) {
+    const found = handsOutData ? findAcceptedBackup(catalog, reference, rerun) : findBackup(catalog, reference);
+    const late = laterInMinuteNote(reference, found);
+    if (late !== undefined) note(late);
+    if (trust === undefined) return withSnapshot(invocation, sources, found.id, work);
+    named = { reference: found.id };
+  }
+
+  const [{ chooseRecoveryPoint }, { requireAcceptedPoint }, { recordingOf }, { openRecoveryPoint }] = await Promise.all([
+    import('../../restore/changes/recovery-point-choice.ts'),
+    import('../../restore/changes/accepted-point.ts'),
+    import('../../restore/changes/gap.ts'),
+    import('../../restore/changes/open.ts'),
+  ]);
   const { store } = invocation.options;
   const readOptions = { stores: changeStores.filter(({ name }) => store === undefined || name === store), identities, signal, note };
-  const commandFor = (...args: readonly string[]): string => command('etcd-warden', 'keys', ...args);
-  const named = selector ?? { reference: findBackup(catalog, reference).id };
-  // `diff` has two sources, and no --revision. --yes confirms only what the typed command writes.
-  const rerun = invocation.definition?.name === 'diff' ? undefined : rerunWithSource(invocation, ['--yes']);
-  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, {
-    ...readOptions,
-    now: context.now(),
-    command: commandFor,
-    rerun,
-  });
+  const choosing = { ...readOptions, now: context.now(), command: keysCommand, rerun, recording: recordingOf(catalog.cluster, context) };
+  const chosen = await chooseRecoveryPoint({ ...catalog, trust }, named, choosing);
+  if (handsOutData && !namesBackupId({ reference })) await requireAcceptedPoint({ ...catalog, trust }, named, chosen, choosing);
   for (const each of chosen.notes) note(each);
   const { backup, revision } = chosen;
   const entireBackup = trust && { backup, segments: [], revision: BigInt(backup.manifest.revision), trust };
@@ -74,4 +80,19 @@ export async function withRecoveryPoint<Result>(
   } finally {
     await opened.close();
   }
+}
+
+function keysCommand(...source: readonly string[]): string {
+  return command('etcd-warden', 'keys', ...source);
+}
+
+/** Returns a function that repeats the command with another source in place of this one. */
+function rerunOf(invocation: KeyInvocation, reference: string): (...source: string[]) => string {
+  // --yes confirms only what the typed command writes.
+  if (invocation.definition?.name !== 'diff') return rerunWithSource(invocation, ['--yes']) ?? keysCommand;
+  // `diff` has two sources, and no --revision.
+  const args = invocation.arguments;
+  const hasTimes = Reflect.get(invocation.options, 'at') !== undefined;
+  return (...source) =>
+    hasTimes ? keysCommand(...source) : repeatCommand({ ...invocation, arguments: args.with(args.indexOf(reference), source[0]!) });
 }

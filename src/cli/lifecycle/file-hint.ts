@@ -15,8 +15,7 @@ const STORED_ONLY: ReadonlySet<string> = new Set(['show', 'drill', 'hold', 'rele
 /** Adds a hint if no store was specified or no backup was found. */
 export async function withFileHint(error: unknown, { definition: { name }, args }: CommandRequest): Promise<unknown> {
   if (!(error instanceof WardenError) || !['usage', 'nothing-found', 'ambiguous'].includes(error.code)) return error;
-  const notation = COMMANDS.find((entry) => entry.name === name)?.arguments?.split(' ') ?? [];
-  const references = args.filter((_, index) => BACKUP_ARGUMENT.test(notation[index] ?? ''));
+  const references = args.filter((_, index) => isBackupArgument(name, index));
   for (const reference of references) {
     const hint = await findHint(name, reference);
     if (hint !== undefined)
@@ -26,6 +25,11 @@ export async function withFileHint(error: unknown, { definition: { name }, args 
       });
   }
   return error;
+}
+
+export function isBackupArgument(commandName: string | undefined, index: number): boolean {
+  const notation = COMMANDS.find(({ name }) => name === commandName)?.arguments?.split(' ') ?? [];
+  return BACKUP_ARGUMENT.test(notation[index] ?? '');
 }
 
 async function findHint(commandName: string, reference: string): Promise<string | undefined> {

@@ -1,6 +1,6 @@
 /** Calls the implementation of a command. */
 import { WardenError } from '../../errors.ts';
-import type { CommandResult, Invocation } from '../command.ts';
+import type { CommandResult, Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
 import type { Flags } from '../options.ts';
 import type { CommandConfig } from './configure.ts';
@@ -24,10 +24,21 @@ export async function invoke(
 async function runWithinHeadroom({ definition, args, options }: CommandRequest, invocation: Invocation<Flags>): Promise<CommandResult> {
   const { withRestoreHeadroom, withScratchHeadroom } = await import('../../platform/headroom/rule.ts');
   const { config, selected } = invocation.loaded;
-  const run = (): Promise<CommandResult> => definition.run(invocation);
+  const run = (): Promise<CommandResult> => runWithTimeZone(definition, invocation);
   return definition.mayRestore?.(args, options) === true
     ? withRestoreHeadroom(config, run)
     : withScratchHeadroom(config, selected.cluster, run);
+}
+
+/** If a time without a zone can mean different data, the operator chooses its zone. No command changes anything before that. */
+async function runWithTimeZone(definition: NamedCommand, invocation: Invocation<Flags>): Promise<CommandResult> {
+  try {
+    return await definition.run(invocation);
+  } catch (error) {
+    if (!(error instanceof WardenError) || error.code !== 'time-zone-missing') throw error;
+    const { chooseTimeZone } = await import('./time-zone.ts');
+    return definition.run(await chooseTimeZone(invocation, error));
+  }
 }
 
 function invocationOf(request: CommandRequest, config: CommandConfig, reporter: Reporter, signal: AbortSignal): Invocation<Flags> {

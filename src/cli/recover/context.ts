@@ -54,12 +54,11 @@ export async function withReachableStores(
 }
 
 export async function openContext(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<RecoverContext> {
-  const { context, output, options } = invocation;
+  const { context, output } = invocation;
   const cluster = { ...settings, backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) } };
-  const ask = invocation.json || options.yes === true ? undefined : invocation.prompt;
   return {
     ...withCluster(context, cluster),
-    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), ask, rerun: rerunWithSource(invocation) },
+    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), rerun: rerunWithSource(invocation) },
     print: (text) => output.err(render(verbatim(text), output.errWidth)),
     waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
   };

@@ -1,4 +1,4 @@
-import { periodOf } from '../../catalog/find.ts';
+import { periodOf } from '../../catalog/time.ts';
 import { usageError } from '../../errors.ts';
 import { buildReport } from '../../runs/report.ts';
 import { parsePeriod, readingsOfPeriod } from '../../util/units.ts';

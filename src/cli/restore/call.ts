@@ -78,14 +78,12 @@ async function loadInputs(
   settings: ClusterConfig | undefined,
   backups: Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>,
 ): Promise<RestoreInputs> {
-  const mayPrompt = !invocation.json && invocation.options.yes !== true;
   return {
     ...backups,
     identities: await loadIdentities(settings),
     access: settings && accessOf(settings),
     isDetected: invocation.loaded.local !== undefined,
     rerun: rerunWithSource(invocation),
-    ask: mayPrompt ? invocation.prompt : undefined,
   };
 }
 

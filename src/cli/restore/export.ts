@@ -5,6 +5,7 @@ import { loadIdentities } from '../../archive/age/identity.ts';
 import { type ExportResult, exportBackup, type ExportSink } from '../../restore/export/backup.ts';
 import { exportPointInTime } from '../../restore/export/point-in-time.ts';
 import { requireAcceptedPoint } from '../../restore/changes/accepted-point.ts';
+import { recordingOf } from '../../restore/changes/gap.ts';
 import { namesBackupId } from '../../restore/choose-backup.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { asDataDir, isMemberDirectory } from '../../data-dir/member-directory.ts';
@@ -50,6 +51,7 @@ export async function exportRecoveryPoint(
       now: context.now(),
       command: (...args: readonly string[]): string => command('etcd-warden', 'export', ...args),
       rerun: rerunWithSource(invocation),
+      recording: recordingOf(catalog.cluster, context),
     };
     const chosen = await chooseRecoveryPoint(catalog, selector, choosing);
     if (!namesBackupId({ reference })) await requireAcceptedPoint(catalog, selector, chosen, choosing);

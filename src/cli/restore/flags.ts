@@ -27,7 +27,7 @@ export const RESTORE_FLAGS = [
   ['--latest', 'use the newest verified backup, even if a member has newer data'],
   [
     '--at <time>',
-    'point-in-time recovery: restore the data at this time (needs the change log), or `now` for the end of the change log; without a change log, restore the newest backup before it. A time without a zone such as +08:00 is UTC; in a terminal, the command prompts if local time would select different data',
+    'point-in-time recovery: restore the data at this time (needs the change log), or `now` for the end of the change log; without a change log, restore the newest backup before it. Add a zone such as Z or +08:00: without one, the command prompts or refuses if UTC and local time select different data',
   ],
   ['--revision <revision>', 'restore the data as of this revision, from a backup that contains it or from a backup plus the change log'],
   FROM_STORE,

@@ -120,7 +120,7 @@ describe('a member without a leader', () => {
       {
         code: 'leader-missing',
         subject: A,
-        measured: `${A} had no leader from 2026-12-21 05:00:10 until the end of the log, 12s later; the previous leader was ${B}`,
+        measured: `${A} had no leader from 2026-12-21T05:00:10Z until the end of the log, 12s later; the previous leader was ${B}`,
         evidence: [expect.stringContaining(`${B} were closed or refused`), expect.stringContaining(`${C} did not respond`)],
         remedy: expect.stringContaining(`the logs of ${B} and ${C}`),
       },

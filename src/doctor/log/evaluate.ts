@@ -274,7 +274,7 @@ function count(number: number, noun: string): string {
 }
 
 export function isoSecond(ms: number): string {
-  return new Date(ms).toISOString().slice(0, 19).replace('T', ' ');
+  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
 }
 
 function clocks({ members, names, endMs = 0 }: ParsedLog): Finding[] {

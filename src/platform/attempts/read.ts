@@ -76,7 +76,7 @@ async function readVersion(paths: DataPaths, records: readonly RestoreRecord[], 
   return { ...paths, clusterId, builtBy, record, hasRun: !isUnused };
 }
 
-async function isWalAsRestored(walDir: string): Promise<boolean> {
+export async function isWalAsRestored(walDir: string): Promise<boolean> {
   const [only, ...later] = (await listNames(walDir)).filter((name) => /^[\da-f-]+\.wal$/.test(name));
   if (only === undefined || later.length > 0) return false;
   return readFileHead(join(walDir, only), RESTORED_WAL_BYTES).then(endsAsRestored, () => false);

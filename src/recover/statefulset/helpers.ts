@@ -202,7 +202,8 @@ export class Helpers {
     const { set, members } = this.#settings.input;
     const helped = helpedOf(member, set.release, !hasVolume);
     const volumePath = member.mounts[0]!.path;
-    return { ...this.#settings.request, task, input, member: helped, volumePath, endpoints: members.map(clientUrlOf) };
+    const timeZone = process.env['TZ'] ?? new Intl.DateTimeFormat().resolvedOptions().timeZone;
+    return { ...this.#settings.request, timeZone, task, input, member: helped, volumePath, endpoints: members.map(clientUrlOf) };
   }
 
   #execRecover({ pod, program }: RunningPod, args: readonly string[], signal: AbortSignal): ReturnType<Kubectl['spawn']> {

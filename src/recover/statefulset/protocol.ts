@@ -54,6 +54,8 @@ export interface TaskRequest {
   /** What the operator gave for the source and its content. */
   readonly arguments: readonly string[];
   readonly options: Readonly<Record<string, unknown>>;
+  /** That of the operator's host, for a time without a zone. */
+  readonly timeZone: string;
 }
 
 export type TaskEvent =

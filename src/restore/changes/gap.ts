@@ -1,11 +1,49 @@
-/** Decides whether a requested time lies in a gap of the change log, and refuses it. Pure. */
+/** Decides whether a requested time lies in a gap of the change log, and refuses it. */
 import { acceptedBackups, isEligible } from '../../catalog/eligible.ts';
 import { factsOfKind } from '../../catalog/generations/facts.ts';
+import { settingsOf } from '../../catalog/signing/settings.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type Base, continuedRanges, type TimeBracket, type TimeMark } from '../../changes/point-in-time.ts';
 import type { RevisionRange } from '../../changes/segments/segments.ts';
+import type { JobContext } from '../../context.ts';
 import { refused, type WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
+import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import { minimum } from '../../util/arrays.ts';
+import type { LaterWritesSearch } from './later-writes.ts';
+
+/** What the configuration and the cluster itself show about a change log. */
+export interface Recording {
+  /** Whether the configuration asks for a change log of this time. */
+  covers(timeMs: number): boolean;
+  /** Whether this store may have a part of the change log. */
+  mayUse(store: string): boolean;
+  /** @returns the member or the directory in which clients have written after this revision */
+  findLaterWrites(clusterId: string, revision: bigint): Promise<string | undefined>;
+}
+
+/** Only a configuration file shows that recording is off. */
+export function recordingOf(
+  cluster: string,
+  { config, now, signal }: Pick<JobContext, 'config' | 'now' | 'signal'>,
+  places: Partial<Pick<LaterWritesSearch, 'access' | 'directories'>> = {},
+): Recording {
+  const settings = settingsOf(config, cluster);
+  const keepMs = settings?.changes.keepMs;
+  const isOff = config.file !== undefined && settings !== undefined && keepMs === undefined;
+  const backupOnly = keepMs === undefined ? [] : settings!.backup.stores.filter((store) => !settings!.changes.stores.includes(store));
+  return {
+    covers: (timeMs) => keepMs !== undefined && timeMs >= now().getTime() - keepMs,
+    mayUse: (store) => !isOff && !backupOnly.includes(store),
+    async findLaterWrites(clusterId, revision) {
+      if (isOff) return undefined;
+      const { findLaterWrites } = await import('./later-writes.ts');
+      const { access = settings && accessOf(settings), directories = [] } = places;
+      const isOwnKey = settings === undefined ? () => false : ownKeys(settings.keyPrefix);
+      return findLaterWrites({ clusterId, revision, access, directories, isOwnKey }, signal);
+    },
+  };
+}
 
 /** The stores lack writes that the cluster may have had at the requested time. */
 export interface Gap {
@@ -15,6 +53,8 @@ export interface Gap {
   readonly before: readonly string[];
   /** The same for the first point after the gap, if there is one. */
   readonly after: readonly string[] | undefined;
+  /** A further sentence for the hint. */
+  readonly advice?: string | undefined;
 }
 
 /** What the stores have of one generation around a time. */
@@ -29,6 +69,8 @@ export interface GapEvidence {
   readonly segments: readonly RevisionRange[];
   /** The damaged segments that have no usable copy. */
   readonly lost: readonly RevisionRange[];
+  /** The configuration asks for a change log of that time. A log that ends before a backup was then not turned off. */
+  readonly isRecorded?: boolean;
 }
 
 /**
@@ -53,10 +95,10 @@ export function placementOf(evidence: GapEvidence): Placement {
   return hasLaterBackup || hasLaterSegment ? 'gap' : 'end';
 }
 
-function isWithinRecording({ revision, bracket, bases, segments, lost }: GapEvidence): boolean {
+function isWithinRecording({ revision, bracket, bases, segments, lost, isRecorded = false }: GapEvidence): boolean {
   const recorded = [...segments, ...lost];
   const hasStopped = recorded.every(({ last }) => last < revision);
-  if (hasStopped) return false;
+  if (hasStopped) return isRecorded && recorded.length > 0;
   // Retention keeps older backups, and the oldest segment may start before its base backup.
   const [oldest] = continuedRanges(bases, recorded);
   if (oldest !== undefined) return oldest.first <= revision;
@@ -75,15 +117,12 @@ export function findReplacement(catalog: Catalog, base: Backup, timeMs: number):
   return wasCreatedLater ? undefined : next;
 }
 
-/**
- * @param rerun formats the current command with another source
- * @param advice further sentences for the hint
- */
-export function gapError({ reason, before, after }: Gap, rerun: (...source: string[]) => string, advice: readonly string[]): WardenError {
+/** @param rerun formats the current command with another source */
+export function gapError({ reason, before, after, advice }: Gap, rerun: (...source: string[]) => string): WardenError {
   const sentences = [
     `for the last point before the gap, run \`${rerun(...before)}\``,
     ...(after === undefined ? [] : [`For the first point after it, run \`${rerun(...after)}\``]),
-    ...advice,
+    ...(advice === undefined ? [] : [advice]),
   ];
   return refused(reason, sentences.join('. '));
 }

@@ -10,8 +10,10 @@ import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import type { Manifest } from '../../format/types.ts';
 import { WardenError } from '../../errors.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
+import { withFailedListing } from '../../store/failed-listing.ts';
 import type { BackupSelector } from '../choose-backup.ts';
 import { withFallbackHint } from '../fallback-hint.ts';
+import type { Recording } from './gap.ts';
 import { chooseRecoveryPoint, type ChosenRecoveryPoint } from './recovery-point-choice.ts';
 
 const { signal } = new AbortController();
@@ -62,11 +64,7 @@ function record(first: number, last: number, begin: string, on: readonly MemoryS
   return key;
 }
 
-async function choose(
-  selector: BackupSelector,
-  notes: string[] = [],
-  ask?: (question: string) => Promise<boolean>,
-): Promise<ChosenRecoveryPoint> {
+async function choose(selector: BackupSelector, notes: string[] = [], recording: Partial<Recording> = {}): Promise<ChosenRecoveryPoint> {
   const catalog = await readCatalog(stores, 'prod', { signal });
   const command = (...args: readonly string[]): string => `restore ${args.join(' ')}`;
   return chooseRecoveryPoint(catalog, selector, {
@@ -75,7 +73,7 @@ async function choose(
     signal,
     now: NOW,
     command,
-    ask,
+    recording: { covers: () => false, mayUse: () => true, findLaterWrites: async () => undefined, ...recording },
     note: (each) => void notes.push(each),
   });
 }
@@ -99,46 +97,25 @@ describe('a time without a zone', () => {
   });
 
   test.each([
-    ['Asia/Shanghai', '2026-11-22 17:30', '2026-11-22 17:30+08:00'],
-    ['America/New_York', '2026-11-22 09:30', '2026-11-22 09:30-05:00'],
-    ['Asia/Kolkata', '2026-11-22 14:00', '2026-11-22 14:00+05:30'],
-  ])('%s: a script gets UTC and a warning if local time means different data', async (zone, at, local) => {
+    ['Asia/Shanghai', '2026-11-22 17:30', /UTC it selects revision 300 .* local time revision 100/],
+    ['America/New_York', '2026-11-22 09:30', /UTC it selects revision 100 .* local time revision 300/],
+    ['Asia/Kolkata', '2026-11-22 14:00', /UTC it selects revision 300 .* local time revision 100/],
+    ['Asia/Shanghai', '2026-11-22 15:00', /UTC it selects revision 300 .* local time no usable data/],
+    ['Asia/Shanghai', '2026-11-23 04:10', /UTC it selects a time in the future, and in local time revision 300/],
+  ])('in %s, %s is refused, because local time means different data', async (zone, time, message) => {
     inZone(zone);
-    const utc = await choose({ at });
-    expect(utc.backup.id).toBe((await choose({ at: `${at}Z` })).backup.id);
-    expect(utc.notes[1]).toContain(`for that, give '${local}'`);
-    expect((await choose({ at: local })).backup.id).not.toBe(utc.backup.id);
+    for (const selector of [{ at: time }, { reference: time }])
+      await expect(choose(selector)).rejects.toMatchObject({ code: 'time-zone-missing', message: expect.stringMatching(message) });
   });
 
-  test('an interactive user is prompted, and gets the intended data', async () => {
+  test('it is accepted if both mean the same data, or if that local time is in the future', async () => {
     inZone('Asia/Shanghai');
-    for (const [confirmed, id] of [
-      [true, eight!.id],
-      [false, ten!.id],
-    ] as const) {
-      const prompts: string[] = [];
-      const chosen = await choose({ reference: '2026-11-22 17:30' }, [], async (question) => (prompts.push(question), confirmed));
-      expect(chosen.backup.id).toBe(id);
-      expect(prompts).toEqual([expect.stringMatching(`UTC it means revision 300 of ${ten!.id}, in local time .* revision 100`)]);
-    }
-  });
-
-  test('there is no prompt if both mean the same data, or if only UTC is possible', async () => {
-    const ask = (): never => expect.fail('asked');
-    inZone('Asia/Shanghai');
-    expect((await choose({ at: '2026-11-22 19:00' }, [], ask)).backup.id).toBe(ten!.id);
-    expect((await choose({ at: '2026-11-22 15:00' }, [], ask)).backup.id).toBe(ten!.id);
+    expect((await choose({ at: '2026-11-22 19:00' })).backup.id).toBe(ten!.id);
     inZone('America/New_York');
-    expect((await choose({ at: '2026-11-22 20:00' }, [], ask)).backup.id).toBe(ten!.id);
+    expect((await choose({ at: '2026-11-22 20:00' })).backup.id).toBe(ten!.id);
   });
 
-  test('a time more than five minutes in the future is refused, and the hint gives the local time', async () => {
-    inZone('Asia/Shanghai');
-    await expect(choose({ at: '2026-11-23 04:10' })).rejects.toMatchObject({
-      code: 'refused',
-      message: expect.stringContaining('in the future'),
-      hint: "if you mean local time, give '2026-11-23 04:10+08:00'",
-    });
+  test('a time more than five minutes in the future is refused', async () => {
     await expect(choose({ at: '2026-11-22T20:36Z' })).rejects.toMatchObject({ hint: expect.stringContaining('latest') });
     expect((await choose({ at: '2026-11-22T20:34Z' })).backup.id).toBe(ten!.id);
   });
@@ -226,12 +203,44 @@ describe('choosing the point in time', () => {
     expect((await choose({ at: '2026-11-22T13:00Z' })).backup.id).toBe(noon.id);
   });
 
-  test('a time without a zone that is in a gap only in UTC is refused with the local time', async () => {
+  test('a time without a zone that is in a gap only in UTC needs its zone', async () => {
     vi.stubEnv('TZ', 'Europe/Berlin');
     onTestFinished(() => void vi.unstubAllEnvs());
     record(101, 130, '08:01:00.000');
-    await expect(choose({ at: '2026-11-22 09:15' })).rejects.toMatchObject({ hint: expect.stringContaining("'2026-11-22 09:15+01:00'") });
-    expect((await choose({ at: '2026-11-22 09:15' }, [], async () => true)).recoveryPoint?.revision).toBe(115n);
+    const message = expect.stringMatching(/UTC it selects a gap .* local time revision 115/);
+    await expect(choose({ at: '2026-11-22 09:15' })).rejects.toMatchObject({ code: 'time-zone-missing', message });
+  });
+
+  test('after the end of the log, later writes in the cluster are a gap, but `now` is still that end', async () => {
+    record(301, 310, '10:01:00.000');
+    const recording = { findLaterWrites: async (_: string, revision: bigint) => (revision === 310n ? '/var/lib/etcd' : undefined) };
+    await expect(choose({ at: '2026-11-22T11:00Z' }, [], recording)).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('it lacks the writes that /var/lib/etcd has after revision 310'),
+      hint: expect.stringContaining(`${ten!.id} --revision 310`),
+    });
+    for (const at of ['2026-11-22T10:10Z', 'now']) expect((await choose({ at }, [], recording)).recoveryPoint?.revision).toBe(310n);
+  });
+
+  test('with recording turned on, a log that has ended before later backups, or has never begun, has a gap', async () => {
+    const recording = { covers: () => true, findLaterWrites: async () => '/var/lib/etcd' };
+    await expect(choose({ at: '2026-11-22T11:00Z' }, [], recording)).rejects.toMatchObject({ code: 'refused' });
+    expect((await choose({ at: '2026-11-22T09:00Z' }, [], recording)).backup.id).toBe(eight!.id);
+    record(101, 130, '08:01:00.000');
+    const noon = backup('12:00:00.000', 400);
+    await expect(choose({ at: '2026-11-22T11:00Z' }, [], recording)).rejects.toMatchObject({ hint: expect.stringContaining(noon.id) });
+  });
+
+  test('a store of the log that cannot be read is a gap only if the others do not reach the time', async () => {
+    stores[1] = withFailedListing(stores[1]!, new Error('no route')) as MemoryStore;
+    const gap = { code: 'refused', message: expect.stringContaining('store other may contain more changes') };
+    expect((await choose({ at: '2026-11-22T09:00Z' })).backup.id).toBe(eight!.id);
+    await expect(choose({ at: '2026-11-22T09:00Z' }, [], { covers: () => true })).rejects.toMatchObject(gap);
+    record(301, 310, '10:01:00.000');
+    await expect(choose({ at: '2026-11-22T11:00Z' })).rejects.toMatchObject(gap);
+    expect((await choose({ at: '2026-11-22T10:05Z' }, [], { covers: () => true })).recoveryPoint?.revision).toBe(305n);
+    expect((await choose({ at: 'now' })).recoveryPoint?.revision).toBe(310n);
+    expect((await choose({ at: '2026-11-22T11:00Z' }, [], { mayUse: (store) => store === 'local' })).recoveryPoint?.revision).toBe(310n);
   });
 
   test('`now` is the end of the change log, or the newest backup without one', async () => {

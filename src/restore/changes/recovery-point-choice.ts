@@ -2,6 +2,7 @@
 import { backupsFor } from '../../catalog/choice/selectors.ts';
 import { defectOf, isEligible } from '../../catalog/eligible.ts';
 import { findBackup } from '../../catalog/find.ts';
+import { compareReadings, formatUtcAndLocal, isInFuture, refuseFuture } from '../../catalog/time.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import {
   findRestorePath,
@@ -34,10 +35,11 @@ import {
 import type { LeftOut } from '../plan/types.ts';
 import type { RecoveryPoint } from './types.ts';
 import { ChangesError } from './errors.ts';
-import { findReplacement, type Gap, gapError, placementOf } from './gap.ts';
+import { findReplacement, type Gap, gapError, placementOf, type Recording } from './gap.ts';
 import { recoveryPointOf } from './recovery-point.ts';
-import { formatUtcAndLocal, inLocalTime, refuseFuture } from './time-zone.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
+
+const WAIT_FOR_UPLOAD = 'If the daemon still runs, wait for its next upload (changes.every), and rerun the command';
 
 /** An older backup, with the change log replayed up to this revision. */
 export interface Substitute {
@@ -75,8 +77,7 @@ export interface ChooseRecoveryPointOptions extends ReadSegmentOptions {
   readonly command: (...args: readonly string[]) => string;
   /** Formats the current command with another source. Default: `command`. */
   readonly rerun?: ((...source: string[]) => string) | undefined;
-  /** Prompts the user for confirmation. Undefined without a terminal. */
-  readonly ask?: ((question: string) => Promise<boolean>) | undefined;
+  readonly recording: Recording;
 }
 
 interface Base {
@@ -99,9 +100,11 @@ interface AllGenerations {
   readonly lost: readonly StoredSegment[];
   /** One note for each store whose change log cannot be listed. */
   readonly missing: readonly string[];
+  /** One of those stores may have a part of the change log. */
+  readonly lacksLogStore: boolean;
 }
 
-/** @throws WardenError as `chooseBackup`, `refused` for a time in a gap, and `changes-damaged`, `key-missing` */
+/** @throws WardenError as `chooseBackup`, `refused` for a time in a gap, and `time-zone-missing`, `changes-damaged`, `key-missing` */
 export async function chooseRecoveryPoint(
   catalog: Catalog,
   selector: BackupSelector,
@@ -109,59 +112,28 @@ export async function chooseRecoveryPoint(
 ): Promise<ChosenRecoveryPoint> {
   const time = timeIn(selector);
   const options = { ...given, trust: trustInChanges(catalog) };
-  if (time === undefined) return refuseGap(await choose(catalog, selector, time, options), options);
-  refuseFuture(time, options.now);
+  if (time !== undefined) {
+    await compareReadings(time, options.now, (zoned) => describeDataAt(catalog, selector, zoned, options));
+    refuseFuture(time, options.now);
+  }
   const chosen = await choose(catalog, selector, time, options);
-  const { chosen: resolved, time: resolvedTime, notes } = await resolveTimeZone(catalog, selector, { time, chosen }, options);
-  refuseGap(resolved, options, notes);
-  return {
-    ...resolved,
-    notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(resolvedTime, options.now))}`, ...notes, ...resolved.notes],
-  };
+  if (chosen.gap !== undefined) throw gapError(chosen.gap, options.rerun ?? options.command);
+  if (time === undefined) return chosen;
+  return { ...chosen, notes: [`the point in time is ${formatUtcAndLocal(requestedTimeMs(time, options.now))}`, ...chosen.notes] };
 }
 
-function refuseGap(candidate: Candidate, options: ChooseRecoveryPointOptions, zoneWarnings: readonly string[] = []): ChosenRecoveryPoint {
-  if (candidate.gap === undefined) return candidate;
-  throw gapError(candidate.gap, options.rerun ?? options.command, zoneWarnings);
-}
-
-interface TimeInterpretation {
-  readonly time: string;
-  readonly chosen: Candidate;
-}
-
-/** If the time has no zone, and local time would select different data, prompts for the intended zone or warns. */
-async function resolveTimeZone(
-  catalog: Catalog,
-  selector: BackupSelector,
-  utc: TimeInterpretation,
-  options: ChooseRecoveryPointOptions,
-): Promise<TimeInterpretation & { readonly notes: readonly string[] }> {
-  const local = inLocalTime(utc.time);
-  if (local === undefined) return { ...utc, notes: [] };
-  let chosen: Candidate;
+async function describeDataAt(catalog: Catalog, selector: BackupSelector, time: string, options: ChooseRecoveryPointOptions) {
+  if (isInFuture(time, options.now)) return 'a time in the future';
+  const withTime = { ...selector, ...(selector.at === undefined ? { reference: time } : { at: time }) };
   try {
-    refuseFuture(local, options.now);
-    chosen = await choose(catalog, { ...selector, ...(selector.at === undefined ? { reference: local } : { at: local }) }, local, {
-      ...options,
-      note: undefined,
-    });
+    const { backup, recoveryPoint, revision, gap } = await choose(catalog, withTime, time, { ...options, note: undefined });
+    const data = `revision ${recoveryPoint?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
+    return gap === undefined ? data : `a gap of the change log after ${data}`;
   } catch (error) {
     options.signal.throwIfAborted();
-    if (error instanceof WardenError) return { ...utc, notes: [] };
+    if (error instanceof WardenError) return 'no usable data';
     throw error;
   }
-  const [dataUtc, dataLocal] = [dataOf(utc.chosen), dataOf(chosen)];
-  if (dataUtc === dataLocal) return { ...utc, notes: [] };
-  const question = `${utc.time} has no time zone. In UTC it means ${dataUtc}, in local time (${local}) ${dataLocal}. Use local time?`;
-  if (options.ask !== undefined) return { ...((await options.ask(question)) ? { time: local, chosen } : utc), notes: [] };
-  const warning = `${utc.time} has no time zone and was interpreted as UTC. In local time it would mean different data, ${dataLocal}: for that, give '${local}'`;
-  return { ...utc, notes: [warning] };
-}
-
-function dataOf({ backup, recoveryPoint: point, revision, gap }: Candidate): string {
-  if (gap !== undefined) return 'a time in a gap of the change log';
-  return `revision ${point?.revision ?? revision ?? backup.manifest.revision} of ${backup.id}`;
 }
 
 /** If the user accepts a backup without a signature, the changes after it need no signature either. */
@@ -188,11 +160,12 @@ async function choose(
   const { segments, unreachable } = stored;
   for (const note of lostSegmentNotes(stored)) options.note?.(note);
   const missing = unreachable.map(({ store, error }) => `store ${store} may contain more changes, but cannot be read: ${error.message}`);
-  const known = { catalog, segments, lost: lostSegments(stored), missing };
+  const lacksLogStore = unreachable.some(({ store }) => options.recording.mayUse(store));
+  const known = { catalog, segments, lost: lostSegments(stored), missing, lacksLogStore };
   if (asksForLogEnd(selector)) return withReachedTime(chooseLogEnd(known, asBackup()), options);
-  if (segments.length === 0 && known.lost.length === 0) return asBackup(namesTime ? missing : []);
-  const historyOf = (generationId: string, among?: readonly Backup[]): History => historyIn(known, generationId, among);
   if (time !== undefined) return (await chooseByTime(known, time, options)) ?? asBackup(missing);
+  if (segments.length === 0 && known.lost.length === 0) return asBackup();
+  const historyOf = (generationId: string, among?: readonly Backup[]): History => historyIn(known, generationId, among);
   if (asksForLatest(selector)) {
     const chosen = asBackup();
     const history = historyOf(chosen.backup.generationId);
@@ -297,7 +270,8 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
   if (generationId === undefined) return undefined;
   const history = historyIn(known, generationId);
   const lost = known.lost.filter((segment) => segment.generationId === generationId);
-  if (history.segments.length === 0 && lost.length === 0) return undefined;
+  const isRecorded = options.recording.covers(timeMs);
+  if (history.segments.length === 0 && lost.length === 0 && !isRecorded) return undefined;
 
   const backups = own.filter((backup) => backup.generationId === generationId);
   const logMarks = await readMarksNear(history.segments, timeMs, options).catch((error: unknown) => {
@@ -313,7 +287,7 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
 
   // A lagging member still reports an old revision, so its marks do not show that the cluster was idle.
   const marks = [...marksOf(backups.filter(isEligible)), ...logMarks];
-  const placement = placementOf({ ...history, timeMs, revision, bracket, marks, lost });
+  const placement = placementOf({ ...history, timeMs, revision, bracket, marks, lost, isRecorded });
   const requested = new Date(timeMs).toISOString();
   const precision =
     revision === bracket.before.revision
@@ -323,16 +297,23 @@ async function chooseByTime(known: AllGenerations, time: string, options: Choose
   const chosen = toRevision(known, restorePath, revision, [precision, ...unrecorded, ...known.missing], bracket);
 
   const replacement = placement === 'end' ? findReplacement(known.catalog, chosen.backup, timeMs) : undefined;
-  if (placement === 'gap' || replacement !== undefined) {
+  const withGap = (cause: string, advice?: string): Candidate => {
     const seenMs = marks.reduce((latest, mark) => (mark.revision === revision ? Math.max(latest, mark.timeMs) : latest), 0);
     const lastSeen = seenMs === 0 ? '' : `, last seen at ${new Date(seenMs).toISOString()}`;
-    const cause = replacement === undefined ? 'it lacks the writes' : 'the cluster was restored or replaced';
     const reason = [`${requested} is in a gap of the change log: ${cause} after revision ${revision}${lastSeen}`, ...known.missing];
     const later = after === undefined ? replacement && [replacement.id] : sourceArgsOf(after, history);
-    return { ...chosen, gap: { reason: reason.join('; '), before: sourceArgsOf(revision, history), after: later } };
-  }
+    return { ...chosen, gap: { reason: reason.join('; '), before: sourceArgsOf(revision, history), after: later, advice } };
+  };
+  if (replacement !== undefined) return withGap('the cluster was restored or replaced');
+  if (placement === 'gap') return withGap('it lacks the writes');
+  const isUnreached = placement === 'end' || (placement === 'unrecorded' && isRecorded);
+  if (isUnreached && known.lacksLogStore) return withGap('the readable stores have no changes');
+
   const shortfall = shortfallOf(allMarks, timeMs);
-  return shortfall === undefined ? chosen : { ...chosen, shortfall, notes: [...chosen.notes, shortfall] };
+  if (shortfall === undefined) return chosen;
+  const place = await options.recording.findLaterWrites(chosen.backup.manifest.clusterId, revision);
+  if (place !== undefined) return withGap(`it lacks the writes that ${place} has`, WAIT_FOR_UPLOAD);
+  return { ...chosen, shortfall, notes: [...chosen.notes, shortfall] };
 }
 
 function marksOf(backups: readonly Backup[]): TimeMark[] {
@@ -346,7 +327,7 @@ function shortfallOf(marks: readonly TimeMark[], requestedMs: number): string | 
   const endMs = marks.reduce((latest, { timeMs }) => Math.max(latest, timeMs), 0);
   if (endMs >= requestedMs) return undefined;
   const end = `${new Date(endMs).toISOString()}, ${formatDurationShort(requestedMs - endMs)} before the requested time`;
-  return `THE STORED CHANGE LOG ENDS EARLY, at ${end}. Any write in between is missing. If the daemon still runs, wait for its next upload (changes.every), and rerun the command`;
+  return `THE STORED CHANGE LOG ENDS EARLY, at ${end}. Any write in between is missing. ${WAIT_FOR_UPLOAD}`;
 }
 
 /** The time of a damaged change is unknown, so the only safe suggestion is the newest backup before the requested time. */

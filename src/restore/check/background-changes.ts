@@ -85,9 +85,9 @@ async function mayBeWithoutClients(
 }
 
 /** @returns undefined if a client's key was written, or if the history is compacted */
-async function readChanges(
+export async function readChanges(
   from: bigint,
-  { endpoint, revision }: ObservedMember['status'],
+  { endpoint, revision }: Pick<ObservedMember['status'], 'endpoint' | 'revision'>,
   { access, isOwnKey }: { readonly access: ClusterAccess; readonly isOwnKey: (key: Buffer) => boolean },
   signal: AbortSignal,
 ): Promise<{ readonly deleted: readonly Buffer[]; readonly hasOwnWrites: boolean } | undefined> {
@@ -98,6 +98,7 @@ async function readChanges(
     endpoint,
     from,
     signal,
+    needsLeader: false,
     progressIntervalMs: PROGRESS_REQUEST_INTERVAL_MS,
     onResponse({ canceled, events }) {
       let last = 0n;

@@ -7,7 +7,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { memberText } from '../../util/names.ts';
 import { distinctMembers, isListed } from '../membership/decide.ts';
-import { readFormerMemberLists } from '../membership/on-disk.ts';
+import { readDataVersions } from '../membership/on-disk.ts';
 import { PROBE_TIMEOUT_MS } from '../running-members.ts';
 import type { RestoredCheck } from './types.ts';
 
@@ -36,8 +36,11 @@ export async function findServingOldMembers(search: OldMemberSearch, signal: Abo
   const wasReplaced = (members: readonly MemberAddresses[]): boolean => members.some(isRestored);
 
   const dataDirs = await findDataDirs(search, signal);
-  const lists = await Promise.all(dataDirs.map((dataDir) => readFormerMemberLists(dataDir, signal)));
-  const former = lists.flat().flatMap(({ members }) => (wasReplaced(members) ? members : []));
+  const versions = await readDataVersions(
+    dataDirs.map((dataDir) => ({ dataDir, walDir: undefined })),
+    signal,
+  );
+  const former = versions.flatMap(({ members, isSetAside }) => (isSetAside && wasReplaced(members) ? members : []));
   const omitted = distinctMembers(former.filter((member) => !isRestored(member)));
 
   // The peer port may need another certificate than the client port, so both are tried.

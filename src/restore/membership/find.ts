@@ -1,16 +1,14 @@
 /** Gathers the member lists of the clusters that a restore may replace: from this host's disks, and from running members. */
-import { resolve } from 'node:path';
 import { relatedClusterIds } from '../../catalog/generations/cluster-ids.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { type ListedVoter, probeEndpoints, probePeers } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';
 import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
-import { findDiskLocations } from '../candidates/collect.ts';
 import type { OpenedSource } from '../prepare/open-source.ts';
 import type { RestoreInputs, RestoreOptions } from '../prepare/types.ts';
 import { PROBE_TIMEOUT_MS } from '../running-members.ts';
 import { distinctMembers, isListed } from './decide.ts';
-import { readFormerMemberLists, readMemberLists } from './on-disk.ts';
+import { findNamedDirectories, readDataVersions } from './on-disk.ts';
 import type { OldClusters, RunningCluster, SourceMembership } from './types.ts';
 
 interface Search {
@@ -29,15 +27,14 @@ export async function findOldClusters(
   const { kind } = options.purpose;
   // `recover` has its own probes, and the manifest of a StatefulSet lists its members.
   if (kind === 'recovery' || kind === 'pod-plan') return { source, running: [], onDisk: [] };
-  const directories = await findDataDirectories(options, inputs);
-  const onDisk = await readMemberLists(directories, signal);
+  const versions = await readDataVersions([...(await findNamedDirectories(options)), ...directoriesOfEtcd(inputs)], signal);
+  const onDisk = versions.filter(({ isSetAside }) => !isSetAside);
   // The hosts of one plan must build the same cluster, whatever runs at that moment.
   if (kind === 'restore') return { source, running: [], onDisk };
 
   // Members that an earlier attempt has left running appear only in the data that it moved aside.
-  const former = await Promise.all(directories.map(({ dataDir }) => readFormerMemberLists(dataDir, signal)));
   const planned = listed ?? source.members;
-  const localLists = [...onDisk, ...former.flat()].filter(({ members }) => members.some((member) => isListed(member, planned)));
+  const localLists = versions.filter(({ members }) => members.some((member) => isListed(member, planned)));
   const known = distinctMembers([...planned, ...localLists.flatMap(({ members }) => members)]);
   const local = localLists.flatMap(({ members }) => members);
   return { source, onDisk, running: await probeClusters({ known, local }, inputs, signal) };
@@ -55,13 +52,8 @@ function sourceMembershipOf({ source, summary, clusterId }: OpenedSource, { cata
   };
 }
 
-async function findDataDirectories(
-  { dataDir, walDir, directory }: RestoreOptions,
-  { instances = [] }: RestoreInputs,
-): Promise<DataPaths[]> {
-  const named = dataDir === undefined ? [] : await findDiskLocations(resolve(directory, dataDir), walDir);
-  const eligible = instances.filter(({ isUnproved }) => isUnproved !== true);
-  return [...named, ...eligible.flatMap(({ effective }) => effective.readAt ?? [])];
+function directoriesOfEtcd({ instances = [] }: RestoreInputs): DataPaths[] {
+  return instances.filter(({ isUnproved }) => isUnproved !== true).flatMap(({ effective }) => effective.readAt ?? []);
 }
 
 /** @param members.local those that the data on this host lists */

@@ -12,9 +12,11 @@ import { shortList } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { requireAcceptedPoint } from '../changes/accepted-point.ts';
+import { recordingOf } from '../changes/gap.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
+import { findNamedDirectories } from '../membership/on-disk.ts';
 import { downloadEarly } from './early-download.ts';
 import { basesOf, openMember } from './open-member.ts';
 import { isPlan } from './purpose.ts';
@@ -108,7 +110,7 @@ async function openBackup(
     now: context.now(),
     command: (...args) => command('etcd-warden', 'restore', ...args),
     rerun: inputs.rerun,
-    ask: inputs.ask,
+    recording: recordingOf(catalog.cluster, context, { access: inputs.access, directories: await findNamedDirectories(options) }),
   };
   const chosen = await chooseRecoveryPoint(candidates, selector, choosing).catch((error: unknown) => {
     throw withUnlistedHint(withOtherStores(error, catalog, candidates, store), inputs);

@@ -66,10 +66,8 @@ export interface RestoreInputs {
   readonly isDetected?: boolean;
   /** The etcd instances of this host, if the caller has just listed them. */
   readonly instances?: readonly EtcdInstance[] | undefined;
-  /** Formats the current command with another source, such as `ID --revision N`. */
+  /** Formats the current command with another source, such as `ID --revision N`, or with other flags. */
   readonly rerun?: ((...source: string[]) => string) | undefined;
-  /** Prompts for confirmation. Undefined if there is no interactive terminal. */
-  readonly ask?: ((question: string) => Promise<boolean>) | undefined;
 }
 
 export type BackupInputs = Pick<RestoreInputs, 'stores' | 'catalog' | 'identities'>;

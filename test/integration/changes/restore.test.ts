@@ -3,7 +3,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../support/run-cli.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { Manifest } from '../../../src/format/types.ts';
@@ -227,4 +227,57 @@ test('`changes` finds a Kubernetes object by name, even after it was deleted', a
   expect((await warden('get', 'latest', settings, ...from, '--revision', String(recorded.last - 1n), '--raw')).stdout).toContain(
     'ConfigMap',
   );
+});
+
+test('every command that selects data by a time needs its zone, and a time after the log needs a cluster without later writes', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 1 });
+  const [member] = cluster.members;
+  const from = ['--from', join(directory, 'times')];
+  const live = ['--endpoints', cluster.endpoints[0]!];
+  const backup = async (value: string): Promise<Manifest> => {
+    await cluster.etcdctl(['put', 'k', value]);
+    expect((await warden('backup', ...live, '--to', from[1]!)).code).toBe(0);
+    return newestManifest('times');
+  };
+  const first = await backup('first');
+  const between = new Date(Date.now() + 8 * 3_600_000).toISOString().slice(0, -1);
+  await backup('second');
+  const log = await recordChanges(cluster.access(), { from: BigInt(first.revision), lineage: first.lineage });
+  put(log, 'times');
+
+  vi.stubEnv('TZ', 'Asia/Shanghai');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const file = join(directory, 'at.db');
+  for (const args of [
+    ['get', between, 'k', '--raw'],
+    ['get', 'latest', 'k', '--at', between, '--put', '--yes'],
+    ['keys', between],
+    ['history', between, 'k'],
+    ['diff', 'latest', between],
+    ['changes', '--since', between],
+    ['export', between, file],
+    ['restore', '--at', between, '--data-dir', file],
+    ['recover', '--at', between, '--plan'],
+    ...['show', 'verify', 'drill', 'hold', 'release', 'delete'].map((name) => [name, between]),
+  ]) {
+    const { code, stderr } = await warden(...args, ...from);
+    expect(code, `${args.join(' ')}: ${stderr}`).toBe(14);
+    const wordsOfCommands = Array.from(stderr.matchAll(/`etcd-warden (.*?)`/g), ([, line]) => line!.split(' '));
+    const withZone = (zone: string) => expect.arrayContaining([...args, ...from].map((arg) => (arg === between ? arg + zone : arg)));
+    expect(wordsOfCommands).toEqual([withZone('+08:00'), withZone('Z')]);
+  }
+  const output = recordedOutput();
+  await runCli(['show', between, ...from, '--state-dir', join(directory, 'state')], { env: {}, output, prompt: async () => true });
+  expect(output.printed.join()).toContain(`id: ${first.id}`);
+
+  const getNow = (...flags: string[]) => warden('get', 'latest', 'k', '--at', new Date().toISOString(), ...from, ...flags);
+  const planNow = () => warden('restore', '--at', new Date().toISOString(), '--plan', '--data-dir', member!.dataDir, ...from);
+  await cluster.etcdctl(['put', '/etcd-warden/leader/default', 'daemon']);
+  expect(await getNow(...live)).toMatchObject({ code: 0, stdout: expect.stringContaining('second') });
+  expect((await planNow()).code).toBe(0);
+  await cluster.etcdctl(['del', 'k']);
+  expect(await getNow(...live)).toMatchObject({ code: 14, stderr: expect.stringContaining(`the member at ${live[1]} has`) });
+  await member!.kill();
+  expect(await planNow()).toMatchObject({ code: 14, stderr: expect.stringContaining(`${member!.dataDir} has after revision ${log.last}`) });
+  expect((await warden('restore', '--at', 'now', '--plan', '--data-dir', member!.dataDir, ...from)).code).toBe(0);
 });

@@ -52,6 +52,11 @@ test('a backup copied next to those of a different cluster is reported, and back
     ['export', 'latest', exported],
     ['export', now, exported],
     ['export', 'latest', exported, '--at', now],
+    ['get', 'latest', 'k', '--raw'],
+    ['get', now, 'k'],
+    ['get', 'latest', 'k', '--at', now],
+    ['history', 'latest', 'k', '--values'],
+    ['diff', first, 'latest', '--values'],
   ]) {
     const { code, stderr } = await warden(...args, '--from', ours);
     expect({ args, code, stderr }).toEqual({ args, code: 14, stderr: expect.stringMatching(`${third}[^]*${second}`) as string });
@@ -60,6 +65,7 @@ test('a backup copied next to those of a different cluster is reported, and back
   for (const id of [second, third]) expect(refusal).toContain(`run \`etcd-warden export ${id} ${exported} --from ${ours}`);
   expect([existsSync(site!.dataDir), existsSync(exported)]).toEqual([false, false]);
   expect(await warden('export', second, exported, '--from', ours)).toMatchObject({ code: 0 });
+  for (const args of [['keys'], ['show'], ['diff', first]]) expect((await warden(...args, 'latest', '--from', ours)).code).toBe(0);
   const verified = await warden('verify', 'latest', '--from', ours);
   expect([verified.code, `${verified.stdout}${verified.stderr}`]).toEqual([0, expect.stringContaining('would refuse')]);
   const plan = await warden('restore', third, '--plan', '--from', ours, ...target);

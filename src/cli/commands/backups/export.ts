@@ -2,8 +2,8 @@ import { loadIdentities } from '../../../archive/age/identity.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
 import type { ExportFile } from '../../../restore/export/file.ts';
 import { possibleSourcesOf } from '../../../catalog/copies.ts';
-import { findBackupToExport } from '../../../catalog/find.ts';
-import { laterInMinuteNote } from '../../../catalog/later-in-minute.ts';
+import { findAcceptedBackup } from '../../../catalog/find.ts';
+import { laterInMinuteNote } from '../../../catalog/time.ts';
 import { count, shortList } from '../../../util/plural.ts';
 import { formatBytes } from '../../../util/units.ts';
 import { usageError } from '../../../errors.ts';
@@ -51,7 +51,7 @@ export const definition = defineCommand({
     ['etcd-warden export latest - | ssh restore-host "cat > snapshot.db"', 'to another host'],
     ['etcd-warden export latest --files ./host-files', 'certificates, keys and manifests, if the backup has them'],
     ['etcd-warden export latest --files - | tar --list --verbose', 'only list the files'],
-    ['etcd-warden export latest ./snapshot.db --at 2026-11-22T10:05:30', 'the data at this point in time (needs the change log)'],
+    ['etcd-warden export latest ./snapshot.db --at 2026-11-22T10:05:30Z', 'the data at this point in time (needs the change log)'],
   ],
   options: FLAGS,
   shows: ['include-deleted', 'identity-file', 'signing-trusted'],
@@ -104,7 +104,7 @@ export const definition = defineCommand({
             save(invocation, path, { bytes, suspect: undefined }, work),
           );
         }
-        const backup = findBackupToExport(catalog, reference, rerunWithSource(invocation) ?? exportCommand);
+        const backup = findAcceptedBackup(catalog, reference, rerunWithSource(invocation) ?? exportCommand);
         const late = laterInMinuteNote(reference, backup);
         if (late !== undefined) printNote(output, late);
         const { id, suspect, manifest } = backup;
@@ -210,7 +210,7 @@ async function saveFiles(invocation: ExportInvocation, reference: string, direct
   return withCatalog(
     invocation,
     async ({ stores, settings, catalog }) => {
-      const backup = findBackupToExport(catalog, reference, rerunWithSource(invocation) ?? exportCommand);
+      const backup = findAcceptedBackup(catalog, reference, rerunWithSource(invocation) ?? exportCommand);
       const archive = await openFiles(backup, stores, await loadIdentities(settings), context);
       if (directory === STDOUT) {
         for await (const block of archive.stream()) await output.write(block);

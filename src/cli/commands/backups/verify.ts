@@ -1,6 +1,7 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
 import { backupsFor, latestToVerify, newestFor } from '../../../catalog/choice/selectors.ts';
-import { findBackup, nothingFound, periodOf, idOfManifest } from '../../../catalog/find.ts';
+import { findBackup, nothingFound, idOfManifest } from '../../../catalog/find.ts';
+import { periodOf } from '../../../catalog/time.ts';
 import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';
 import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';

@@ -7,7 +7,7 @@ export const definition = defineCommand({
   exitCodes: { 10: 'there is no change log' },
   examples: [
     ['etcd-warden changes --since 2h /app/', 'changes under /app/ in the last two hours'],
-    ['etcd-warden changes --since 2026-11-22T10:00 --values', 'include the beginning of each value'],
+    ['etcd-warden changes --since 2026-11-22T10:00Z --values', 'include the beginning of each value'],
     ['etcd-warden changes --since 1d configmaps -n shop', 'Kubernetes objects; omit the kind for the whole namespace'],
     ['etcd-warden changes --summary --since 1h', 'find the heaviest writers'],
   ],

@@ -7,7 +7,7 @@ export const definition = defineCommand({
   exitCodes: { 1: 'with --exit-code: there are differences' },
   examples: [
     ['etcd-warden diff 2026-11-21 latest /registry/deployments/', 'changes since yesterday'],
-    ['etcd-warden diff latest latest --at 2026-11-22T10:05 --at 2026-11-22T10:10', 'changes between two points in time'],
+    ['etcd-warden diff latest latest --at 2026-11-22T10:05Z --at 2026-11-22T10:10Z', 'changes between two points in time'],
     ['etcd-warden diff 2026-11-21 live --summary', 'counts by kind and namespace'],
     ['etcd-warden diff latest live -n shop', 'changed fields of objects in a namespace'],
     ['etcd-warden diff latest live --values', 'changes since the newest backup, line by line'],

@@ -11,7 +11,7 @@ export const definition = defineCommand({
   examples: [
     ['etcd-warden get latest /app/settings --from /var/backups/etcd', 'the value in the newest backup'],
     ['etcd-warden get 2026-11-22T10:00 /app/settings --revision 12345', 'an older value'],
-    ['etcd-warden get latest /app/settings --at 2026-11-22T10:05:30', 'the value at this point in time (needs the change log)'],
+    ['etcd-warden get latest /app/settings --at 2026-11-22T10:05:30Z', 'the value at this point in time (needs the change log)'],
     ['etcd-warden get live /app/settings', 'the value in the running cluster'],
     ['etcd-warden get latest deployment/web -n shop --yaml', 'a deleted object, as a manifest for kubectl apply --server-side'],
     ['etcd-warden get 2026-11-22T10:00:00 configmap/app -n shop --yaml', 'an overwritten object, for kubectl replace -f -'],

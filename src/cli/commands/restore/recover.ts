@@ -22,7 +22,7 @@ export const definition = defineCommand({
   examples: [
     ['etcd-warden recover', 'on one host: back to a working cluster of one member'],
     ['etcd-warden recover --lost n2,n3 --from s3://bucket/prefix', 'two hosts are gone, and this one has no configuration file'],
-    ['etcd-warden recover --at 2026-11-22T10:00', 'point-in-time recovery of a running cluster; a time without a zone is UTC'],
+    ['etcd-warden recover --at 2026-11-22T10:00Z', 'point-in-time recovery of a running cluster'],
     ['etcd-warden recover --join 10.0.0.1', 'on each other host: join the recovered cluster'],
     ['etcd-warden recover --statefulset apisix/etcd', 'etcd in pods: replace a broken member, or recover from the newest PVC or backup'],
     ['etcd-warden recover --plan', 'on any platform: print the manual steps that recover the newest data'],

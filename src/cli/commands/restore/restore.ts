@@ -24,7 +24,7 @@ export const definition = defineCommand({
   examples: [
     ['etcd-warden restore --latest --plan --config /etc/etcd-warden/config.yaml', 'print what to do on every host'],
     [
-      'etcd-warden restore --at 2026-11-22T10:00 --preview',
+      'etcd-warden restore --at 2026-11-22T10:00Z --preview',
       'show what this point-in-time recovery would undo: objects that disappear, reappear or change',
     ],
     [
@@ -41,7 +41,7 @@ export const definition = defineCommand({
       'a single member, from the data directory of a stopped member',
     ],
     [
-      'etcd-warden restore --at 2026-11-22T10:00 --from /var/backups/etcd --member all --initial-cluster m1=http://localhost:2380,m2=http://localhost:12380 --data-dir /srv/{member}',
+      'etcd-warden restore --at 2026-11-22T10:00Z --from /var/backups/etcd --member all --initial-cluster m1=http://localhost:2380,m2=http://localhost:12380 --data-dir /srv/{member}',
       'all members on this host',
     ],
     ['etcd-warden restore --check https://10.0.0.1:2379,https://10.0.0.2:2379', 'compare the running members with the restored data'],

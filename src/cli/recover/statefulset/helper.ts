@@ -40,6 +40,7 @@ function invocationFor(given: RecoverInvocation, asked: TaskRequest, { signal, p
 
 async function runTask(invocation: RecoverInvocation, asked: TaskRequest, channel: Channel): Promise<unknown> {
   const { task, input, endpoints } = asked;
+  process.env['TZ'] = asked.timeZone;
   const warnings: string[] = [];
   const work = async (settings: ClusterConfig, backups: Backups): Promise<CommandResult> => {
     const opened = await openContext(invocation, { ...settings, endpoints }, backups);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { laterInMinuteNote } from './later-in-minute.ts';
+import { laterInMinuteNote } from './time.ts';
 
 const backupAt = (time: string) => ({ id: 'ID', timeMs: Date.parse(`2026-11-22T${time}Z`) });
 
