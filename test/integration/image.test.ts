@@ -46,7 +46,7 @@ function provide(path: string, text: string): void {
 
 /** Provides the configuration that the chart renders from these values. */
 async function install(values: object): Promise<{ container: Container; config: string; pod: PodTemplate['spec'] }> {
-  const { manifests } = await render({ ...STORE_VOLUME, ...values });
+  const { manifests } = await render({ ...STORE_VOLUME, clusterDefaults: { retention: { keepMonthly: 12 } }, ...values });
   const config = manifests.find(({ kind }) => kind === 'ConfigMap')!.data!['config.yaml']!;
   provide('/etc/etcd-warden/config.yaml', config);
   provide(MESSAGE, '');

@@ -45,7 +45,7 @@ async function installLast(mode: Mode, flags: string): Promise<void> {
   await cluster.paste(`helm install etcd-warden ${last.chart} -n etcd-warden ${values} --set-string=image.tag=${last.tag} ${flags}`);
 }
 
-const upgrade = (flags = ''): Promise<string> => cluster.paste(`cd; ${UPGRADE} ${flags}`);
+const upgrade = (flags = ''): Promise<string> => cluster.paste(`cd; ${UPGRADE} --set clusterDefaults.retention.keepMonthly=12 ${flags}`);
 const storeOf = (mode: Mode): string => `--from s3://${S3.bucket}/${mode}`;
 
 async function listBackups(mode: Mode): Promise<string[]> {
@@ -92,7 +92,7 @@ async function runJob(name: string): Promise<void> {
 }
 
 test('in cronjob mode, the next Job takes a backup with the new image, and the old backup verifies', async () => {
-  await installLast('cronjob', `${endpoints} ${RARELY} --set=image.hasRunOnce=true`);
+  await installLast('cronjob', `${endpoints} ${RARELY}`);
   await runJob('before');
   expect(await readTags('-l job-name=before')).toEqual([last.tag]);
   const [old] = await listBackups('cronjob');

@@ -54,7 +54,7 @@ beforeAll(async () => {
     mode: 'control-plane',
     existingSecret: 'etcd-warden',
     config: { stores: { offsite: { type: 's3', bucket: S3.bucket, region: S3.region, endpoint: S3.endpoint } } },
-    clusterDefaults: { encryption: { recipients: [recipient.trim()] } },
+    clusterDefaults: { retention: { keepMonthly: 12 }, encryption: { recipients: [recipient.trim()] } },
   };
   await cluster.workstation.write(`${HOME}/values.yaml`, JSON.stringify(values));
   await cluster.paste([`helm install etcd-warden ${CURRENT.chart} -n etcd-warden --values ~/values.yaml`, ROLLOUT], LONG);

@@ -50,7 +50,7 @@ const INSTALLATIONS: Readonly<Record<string, Installation>> = {
   [BITNAMI === undefined ? 'configured like the Bitnami chart' : 'from the Bitnami chart']: {
     namespace: 'shop',
     values: [
-      '--set=mode=cronjob,existingSecret=etcd-warden,config.stores.offsite.type=s3',
+      '--set=mode=cronjob,existingSecret=etcd-warden,config.stores.offsite.type=s3,clusterDefaults.retention.keepMonthly=12',
       `'--set=config.clusters.main.backup.schedule=0 0 29 2 *'`,
       `--set=config.stores.offsite.bucket=${S3.bucket},config.stores.offsite.region=${S3.region}`,
       `'--set=config.clusters.main.endpoints={${[0, 1, 2].map((index) => `http://etcd-${index}.etcd-headless:2379`).join(',')}}'`,

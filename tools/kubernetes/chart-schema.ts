@@ -46,9 +46,6 @@ function explained(valid: Schema, expected: string): Schema {
   return { if: valid, else: { const: expected } };
 }
 
-/** `helm upgrade --reuse-values` carries the defaults of the installed chart forward, so refusing these would block it. */
-const REUSED_VALUES: readonly Entry[] = [['image.hasRunOnce', { description: 'Has no effect.', type: 'boolean' }]];
-
 export function chartSchema(values: readonly Value[]): Schema {
   const config = objectOf(OPTIONS.daemon.map(entryOf), {
     clusterDefaults: { const: 'at the top level of the values, beside `config`' },
@@ -65,7 +62,7 @@ export function chartSchema(values: readonly Value[]): Schema {
   return {
     $schema: 'http://json-schema.org/draft-07/schema#',
     definitions: DEFINITIONS,
-    ...objectOf([...valueEntries, ...REUSED_VALUES], { global: { type: 'object' }, enabled: { type: 'boolean' } }),
+    ...objectOf(valueEntries, { global: { type: 'object' }, enabled: { type: 'boolean' } }),
   };
 }
 

@@ -11,15 +11,15 @@ config:
   stores: {}
 
 # Default options for every cluster in `config.clusters`. `config.stores.NAME.retention` replaces the retention rules for one store.
-# Your keep rules are merged over these, and `0` switches one off. `keepWithin` defaults to `2d`, unless every count is `0`: then all
-# backups stay until you set it.
+# A cluster with backups needs at least one keep rule of yours, such as `keepMonthly: 12`. Your rules are merged over these, and `0`
+# switches one off. `keepWithin` defaults to `2d`, unless every count is `0`: then all backups stay until you set it.
 clusterDefaults:
   retention:
-    keepLast: 6
-    keepHourly: 24
-    keepDaily: 7
-    keepWeekly: 5
-    keepMonthly: 12
+    keepLast: default 6
+    keepHourly: default 24
+    keepDaily: default 7
+    keepWeekly: default 5
+    keepMonthly: default 12
   # `drill.image` enables drills.
   drill:
     schedule: 'off'

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { render } from '../../support/kubernetes/kube-chart.ts';
 import { expectAlerts, type RuleGroup } from '../../support/promtool.ts';
 
-const stores = { offsite: { type: 's3', bucket: 'etcd-backups' } };
+const stores = { offsite: { type: 's3', bucket: 'etcd-backups', retention: { keepMonthly: 12 } } };
 const clusters = { main: { endpoints: ['https://10.0.0.1:2379'] } };
 
 interface Rule {

@@ -111,6 +111,21 @@ describe('a URL', () => {
     expect(message).not.toContain('hunter2');
   });
 
+  const linkWith = (query: string): Values => ({ 'monitoring.prometheusRule.runbookUrl': `https://wiki/page?title=etcd&${query}` });
+
+  test.each(variants(['apiKey', 'code'], ['key', 'X-Amz-Signature', 'AWSAccessKeyId', 'subscription-key', 'db_pass', 'auth']))(
+    'with the parameter %s is refused',
+    async (name) => {
+      await expect(install(linkWith(`${name}=hunter2`))).rejects.toThrow('has a user, password or token in a URL');
+    },
+  );
+
+  test('is accepted if its parameters only contain a word for a secret', async () => {
+    const query = 'spaceKey=OPS&project_key=A&keyword=b&author=c&assignee=d&encoding=e&countryCode=f&bypass=g&authuser=0';
+    const { manifests } = await install({ ...linkWith(query), mode: 'deployment', 'monitoring.prometheusRule.enabled': true });
+    expect(JSON.stringify(ofKind(manifests, 'PrometheusRule'))).toContain('spaceKey=OPS');
+  });
+
   test('without a secret is accepted', async () => {
     const { config } = await install({
       [`${OFFSITE}.proxy`]: 'http://[::1]:3128',
@@ -120,6 +135,33 @@ describe('a URL', () => {
       env: [{ name: 'HTTPS_PROXY', value: 'http://user:$(PASSWORD)@proxy:3128' }],
     });
     expect(config).toHaveProperty('stores.offsite.proxy', 'http://[::1]:3128');
+  });
+});
+
+describe('retention', () => {
+  const NO_RULE = { 'clusterDefaults.retention': {} };
+  const withOwnRule = { type: 's3', bucket: 'own', retention: { keepLast: 3 } };
+
+  test.each<Values>([
+    {},
+    { 'clusterDefaults.retention': { maxRemovals: 9, timeZone: 'UTC' } },
+    { 'config.stores.own': withOwnRule },
+    { 'config.clusters.other': { endpoints: 'a:1', retention: { keepLast: 3 } } },
+  ])('that only the chart has chosen is refused, with the value that keeps it: %j', async (settings) => {
+    await expect(install({ ...NO_RULE, ...settings })).rejects.toThrow(
+      /cluster main has no retention rule.* store offsite[^]*--set clusterDefaults\.retention\.keepMonthly=12/,
+    );
+  });
+
+  test.each<Values>([
+    { [`${MAIN}.retention.keepDaily`]: 7 },
+    { [`${MAIN}.backup.enabled`]: false },
+    { 'config.stores.own': withOwnRule, [`${MAIN}.backup.stores`]: 'own' },
+    { [OFFSITE]: { type: 's3', bucket: 'locked', appendOnly: true } },
+  ])('needs no default rule with %j', async (settings) => {
+    const { config } = await install({ ...NO_RULE, ...settings });
+    const defaults = { keepWithin: '2d', keepLast: 6, keepHourly: 24, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 };
+    expect(config).toHaveProperty('clusters.main.retention', defaults);
   });
 });
 

@@ -40,8 +40,8 @@ const anyOptions = fc.tuple(...CHOICES.map((row) => fc.constantFrom<Values>({}, 
   return options;
 });
 
-const chartDefaults = (parse(readFileSync(join(CHART, 'values.yaml'), 'utf8')) as { clusterDefaults: { retention: Values } })
-  .clusterDefaults;
+const chartValues = readFileSync(join(CHART, 'values.yaml'), 'utf8').replaceAll(': default ', ': ');
+const chartDefaults = (parse(chartValues) as { clusterDefaults: { retention: Values } }).clusterDefaults;
 
 test.each([1, 2, 3, 4])('generated defaults and clusters give the same options in both: seed %d', async (seed) => {
   const [defaults = {}, ...own] = fc.sample(anyOptions, { seed, numRuns: 9 });

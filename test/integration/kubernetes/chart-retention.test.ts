@@ -14,6 +14,8 @@ import { loadText, type Values } from './chart-settings.ts';
 type Helm = 'helm' | 'helm-3';
 
 const NO_COUNTS = { keepLast: 0, keepHourly: 0, keepDaily: 0, keepWeekly: 0, keepMonthly: 0 };
+/** The value that the chart prints if it gets no rule. */
+const CHOSEN_DEFAULTS = { keepMonthly: 12 };
 const countsOf = (value: unknown): Values => Object.fromEntries(Object.keys(NO_COUNTS).map((rule) => [rule, value]));
 
 /** Each set of defaults is combined with all of these clusters. */
@@ -35,7 +37,7 @@ const STORES = {
 
 /** `null` removes a default of the chart. */
 const DEFAULTS = variants<Values | null>(
-  [{}, NO_COUNTS, countsOf(null)],
+  [CHOSEN_DEFAULTS, NO_COUNTS, countsOf(null)],
   [
     null,
     countsOf('0'),
@@ -120,7 +122,7 @@ test.each(CASES)('with the defaults $retention, $helm loses no backup, also with
 
 test.each(['new', 'reused'])('with %s defaults, a rule changes only itself, and without counts nothing is pruned', async (kind) => {
   const defaults = { keepWithinMs: 2 * DAY_MS, keepLast: 6, keepHourly: 24, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 };
-  expect(await renderPolicies(kind === 'new' ? CHART : reusingChart, {})).toMatchObject({
+  expect(await (kind === 'new' ? renderPolicies(CHART, CHOSEN_DEFAULTS) : renderPolicies(reusingChart, {}))).toMatchObject({
     'plain/follows': defaults,
     'fewer/follows': { ...defaults, keepDaily: 3 },
     'no-age/follows': { ...defaults, keepWithinMs: 0 },

@@ -9,7 +9,11 @@ import { run } from '../../support/processes.ts';
 export type Values = Record<string, unknown>;
 
 export const MAIN = 'config.clusters.main';
-const BASE = { 'config.stores.offsite': { type: 's3', bucket: 'etcd-backups' }, [`${MAIN}.endpoints`]: ['https://10.0.0.1:2379'] };
+const BASE = {
+  'config.stores.offsite': { type: 's3', bucket: 'etcd-backups' },
+  [`${MAIN}.endpoints`]: ['https://10.0.0.1:2379'],
+  'clusterDefaults.retention.keepMonthly': 12,
+};
 
 /** @param settings by dotted path, as for `--set` */
 function valuesWith(settings: Values): Values {

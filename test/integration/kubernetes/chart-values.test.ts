@@ -114,7 +114,7 @@ describe('values without an effect', () => {
   test.each<[Values, Values]>([
     [{}, { 'config.watch': true, 'config.api.listen': ':1', 'clusterDefaults.changes.keep': '7d', [`${MAIN}.backup.retries`]: 0 }],
     [{ [`${MAIN}.doctor.schedule`]: 'off' }, { [`${MAIN}.drill.schedule`]: '0 4 * * *', [`${MAIN}.maintenance.keep`]: '2h' }],
-    [{}, { 'clusterDefaults.endpoints': 'a:1', 'image.hasRunOnce': true }],
+    [{}, { 'clusterDefaults.endpoints': 'a:1' }],
     [{}, { [`${MAIN}.maintenance.schedule`]: '*/30 * * * * *' }],
     [{ [`${MAIN}.backup.enabled`]: false }, { [`${MAIN}.backup.schedule`]: '5 * * * *' }],
     [{ 'networkPolicy.enabled': true }, { 'networkPolicy.metricsFrom': [{}], 'networkPolicy.etcdFrom': [{}] }],

@@ -168,7 +168,7 @@ describe('the API server', () => {
   ])(
     'upgrades a release of the last chart in place with its values, and keeps keepWithin and the volume of the change log: %s',
     async (mode, object, volume, usual) => {
-      const given = `mode=${mode},config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
+      const given = `mode=${mode},sidecar.open=true,config.stores.offsite.type=s3,config.stores.offsite.bucket=b,config.clusters.main.endpoints={https://10.0.0.1:2379},config.clusters.main.changes.keep=7d`;
       const upgrade = async (before: 'helm' | 'helm-3', after: 'helm' | 'helm-3'): Promise<void> => {
         const namespace = `--namespace=${mode}-${before}-${after}`;
         const read = async (): Promise<Manifest> =>
@@ -176,7 +176,7 @@ describe('the API server', () => {
         const install = ['install', 'backups', lastChart, '--create-namespace', '--set', given];
         await run(program(before), [...install, namespace], { env: server.env });
         const { uid } = (await read()).metadata;
-        const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6,sidecar.open=true';
+        const set = 'deployment.changesClaim=recorded,drill.image=etcd:3.6';
         await run(program(after), ['upgrade', 'backups', CHART, '--reuse-values', '--set', set, namespace], { env: server.env });
         const upgraded = await read();
         expect(upgraded.metadata.uid).toBe(uid);
@@ -187,6 +187,20 @@ describe('the API server', () => {
         else expect(volumes.find(({ name }) => name === mount.name)).toEqual({ name: 'changes', ...volume });
       };
       await Promise.all(variants([UPGRADES[usual]!], UPGRADES.toSpliced(usual, 1)).map(([before, after]) => upgrade(before, after)));
+    },
+  );
+
+  test.each(variants<'helm' | 'helm-3'>(['helm'], ['helm-3']))(
+    'with %s, the steps of the changelog upgrade a release that has image.hasRunOnce and no retention rule',
+    async (helm) => {
+      const call = (...args: string[]) => run(program(helm), [...args, `--namespace=steps-${helm}`], { env: server.env });
+      const given = 'mode=control-plane,config.stores.offsite.type=s3,config.stores.offsite.bucket=b,image.hasRunOnce=true';
+      await call('install', 'backups', lastChart, '--create-namespace', '--set', given);
+      const upgrade = (...flags: string[]) => call('upgrade', 'backups', CHART, '--reset-then-reuse-values', ...flags);
+      await expect(upgrade()).rejects.toThrow('hasRunOnce');
+      await expect(upgrade('--set=image.hasRunOnce=null')).rejects.toThrow('--set clusterDefaults.retention.keepMonthly=12');
+      await upgrade('--set=image.hasRunOnce=null', '--set=clusterDefaults.retention.keepMonthly=12');
+      expect(await upgrade()).toContain('REVISION: 3');
     },
   );
 

@@ -99,7 +99,7 @@ export class EtcdPods {
     await cluster.addEtcdImage('docker.io/bitnami/etcd:3.6.4', '3.6');
     await cluster.paste(`${pods.kubectl} create -f -`, { input: readFileSync(FIXTURE, 'utf8').replaceAll('.shop.', `.${namespace}.`) });
     const values = [
-      '--set=mode=cronjob,existingSecret=etcd-warden,config.stores.offsite.type=s3',
+      '--set=mode=cronjob,existingSecret=etcd-warden,config.stores.offsite.type=s3,clusterDefaults.retention.keepMonthly=12',
       `--set=config.stores.offsite.bucket=${S3.bucket},config.stores.offsite.region=${S3.region},config.stores.offsite.prefix=${namespace}`,
       `'--set=config.clusters.main.backup.schedule=0 0 29 2 *'`,
       `'--set=config.clusters.main.endpoints={${MEMBERS.map((name) => `http://${name}.etcd-headless:2379`).join(',')}}'`,

@@ -8,6 +8,10 @@
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 mode: control-plane
 existingSecret: etcd-warden
+clusterDefaults:
+  retention:
+    # Older backups in the store are removed. The chart's defaults keep the recent ones.
+    keepMonthly: 12
 config:
   stores:
     offsite:

@@ -14,6 +14,10 @@ mode: cronjob
 cronjob:
   onControlPlane: true
 existingSecret: etcd-warden
+clusterDefaults:
+  retention:
+    # Older backups in the store are removed. The chart's defaults keep the recent ones.
+    keepMonthly: 12
 config:
   clusters:
     main:

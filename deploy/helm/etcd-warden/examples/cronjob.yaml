@@ -15,6 +15,10 @@ mode: cronjob
 existingSecret: etcd-warden
 etcdTls:
   existingSecret: etcd-client-tls
+clusterDefaults:
+  retention:
+    # Older backups in the store are removed. The chart's defaults keep the recent ones.
+    keepMonthly: 12
 config:
   clusters:
     main:

@@ -12,6 +12,10 @@ mode: deployment
 existingSecret: etcd-warden
 etcdTls:
   existingSecret: etcd-client-tls
+clusterDefaults:
+  retention:
+    # Older backups in the store are removed. The chart's defaults keep the recent ones.
+    keepMonthly: 12
 config:
   clusters:
     main:

@@ -29,6 +29,10 @@ resources:
 sidecar:
   resources:
     limits: { cpu: '2' }
+clusterDefaults:
+  retention:
+    # Older backups in the store are removed. The chart's defaults keep the recent ones.
+    keepMonthly: 12
 config:
   stores:
     offsite:

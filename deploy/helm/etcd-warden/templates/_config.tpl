@@ -46,6 +46,7 @@
   {{- fail (printf "config.clusters.%s.endpoints is empty: set the etcd client URLs, such as https://10.0.0.1:2379" $name) -}}
   {{- end -}}
   {{- $merged := include "etcd-warden.mergeOptions" (list (mergeOverwrite (deepCopy $general) (deepCopy $known)) $given) | fromYaml -}}
+  {{- include "etcd-warden.refuseUnchosenRetention" (list $name $merged $config.stores) -}}
   {{- $_ := set $merged "retention" (include "etcd-warden.retention" $merged.retention | fromYaml) -}}
   {{- if $.Values.controlPlane.backupFiles -}}
     {{- if not ($merged.encryption).recipients -}}

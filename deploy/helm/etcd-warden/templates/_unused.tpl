@@ -11,7 +11,7 @@ upgrade of a working release. Templates cannot read values.yaml, so files/defaul
 
 {{- $unused := dict -}}
 {{- range $path, $value := $values -}}
-  {{- $isDefault := and (hasKey $defaults $path) (eq (toJson $value) (toJson (get $defaults $path))) -}}
+  {{- $isDefault := and (hasKey $defaults $path) (eq (toString $value | trimPrefix "default ") (get $defaults $path | toString | trimPrefix "default ")) -}}
   {{- /* Whoever switches an absent feature off gets what they asked for. */ -}}
   {{- $isOff := has (toString $value | lower) (list "off" "false" "<nil>") -}}
   {{- if not (or $isDefault $isOff) -}}
@@ -44,7 +44,6 @@ upgrade of a working release. Templates cannot read values.yaml, so files/defaul
 {{ $group }}: it needs mode={{ $needed }}
 {{- end }}
 {{- end }}
-image.hasRunOnce: the Jobs use `run --once` with every image
 {{- if not (include "etcd-warden.isOnNode" .) }}
 controlPlane: it needs mode=control-plane
 {{- else if eq $mode "cronjob" }}
