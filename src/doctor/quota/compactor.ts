@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import { policyOf } from '../../maintenance/maintain.ts';
 import { routineCompaction } from '../../maintenance/planner/compaction.ts';
-import { isRetentionIgnored } from '../../maintenance/planner/compactor.ts';
+import { isRetentionIgnored, mayBumpHideCompaction } from '../../maintenance/planner/compactor.ts';
 import type { ClusterState, Rule } from '../../maintenance/planner/types.ts';
 import { viewOf } from '../../maintenance/planner/view.ts';
 import type { QuotaFacts } from './types.ts';
@@ -16,6 +16,7 @@ export function compactorFactsOf(state: ClusterState, maintenance: ClusterConfig
   if (state.kubernetes === true) return 'kubernetes';
   if (state.kubernetes === undefined) return undefined;
   if (typeof state.autoCompaction === 'object') return isRetentionIgnored(state.autoCompaction, state) ? 'none' : 'etcd';
+  if (mayBumpHideCompaction(state)) return undefined;
   // Without a daemon, nothing has observed the compacted revision, so its age decides, as it does for an explicit `keep`.
   const configured = policyOf(maintenance, false);
   const binding = { ...configured.binding, keep: state.past.foreign?.isRepeated !== true };

@@ -45,6 +45,33 @@ test('the bump of a restore does not suspend the compaction that etcd-warden did
   expect(takeoverHour(bumped, { past: { ...EMPTY_PAST, compaction: OWN, foreign } })).toBeGreaterThan(24);
 });
 
+describe('the bump of a cluster that etcd-warden has never compacted', () => {
+  const BUMP = 1_000_000_020n;
+  /** The raft log starts with the restore, and has one entry for each revision since. */
+  function restored(hour: number, { bump = BUMP, compacted = 0n, hoursAgo = 0 } = {}): Partial<ClusterState> {
+    const written = revisionAt(hour + hoursAgo);
+    const members = clusterOf(1, { each: () => TIDY }).members.map((member) => ({ ...member, raftIndex: written + 5n }));
+    return { revision: bump + written, compactRevision: bump + compacted, members };
+  }
+
+  test.each([BUMP, 1_000_000n])('delays no compaction, at revision %i', (bump) => {
+    const policy = { ...POLICY, binding: { ...POLICY.binding, keep: true } };
+    expect(takeoverHour((hour) => restored(hour, { bump }), { policy })).toBe(1);
+    expect(takeoverHour((hour) => ({ ...restored(hour, { bump }), autoCompaction: 'off' }))).toBe(1);
+    expect(takeoverHour((hour) => restored(hour, { bump }))).toBe(96);
+  });
+
+  test('is no regular compactor if a second restore repeats it', () => {
+    expect(takeoverHour((hour) => (hour < 10 ? restored(hour) : restored(hour - 10, { bump: 2n * BUMP })))).toBe(10 + 96);
+  });
+
+  test('does not hide a retention that cannot be seen, or a nightly job', () => {
+    expect(takeoverHour((hour) => restored(hour, { compacted: revisionAt(hour - 72) }))).toBeUndefined();
+    const nightly = (hour: number) => restored(hour, { hoursAgo: 200, compacted: revisionAt(32 + hour - (hour % 24)) });
+    expect(takeoverHour((hour) => ({ ...nightly(hour), autoCompaction: 'off' }))).toBeUndefined();
+  });
+});
+
 test('a cluster that nothing compacts is taken over: at once if its settings show that, and otherwise after four days', () => {
   expect(takeoverHour(() => ({ autoCompaction: 'off' }))).toBe(1);
   expect(takeoverHour(() => ({}))).toBe(96);

@@ -1,6 +1,7 @@
 /** Determines who compacts a cluster routinely. etcd-warden does so only if it is told to, or if nobody else does. */
 import { maximum } from '../../util/arrays.ts';
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
+import { maxOf } from '../../util/values.ts';
 import { refusedCheck, type RuleCheck } from './check.ts';
 import { keepText, revisionBefore } from './compaction-target.ts';
 import type { ClusterState, ForeignCompaction, Keep } from './types.ts';
@@ -27,8 +28,8 @@ const OVERDUE_CYCLES = 2.25;
 /** The cycle of etcd's compactor in the mode `revision`. */
 const REVISION_CYCLE_MS = 5 * 60_000;
 
-/** Half of the default bump of a restore, which may start from a revision before our last compaction. */
-const MIN_BUMP = 500_000_000n;
+/** A restore without a bump starts a new raft log too, so a small jump may be a compaction from before it. */
+const MIN_BUMP = 100_000n;
 
 const OVERRIDE = { hint: 'set `maintenance.compaction: on` to compact anyway' };
 const OWN_SETTING = 'maintenance.keep';
@@ -110,9 +111,13 @@ function stillObserving(state: ClusterState): RuleCheck | undefined {
   const foreign = foreignCompactionOf(state);
   const leftMs = takeoverTimeOf(foreign, state) - state.nowMs;
   if (leftMs <= 0) return undefined;
-  if (foreign.revision > 0n) return compactedByOther(foreign.revision);
+  if (foreign.revision > 0n && !isOnlyBumped(state)) return compactedByOther(foreign.revision);
+  const unknown =
+    state.autoCompaction === 'off'
+      ? 'after a revision bump, it is unknown whether a client compacts'
+      : "etcd's --auto-compaction-retention cannot be seen from here";
   const message = hasBacklog(state)
-    ? `etcd's --auto-compaction-retention cannot be seen from here; regular compaction begins in ${formatDurationShort(leftMs)}, unless something else compacts`
+    ? `${unknown}; regular compaction begins in ${formatDurationShort(leftMs)}, unless something else compacts`
     : `the history has fewer than ${MIN_REVISIONS} revisions, so nothing is compacted`;
   return refusedCheck('no-time-known', message, hasBacklog(state) ? { hint: 'to compact without waiting, set `maintenance.keep`' } : {});
 }
@@ -122,7 +127,8 @@ function takeoverTimeOf({ atMs, revision, isRepeated }: ForeignCompaction, state
   // The key shows that the API server made the last compaction, and has made none for a day.
   const hasKubernetesStopped = kubernetesRevision !== undefined && revision <= kubernetesRevision;
   if (hasKubernetesStopped) return nowMs;
-  if (autoCompaction === 'off') return revision === 0n ? nowMs : atMs + TAKEOVER_AFTER_MS.client;
+  const mayHaveCompacted = isOnlyBumped(state) ? mayBumpHideCompaction(state) : revision > 0n;
+  if (autoCompaction === 'off') return mayHaveCompacted ? atMs + TAKEOVER_AFTER_MS.client : nowMs;
   if (!isRepeated) return atMs + (wasRoutine(past.compaction) ? TAKEOVER_AFTER_MS.client : TAKEOVER_AFTER_MS.unknown);
   // A restart resets etcd's compactor, and a compaction of our own leaves it nothing to do.
   const startsMs = members.map(({ gauges }) => gauges?.startedMs ?? 0);
@@ -137,12 +143,16 @@ function compactedByOther(revision: bigint): RuleCheck {
   );
 }
 
-/** Returns the last compaction by someone else. It is the recorded object, unless the compacted revision has moved since. */
+/**
+ * Returns the last compaction by someone else. It is the recorded object, unless the compacted revision has moved since.
+ * A bump is recorded too, because only a later move shows a compactor.
+ */
 export function foreignCompactionOf(state: ClusterState): ForeignCompaction {
   const { compactRevision = 0n, nowMs: atMs } = state;
   const { foreign, compaction } = state.past;
-  if (!isCompactedByOther(state)) return foreign ?? { atMs, revision: 0n, isRepeated: false };
   if (foreign?.revision === compactRevision) return foreign;
+  if (isOnlyBumped(state)) return { atMs, revision: compactRevision, isRepeated: false };
+  if (!isCompactedByOther(state)) return foreign ?? { atMs, revision: 0n, isRepeated: false };
   const ownRevision = compaction !== undefined && wasRoutine(compaction) ? compaction.revision : 0n;
   return { atMs, revision: compactRevision, isRepeated: foreign !== undefined && foreign.revision > ownRevision };
 }
@@ -163,18 +173,27 @@ function wasRoutine(compaction: ClusterState['past']['compaction']): boolean {
 
 function isCompactedByOther(state: ClusterState): boolean {
   const { compactRevision = 0n, past } = state;
-  return compactRevision > (past.compaction?.revision ?? 0n) && !isBumpedSinceOwnCompaction(state);
+  return compactRevision > (past.compaction?.revision ?? 0n) && !isOnlyBumped(state);
 }
 
 /**
- * A restore that bumps the revision marks the history as compacted, and brings back the record of our last compaction.
- * Each revision takes a raft entry, so a jump beyond the raft index is no work of another compactor.
+ * Whether only restores have moved the compacted revision since our last compaction. A bump marks the history as
+ * compacted, and starts a new raft log. Each revision takes a raft entry, so no compactor jumps beyond the raft index.
  */
-function isBumpedSinceOwnCompaction({ compactRevision = 0n, past: { compaction, foreign }, members }: ClusterState): boolean {
-  if (compaction === undefined || !wasRoutine(compaction)) return false;
-  if (foreign !== undefined && foreign.revision > compaction.revision) return false;
-  const jump = compactRevision - compaction.revision;
-  return jump >= MIN_BUMP && members.every(({ raftIndex }) => raftIndex < jump);
+function isOnlyBumped({ compactRevision = 0n, past: { compaction, foreign }, members }: ClusterState): boolean {
+  const isBump = (from: bigint, to: bigint): boolean => to - from >= MIN_BUMP && members.every(({ raftIndex }) => raftIndex < to - from);
+  const own = compaction?.revision ?? 0n;
+  if (foreign === undefined || foreign.revision <= own) return isBump(own, compactRevision);
+  const wasBump = !foreign.isRepeated && isBump(own, foreign.revision);
+  return wasBump && (foreign.revision === compactRevision || isBump(foreign.revision, compactRevision));
+}
+
+/** An old bump may hide later compactions. It hides none if nearly every raft entry has left a readable revision. */
+export function mayBumpHideCompaction(state: ClusterState): boolean {
+  const { revision, compactRevision = 0n, members } = state;
+  const entries = members.reduce((highest, { raftIndex }) => maxOf(highest, raftIndex), 0n);
+  const unexplained = entries - (revision - compactRevision);
+  return isOnlyBumped(state) && (unexplained < 0n || unexplained >= MIN_REVISIONS);
 }
 
 type Timeline = Pick<ClusterState, 'marks' | 'revision' | 'nowMs'>;
