@@ -8,9 +8,9 @@ import { WardenError } from '../errors.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
 import { type BoltWriter, type BucketWriter, createBoltWriter } from '../boltdb/write/writer.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';
+import { writeLeases } from '../mvcc/leases.ts';
 import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
-import { varintBytes } from '../mvcc/protobuf.ts';
 import { damaged, entryAt, PREFIX, revisionLengthAt, type SegmentEntry, type SegmentHeader } from './segments/frames.ts';
 
 export interface BuildOptions {
@@ -59,12 +59,6 @@ export async function buildDatabaseAt(options: BuildOptions): Promise<number> {
     throw error;
   }
 }
-
-/**
- * TTL in seconds for a lease that expired before its TTL was known. Its keys were deleted soon afterwards. Without a
- * lease, they would never expire.
- */
-const EXPIRED_LEASE_TTL = 60n;
 
 /** @returns the granted TTL of each lease that the changes refer to; 0n if the lease had expired */
 async function writeRecords(writer: BoltWriter, options: BuildOptions): Promise<ReadonlyMap<bigint, bigint>> {
@@ -216,21 +210,4 @@ async function* untilDamage(
     if (!hasReachedTarget() || !(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
     onDamageAfterTarget?.(error);
   }
-}
-
-/** Writes leasepb.Lease { 1 ID, 2 TTL }, keyed by lease ID (mvcc/leases.ts). */
-async function writeLeases(writer: BoltWriter, base: Bolt, granted: ReadonlyMap<bigint, bigint>, signal: AbortSignal): Promise<void> {
-  const leases = new Map<string, readonly [key: Buffer, value: Buffer]>();
-  const add = (key: Buffer, value: Buffer): void => void leases.set(key.toString('latin1'), [key, value]);
-  for await (const { key, value } of (await base.bucket('lease', signal))?.entries(signal) ?? []) add(Buffer.from(key), Buffer.from(value));
-  for (const [id, ttl] of granted) {
-    const key = Buffer.alloc(8);
-    key.writeBigInt64BE(id);
-    if (ttl > 0n || !leases.has(key.toString('latin1')))
-      add(key, Buffer.from([0x08, ...varintBytes(id), 0x10, ...varintBytes(ttl > 0n ? ttl : EXPIRED_LEASE_TTL)]));
-  }
-  const bucket = writer.bucket('lease');
-  for (const [key, value] of [...leases.values()].toSorted(([a], [b]) => Buffer.compare(a, b)))
-    await bucket.add(Buffer.concat([key, value]), 0, key.length, value.length);
-  await bucket.end();
 }

@@ -85,7 +85,7 @@ export async function proposeRebuild(
     const isFull = planned === undefined && (await fillsQuotaOf(member, prepared, context));
     const destination = { member, planned, logDirectory: request.applier.directory, isFull };
     const rewritesHere = prepared.leases.leaderKeys === 'omit' && member.pod === undefined;
-    await checkSpaceFor(chosen, destination, rewritesHere ? scratchDirectory(context.config) : undefined);
+    await (rewritesHere ? checkRewriteSpace(chosen, destination, context) : checkSpaceFor(chosen, destination));
     const dropsBumpedHistory = isFull && revisions.bump !== undefined && (await canRewrite(chosen, destination, context));
 
     // Describe the rebuild for the journal, the decision and the screen.
@@ -180,10 +180,19 @@ interface Destination extends Pick<Proposal, 'planned'> {
 }
 
 /** Without space for one more copy, the recovery goes on with the history. A helper pod rewrites a full database in any case. */
-async function canRewrite(chosen: ChosenSource, destination: Destination, { config }: RecoverContext): Promise<boolean> {
-  if (destination.member.pod !== undefined) return true;
+async function canRewrite(chosen: ChosenSource, destination: Destination, context: RecoverContext): Promise<boolean> {
+  return destination.member.pod !== undefined || fits(checkRewriteSpace(chosen, destination, context));
+}
+
+/** A rewrite puts its copy of the source on whichever of two disks has more room. */
+async function checkRewriteSpace(chosen: ChosenSource, destination: Destination, { config }: RecoverContext): Promise<void> {
+  if (await fits(checkSpaceFor(chosen, destination, scratchDirectory(config)))) return;
+  await checkSpaceFor(chosen, destination, (destination.planned?.member ?? destination.member).dataDir);
+}
+
+async function fits(check: Promise<void>): Promise<boolean> {
   try {
-    await checkSpaceFor(chosen, destination, scratchDirectory(config));
+    await check;
     return true;
   } catch (error) {
     if (error instanceof WardenError && error.code === 'disk-full') return false;

@@ -82,7 +82,7 @@ test('autobase: recover checks the binary behind a shell, and omits the leader k
   const host = await addHost('autobase', inShell(BINARY));
   await startEtcd([host]);
   await host.sh(
-    `etcdctl put /service/pg/config {}; etcdctl put /service/pg/leader pg1 --lease "$(etcdctl lease grant 900 | cut -d ' ' -f 2)"`,
+    `etcdctl put /service/pg/config {}; etcdctl put /service/pg/initialize 7301234567890123456; etcdctl put /service/pg/leader pg1 --lease "$(etcdctl lease grant 900 | cut -d ' ' -f 2)"`,
   );
   await host.sh('etcd-warden backup --to /var/store');
   const source = ['--latest', '--from', '/var/store'];

@@ -2,6 +2,7 @@
 import type { TimeMark } from '../../changes/point-in-time.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
+import { ENDED_LEASE_TTL } from '../../mvcc/leases.ts';
 import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
@@ -33,7 +34,8 @@ export function restoredText(finished: FinishedRestore, stores: readonly Store[]
     omittedLeadersText(database.omittedLeaderKeys),
     hasUncheckedValues(prepared.survivor?.valueCheck) && 'SOME VALUES CANNOT BE CHECKED: the note above lists their keys',
     droppedAlarms > 0 && `cleared ${count(droppedAlarms, 'alarm')}`,
-    orphanedLeases > 0 && `${count(orphanedLeases, 'key')} will never expire, because the backup does not contain the lease`,
+    orphanedLeases > 0 &&
+      `${count(orphanedLeases, 'key')} had a lease that has ended since, and will expire ${ENDED_LEASE_TTL} s after the start`,
     targets.map(oldDataText),
     performed.isUnrecorded && UNRECORDED,
     rollbackText(finished),

@@ -91,7 +91,8 @@ describe('the token', () => {
     const given = (part: Partial<Parameters<typeof deriveToken>[0]>): string =>
       extendGivenToken('mine', { identity: 'id', initialCluster: parseInitialCluster(THREE), attempt: 1, content: FULL_CONTENT, ...part });
     expect(given({})).toBe('mine-bump-1000000000');
-    expect(given({ content: { ...FULL_CONTENT, bump: 'none', leaderKeys: 'omit' } })).toBe('mine-no-leader-keys');
+    expect(given({ content: { ...FULL_CONTENT, bump: 'none', leaderKeys: 'omit' } })).toBe('mine-no-patroni-leader');
+    expect(given({ content: { ...FULL_CONTENT, bump: 'none', revision: 7n } })).toBe('mine-short-leases');
     expect(given({ content: { ...FULL_CONTENT, bump: { by: 5n }, leaderKeys: 'keep' } })).toBe('mine');
     expect(given({ kubernetes: true })).toBe('mine');
     expect(given({ initialCluster: parseInitialCluster('m1=http://10.0.0.1:2380') })).toBe('mine');

@@ -137,6 +137,7 @@ function defaultParts(content: Content, kubernetes: boolean | undefined): string
   const keepsKubernetesKeys = kubernetes === true && content.revision === undefined && !hasPrefixes(content);
   return [
     ...(content.bump === 'auto' && !keepsKubernetesKeys ? [`bump=${DEFAULT_REVISION_BUMP}`] : []),
-    ...(content.leaderKeys === 'omit' ? ['no-leader-keys'] : []),
+    ...(content.leaderKeys === 'omit' ? ['no-patroni-leader'] : []),
+    ...(content.revision === undefined ? [] : ['short-leases']),
   ];
 }

@@ -56,18 +56,3 @@ test('the summary includes the alarms, the authentication state and the revision
   expect(auth).toBe(true);
   expect((await summarize(plain, { auth: [['authEnabled', Buffer.from([0])]] })).auth).toBe(false);
 });
-
-test('the leased keys are unknown if a lease has no key among the newest records, or cannot be read', async () => {
-  const id = Buffer.from('0000000000000007', 'hex');
-  expect((await summarize(plain)).leasedKeys).toEqual([]);
-  expect((await summarize(plain, { lease: [[id, encode([1, 7n], [2, 60n])]] })).leasedKeys).toBeUndefined();
-  expect((await summarize(plain, { lease: [['short', '']] })).leasedKeys).toBeUndefined();
-});
-
-test('the lock of a first backup is found although large values precede it, and another key follows it', async () => {
-  const large = records(Array.from({ length: 20 }, (_, index) => `/app/${index}`.padEnd(2 ** 19)));
-  const lock = [encodeRevision({ main: 22n, sub: 0n, tombstone: false }), encode([1, '/lock'], [6, 7n])] as const;
-  const identity = [encodeRevision({ main: 23n, sub: 0n, tombstone: false }), encode([1, '/identity'])] as const;
-  const lease = [[Buffer.from('0000000000000007', 'hex'), encode([1, 7n], [2, 60n])]] as const;
-  expect((await summarize([], { key: [...large, lock, identity], lease })).leasedKeys?.map(String)).toEqual(['/lock']);
-});

@@ -8,7 +8,6 @@ import { isKubernetesKey } from '../../mvcc/kubernetes.ts';
 import { readStoredMembers, type StoredMember } from '../../mvcc/members.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { mainOf } from '../../mvcc/revision.ts';
-import { findLeasedKeys } from './leased-keys.ts';
 
 export interface SnapshotSummary {
   readonly head: Head;
@@ -17,8 +16,6 @@ export interface SnapshotSummary {
   /** Empty while authentication is disabled. */
   readonly rootUsers: readonly RootUser[];
   readonly members: readonly StoredMember[];
-  /** One key for each lease. Undefined if unknown. They are not read for Kubernetes, which elects no leader by a lease. */
-  readonly leasedKeys: readonly Buffer[] | undefined;
 }
 
 /**
@@ -40,13 +37,8 @@ export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal)
     readSample(db, 0n, signal),
     readStoredMembers(db, signal),
   ]);
-  const common = { head, auth, members, rootUsers: auth ? await readRootUsers(db, signal) : [] };
-  if (first?.hasKubernetes === true) return { ...common, kubernetes: true, leasedKeys: undefined };
-  const [kubernetes, leasedKeys] = await allInOrder([
-    laterSampleHasKubernetes(db, first, head.revision, signal),
-    findLeasedKeys(db, head.revision, signal),
-  ]);
-  return { ...common, kubernetes, leasedKeys: kubernetes ? undefined : leasedKeys };
+  const kubernetes = first?.hasKubernetes === true || (await laterSampleHasKubernetes(db, first, head.revision, signal));
+  return { head, auth, members, kubernetes, rootUsers: auth ? await readRootUsers(db, signal) : [] };
 }
 
 /** Like `Promise.all`, but leaves no work running, and throws the error that is first in the list. */

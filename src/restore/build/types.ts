@@ -113,7 +113,7 @@ export interface BuiltDatabase {
   readonly raisedFrom: bigint | undefined;
   readonly kubernetes: boolean;
   readonly droppedAlarms: number;
-  /** Keys whose lease is missing, so that they never expire. Counted only when an older revision is restored. */
+  /** The keys of an older revision whose lease had ended, and that got a short one. */
   readonly orphanedLeases: number;
   /** The number of keys that `only` and `without` exclude. */
   readonly leftOutKeys?: number;

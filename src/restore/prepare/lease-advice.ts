@@ -1,12 +1,21 @@
 /** Says what a restore does with leader keys, and warns of the other keys that return with a lease. Pure. */
+import { capitalize } from '../../util/capitalize.ts';
 import { count, plural } from '../../util/plural.ts';
-import { hasLeaderName, LEADER_KEYS_ON_SCREEN, scopeOf } from '../build/database/leader-keys.ts';
+import {
+  FAILOVER,
+  INITIALIZE,
+  isLeaderKey,
+  isSystemIdentifier,
+  LEADER_KEYS_ON_SCREEN,
+  prefixBefore,
+} from '../build/database/leader-keys.ts';
 import { KeySample } from '../build/key-sample.ts';
 import type { Content } from '../build/types.ts';
+import { KEEP_PATRONI_NOTE } from '../plan/restart-caches.ts';
 
-const PATRONI = 'with Patroni, a former primary that finds its name there promotes itself, which can lose committed transactions';
-/** It has no backticks, because such a command would get the endpoints of the old cluster. */
-const REMEDY = 'To prevent that, delete the key with etcdctl del before clients return';
+const RISK = 'Patroni can promote a node that lacks committed transactions';
+/** Deleting the key would give the lock two holders. Without backticks, the command gets no endpoints of the old cluster. */
+const REMEDY = 'To prevent that, end its lease with etcdctl lease revoke before clients return';
 const MAX_OTHER_KEYS = 3;
 
 export interface LeaseAdvice {
@@ -24,21 +33,37 @@ export interface LeaseRequest {
   readonly hasHistory: boolean;
 }
 
-/** Collects the restored keys that have a lease, in bounded memory. */
-export class LeasedKeys {
+/** Collects the leader keys and the other keys with a lease that are restored. Add every key, in key order. */
+export class FoundKeys {
   readonly #leaders = new KeySample(LEADER_KEYS_ON_SCREEN);
   readonly #others = new KeySample(MAX_OTHER_KEYS);
-  #scope: Buffer | undefined;
+  readonly #scopes = new Set<string>();
+  /** Only `failover` precedes the key that shows whether its prefix is a scope. */
+  readonly #failovers = new Set<string>();
+  readonly #isRestored: (key: Buffer) => boolean;
 
-  /** Call it for every key with a lease, in key order. A leader key then precedes the members of its scope. */
-  add(key: Buffer, { isRestored }: { readonly isRestored: boolean }): void {
-    if (hasLeaderName(key)) {
-      this.#scope = scopeOf(key);
-      if (isRestored) this.#leaders.add(key);
-      return;
-    }
-    const isInScope = this.#scope?.equals(key.subarray(0, this.#scope.length)) === true;
-    if (isRestored && !isInScope) this.#others.add(key);
+  constructor(isRestored: (key: Buffer) => boolean) {
+    this.#isRestored = isRestored;
+  }
+
+  addInitialize(key: Buffer, value: Buffer): void {
+    const prefix = prefixBefore(INITIALIZE, key);
+    if (prefix === undefined || !isSystemIdentifier(value)) return;
+    this.#scopes.add(prefix);
+    if (this.#failovers.has(prefix)) this.#leaders.add(Buffer.concat([Buffer.from(prefix, 'latin1'), FAILOVER]));
+  }
+
+  add(key: Buffer, { isLeased }: { readonly isLeased: boolean }): void {
+    if (!this.#isRestored(key)) return;
+    const failoverPrefix = prefixBefore(FAILOVER, key);
+    if (failoverPrefix !== undefined) this.#failovers.add(failoverPrefix);
+    if (isLeaderKey(this.#scopes, key)) this.#leaders.add(key);
+    else if (isLeased && !this.#isPatroniMember(key)) this.#others.add(key);
+  }
+
+  #isPatroniMember(key: Buffer): boolean {
+    const at = key.lastIndexOf('/members/');
+    return at >= 0 && this.#scopes.has(key.toString('latin1', 0, at));
   }
 
   advice(request: LeaseRequest): LeaseAdvice {
@@ -59,16 +84,16 @@ export function adviceWithoutSearch(request: LeaseRequest): LeaseAdvice {
   const warnings = [
     `the data could not be searched for keys with a lease. Such keys return, so a former holder can regain a lock. \`etcd-warden keys\` shows the lease of each key`,
   ];
-  const subject = 'any key that has a lease and ends with /leader';
+  const subject = 'any keys leader, sync and failover of Patroni';
   if (request.keepsLeaderKeys) return { leaderKeys: 'keep', notes: [keptNote(subject)], warnings };
   return { leaderKeys: 'omit', notes: [omittedNote(subject, request)], warnings };
 }
 
 function keptNote(subject: string): string {
-  return `keeping ${subject}. If the data is older than a failover, keep the former holder stopped until its lease has expired: ${PATRONI}`;
+  return `keeping ${subject}. If the data is older than a change of the primary or its standbys, ${RISK}: stop the other nodes until the last primary leads`;
 }
 
 function omittedNote(subject: string, { hasHistory }: LeaseRequest): string {
-  const history = hasHistory ? ' That also drops the older revisions of all keys.' : '';
-  return `omitting ${subject}, so that the clients hold a new election.${history} --keep-leader-keys prevents that, but ${PATRONI}`;
+  const history = hasHistory ? ' That also drops the older revisions of all keys; --keep-leader-keys keeps everything.' : '';
+  return `omitting ${subject}, so that Patroni elects the node with the newest data.${history} ${capitalize(KEEP_PATRONI_NOTE)}`;
 }

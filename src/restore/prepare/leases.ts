@@ -1,13 +1,13 @@
-/** Finds the keys with a lease that a restore would bring back, and decides whether it omits leader keys. */
-import type { Config } from '../../config/types.ts';
+/** Finds the leader keys of Patroni and the keys with a lease, and decides whether a restore omits the former. */
 import type { JobContext } from '../../context.ts';
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { hasLeaderName } from '../build/database/leader-keys.ts';
+import { INITIALIZE, prefixBefore } from '../build/database/leader-keys.ts';
 import { hasPrefixes, isWanted } from '../build/database/records.ts';
 import type { Survivor } from '../from-member/survivor.ts';
-import { adviceWithoutSearch, type LeaseAdvice, LeasedKeys, type LeaseRequest } from './lease-advice.ts';
+import { adviceWithoutSearch, FoundKeys, type LeaseAdvice, type LeaseRequest } from './lease-advice.ts';
 import type { OpenedSource } from './open-source.ts';
+import { isPlan } from './purpose.ts';
 import { ADVISORY_SEARCH_MS, readSourceKeys } from './source-keys.ts';
 import type { RestoreInputs, RestoreOptions } from './types.ts';
 
@@ -20,50 +20,31 @@ export async function searchLeases(
 ): Promise<LeaseAdvice> {
   const { content, purpose } = options;
   const isConfirmed = purpose.kind === 'recovery' && purpose.isConfirmed === true;
-  // Kubernetes elects no leader by an etcd lease.
-  const isNeeded = !isConfirmed && opened.source.kubernetes !== true && mayHaveLeases(opened, context.config);
-  if (!isNeeded) return { leaderKeys: content.leaderKeys, notes: [], warnings: [] };
+  if (isConfirmed) return { leaderKeys: content.leaderKeys, notes: [], warnings: [] };
 
   const isMemberData = opened.survivor !== undefined;
-  const request: LeaseRequest = {
-    isMemberData,
-    keepsLeaderKeys: isMemberData || content.leaderKeys === 'keep',
-    hasHistory: content.bump === 'none' && !hasPrefixes(content),
-  };
+  const isKubernetes = opened.source.kubernetes === true;
+  const keepsLeaderKeys = isMemberData || content.leaderKeys === 'keep';
+  // Kubernetes elects no leader by an etcd lease, and rarely shares its etcd with Patroni. Only an omission is worth a search.
+  if (isKubernetes && keepsLeaderKeys) return { leaderKeys: 'keep', notes: [], warnings: [] };
+  const request: LeaseRequest = { isMemberData, keepsLeaderKeys, hasHistory: content.bump === 'none' && !hasPrefixes(content) };
   // An omission changes the token, so it must not depend on the speed of a host. The reads have their own deadlines.
-  const signal = request.keepsLeaderKeys ? abortAfter(ADVISORY_SEARCH_MS, context.signal) : context.signal;
-  const leased = new LeasedKeys();
+  const signal = keepsLeaderKeys ? abortAfter(ADVISORY_SEARCH_MS, context.signal) : context.signal;
+  const ownKeyTests = Object.values(context.config.clusters).map(({ keyPrefix }) => ownKeys(keyPrefix));
+  const found = new FoundKeys((key) => isWanted(key, content));
   try {
-    for await (const { key, lease } of readSourceKeys(options, opened, inputs, { ...context, signal })) {
-      if (lease !== 0n && !isOwnKey(key, context.config)) leased.add(key, { isRestored: isWanted(key, content) });
+    for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal })) {
+      const { key, lease } = each;
+      if (prefixBefore(INITIALIZE, key) !== undefined) found.addInitialize(key, await each.value(signal));
+      found.add(key, { isLeased: lease !== 0n && !isKubernetes && !ownKeyTests.some((isOwn) => isOwn(key)) });
     }
   } catch (error) {
     context.signal.throwIfAborted();
     context.logger.debug({ error }, 'could not search the keys of the data');
-    return adviceWithoutSearch(request);
+    // The host of a plan may lack the key of the backup. The restores of that plan search again.
+    return isKubernetes && isPlan(purpose) ? { leaderKeys: undefined, notes: [], warnings: [] } : adviceWithoutSearch(request);
   }
-  return leased.advice(request);
-}
-
-/** Returns true if it is unknown. Our own leases do not count: nearly every backup contains the lock under which it was taken. */
-function mayHaveLeases(opened: OpenedSource, config: Config): boolean {
-  const leasedKeys = opened.summary?.leasedKeys;
-  if (leasedKeys === undefined || mayDifferFromSummary(opened)) return true;
-  return !leasedKeys.every((key) => isOwnKey(key, config));
-}
-
-/** Hosts may differ in their configuration, so it has no say in what a leader key is. */
-function isOwnKey(key: Buffer, { clusters }: Config): boolean {
-  if (hasLeaderName(key)) return false;
-  return Object.values(clusters).some(({ keyPrefix }) => ownKeys(keyPrefix)(key));
-}
-
-/** The summary describes the newest revision of the database, without a change log or a raft log. */
-function mayDifferFromSummary({ revision, chosen, survivor }: OpenedSource): boolean {
-  if (revision !== undefined || chosen?.recoveryPoint !== undefined) return true;
-  if (survivor === undefined) return false;
-  const isSalvaged = survivor.reconstruction?.loss !== undefined;
-  return isSalvaged || hasPendingWrites(survivor);
+  return found.advice(request);
 }
 
 /** Whether the data restored from a member may differ from what its database file has now. */

@@ -324,6 +324,7 @@ describe('the source of a restore', () => {
       expect(await warns('older', '--revision', '2')).toBe(false);
 
       const lease = (await own.etcdctl(['lease', 'grant', '900'])).split(' ')[1]!;
+      await own.etcdctl(['put', '/service/pg/initialize', '7301234567890123456']);
       await own.etcdctl(['put', '/service/pg/leader', 'pg1', '--lease', lease]);
       await own.etcdctl(['put', '/service/pg/members/pg1', '{}', '--lease', lease]);
       await backUp();

@@ -230,10 +230,14 @@ describe.each(minorsUnderTest())('etcd %s starts on a built database and reports
     await expectServes(started);
   });
 
-  test('a restore of an older revision drops later changes, and a key whose lease is gone never expires', async () => {
+  test('a restore of an older revision drops later changes, and a key whose lease has ended since gets a short one', async () => {
     await using started = await restoreAndStart(minor, saved.path, { ...FULL_CONTENT, revision: saved.whileLeased });
     expect(started.built).toMatchObject({ revision: saved.whileLeased, compactRevision: saved.compactRevision, orphanedLeases: 1 });
     expect(await started.cluster.etcdctl(['get', '/leased/gone', '--print-value-only'])).toContain('y');
+    const lease = /"Lease" : (\d+)/.exec(await started.cluster.etcdctl(['get', '/leased/gone', '-w', 'fields']))![1]!;
+    const timeToLive = await started.cluster.etcdctl(['lease', 'timetolive', BigInt(lease).toString(16), '--keys']);
+    expect(timeToLive).toMatch(/granted with TTL\(60s\).*\/leased\/gone/);
+    expect(await started.cluster.etcdctl(['lease', 'timetolive', '4d', '--keys'])).toContain('/leased/kept');
     expect(await started.cluster.etcdctl(['get', '/big'])).toBe('');
     await expectComputedValues(started);
   });

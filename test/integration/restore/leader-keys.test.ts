@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** A restore drops exactly the keys that it names: leader keys with a lease, and those of the operator's prefixes. */
+/** A restore drops exactly the keys that it names: the leader keys of Patroni, and those of the operator's prefixes. */
 import { createHash } from 'node:crypto';
 import { cpSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,26 +22,38 @@ afterAll(() => removeDirectory(directory));
 interface Key {
   /** Each character is one byte. */
   readonly name: string;
-  readonly isLeased: boolean;
+  readonly isLeased?: boolean;
+  readonly value?: string;
 }
 
 const LEASE = 7n;
 const SCOPES = ['/app', '/app/leader', '/a', '/a\0', '/a\xff', '/a\xef\xbf\xbd', "/it's $HOME", '-x', '/two\nlines'];
-const NAMES = ['/leader', '/leader', '/leaderboard/1', '/leader/', '/leader\0', '/config'];
+const NAMES = ['/leader', '/sync', '/failover', '/initialize', '/initialize', '/leaderboard/1', '/leader/', '/optime/leader', '/failsafe'];
+const SYSTEM_ID = '7301234567890123456';
 const KEYS = fc.uniqueArray(
   fc.record({
     name: fc.tuple(fc.constantFrom(...SCOPES), fc.constantFrom(...NAMES)).map((parts) => parts.join('')),
-    isLeased: fc.constantFrom(true, true, false),
+    isLeased: fc.boolean(),
+    value: fc.constantFrom(SYSTEM_ID, SYSTEM_ID, SYSTEM_ID, '', 'done', '1\n'),
   }),
-  { selector: ({ name }) => name, minLength: 4, maxLength: 14, size: 'max' },
+  { selector: ({ name }) => name, minLength: 8, maxLength: 30, size: 'max' },
 );
+const scope = (prefix: string, ...names: string[]): Key[] => ['initialize', ...names].map((name) => ({ name: `${prefix}/${name}` }));
 
 function writeSnapshot(keys: readonly Key[]): string {
-  const records = keys.map(({ name, isLeased }, index) => {
+  const records = keys.map(({ name, isLeased = false, value: text = SYSTEM_ID }, index) => {
     const main = BigInt(index + 2);
     const key = Buffer.from(name, 'latin1');
     const lease = isLeased ? LEASE : 0n;
-    const value = encodeKeyValue({ key, createRevision: main, modRevision: main, version: 1n, value: key, lease, unknown: [] });
+    const value = encodeKeyValue({
+      key,
+      createRevision: main,
+      modRevision: main,
+      version: 1n,
+      value: Buffer.from(text),
+      lease,
+      unknown: [],
+    });
     return [encodeRevision({ main, sub: 0n, tombstone: false }), value] as const;
   });
   const leaseKey = Buffer.alloc(8);
@@ -73,11 +85,17 @@ async function restore(file: string, ...flags: string[]): Promise<Result> {
   return JSON.parse(stdout) as Result;
 }
 
-test('property: a restore omits exactly the leader keys with a lease, names them, and then has another token', async () => {
+test('property: a restore omits exactly the leader keys in scopes of Patroni, names them, and then has another token', async () => {
+  let omissions = 0;
   await fc.assert(
     fc.asyncProperty(KEYS, async (keys) => {
       const file = writeSnapshot(keys);
-      const leaders = keys.filter(({ name, isLeased }) => isLeased && name.endsWith('/leader'));
+      const identifiers = keys.filter(({ value }) => value === SYSTEM_ID).map(({ name }) => name);
+      const leaders = keys.filter(({ name }) => {
+        const sibling = name.replace(/\/(leader|sync|failover)$/, '/initialize');
+        return sibling !== name && identifiers.includes(sibling);
+      });
+      omissions += leaders.length;
       const names = leaders.map(({ name }) => displayKey(Buffer.from(name, 'latin1')));
       const [omitted, kept] = [await restore(file), await restore(file, '--keep-leader-keys')];
 
@@ -88,11 +106,23 @@ test('property: a restore omits exactly the leader keys with a lease, names them
     }),
     { numRuns: 20, seed: 20_261_122 },
   );
+  expect(omissions).toBeGreaterThan(20);
 });
 
-test('an older revision loses the leader keys that it had', async () => {
-  const file = writeSnapshot(['/a/leader', '/a/members/1', '/b/leader'].map((name) => ({ name, isLeased: true })));
-  expect(await restore(file, '--revision', '3')).toMatchObject({ keyCount: 1, omittedLeaderKeys: ['/a/leader'] });
+test('an older revision loses the leader keys of the scopes that it had', async () => {
+  const file = writeSnapshot([{ name: '/b/leader' }, ...scope('/a', 'leader'), ...scope('/b')]);
+  expect(await restore(file, '--revision', '4')).toMatchObject({ keyCount: 2, omittedLeaderKeys: ['/a/leader'] });
+  const replaced = writeSnapshot([...scope('/a', 'leader'), { name: '/b/leader' }, { name: '/b/initialize', value: '' }]);
+  expect(await restore(replaced)).toMatchObject({ omittedLeaderKeys: ['/a/leader'] });
+});
+
+test('a scope is found without any lease, beside Kubernetes, and if a prefix leaves out its identifier', async () => {
+  const file = writeSnapshot([{ name: '/registry/pods/default/a', isLeased: true }, ...scope('/service/pg', 'failover', 'sync')]);
+  const omittedLeaderKeys = ['/service/pg/failover', '/service/pg/sync'];
+  const restored = await restore(file);
+  expect(restored).toMatchObject({ kubernetes: true, omittedLeaderKeys });
+  expect(restored.warnings.join()).not.toContain('with a lease');
+  expect(await restore(file, '--without', '/service/pg/initialize')).toMatchObject({ keyCount: 1, leftOutKeys: 1, omittedLeaderKeys });
 });
 
 test('a prefix that the operator gives is counted and named in a plan and a preview, and counted by the restore', async () => {
@@ -114,7 +144,9 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
     for (const key of ['/app/leader', '-x/leader']) {
       await cluster.etcdctl(['put', '--lease', lease, '--', key, 'n1']);
       await cluster.etcdctl(['put', '--', `${key}board`, 'kept']);
+      await cluster.etcdctl(['put', '--', key.replace('leader', 'initialize'), SYSTEM_ID]);
     }
+    await cluster.etcdctl(['put', '--lease', lease, '/jobs/leader', 'n1']);
     const endpoints = `--endpoints ${cluster.endpoints[0]}`;
     await shell.paste(`etcd-warden backup ${endpoints} --to ${shell.store}`);
     const flags = `--plan --json --platform plain --from ${shell.store} ${endpoints} --data-dir ${home}/restored`;
@@ -126,7 +158,7 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
     }
     await using _restored = await follow(plan, shell, { stop });
     const keys = await shell.paste(`etcdctl get '' --from-key --keys-only ${endpoints}`);
-    expect(keys.split('\n').filter((key) => key.includes('leader'))).toEqual(['-x/leaderboard', '/app/leaderboard']);
+    expect(keys.split('\n').filter((key) => key.includes('leader'))).toEqual(['-x/leaderboard', '/app/leaderboard', '/jobs/leader']);
 
     await shell.paste(`etcd-warden export latest ${home}/exported.db --from ${shell.store}`);
     expect(await shell.paste(`etcd-warden get ${home}/exported.db /app/leader --raw`)).toContain('n1');

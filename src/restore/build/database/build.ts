@@ -11,7 +11,7 @@ import { computeStats } from './measure.ts';
 import { excludesKeys } from './records.ts';
 import { mustCompact, bumpedRevision } from './revision-bump.ts';
 import { rewrite } from './rewrite.ts';
-import { withVerified } from './verified.ts';
+import { plainFileOf, withVerified } from './verified.ts';
 
 /**
  * Resolves when the database is complete, proved and synced. A failure leaves no file behind.
@@ -31,13 +31,6 @@ export async function buildDatabase(request: DatabaseRequest, context: RestoreCo
   }
 }
 
-/**
- * The number of blocks (8 MiB in total) that may wait for the disk while the next blocks are decoded and scanned. A
- * disk occasionally takes ten times as long for a block. With 3 blocks ahead, both CPUs were idle a third of the time,
- * and with 8 a tenth.
- */
-const WRITES_AHEAD = 8;
-
 export function needsRewriting(content: Content): boolean {
   const { revision, defragmented } = content;
   return revision !== undefined || excludesKeys(content) || defragmented || mustCompact(content);
@@ -46,14 +39,7 @@ export function needsRewriting(content: Content): boolean {
 async function copy(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
   const { source, cluster, content, minor, scratchDirectory } = request;
   const { signal, progress } = context;
-  const plain = {
-    ahead: WRITES_AHEAD,
-    anyOrder: true,
-    write: file.write.bind(file),
-    clear: () => file.truncate(0),
-    access: (size: number) => file.access(size),
-  };
-  return await withVerified({ source, file: plain, scratchDirectory }, context, async ({ read, db, scanned }) => {
+  return await withVerified({ source, file: plainFileOf(file), scratchDirectory }, context, async ({ read, db, scanned }) => {
     const { head, kubernetes } = scanned;
     const order = db.meta.order.name;
     if (order !== HOST_ORDER)

@@ -28,14 +28,18 @@ export interface DatabaseFile extends EditSink {
   discard(): Promise<void>;
 }
 
-/** @param expectedBytes used only in the error message for a full disk */
-export async function createDatabaseFile(path: string, expectedBytes: number): Promise<DatabaseFile> {
+/**
+ * @param expectedBytes used only in the error message for a full disk
+ * @param options.isScratch the file has no name, and is never synced
+ */
+export async function createDatabaseFile(path: string, expectedBytes: number, { isScratch = false } = {}): Promise<DatabaseFile> {
   try {
     // O_EXCL and O_NOFOLLOW: a user with write access to the directory cannot redirect the write to another file.
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
     const handle = await open(path, flags, 0o600);
     await makePrivate(handle);
-    return new OpenDatabase(path, handle, expectedBytes, 'created');
+    if (isScratch) await unlink(path);
+    return new OpenDatabase(path, handle, expectedBytes, isScratch ? 'scratch' : 'created');
   } catch (error) {
     throw await diskError(error, 'create', path, expectedBytes);
   }

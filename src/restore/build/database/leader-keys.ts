@@ -1,27 +1,38 @@
 /**
- * Recognizes the leader keys that a restore omits. Patroni names its lock NAMESPACE/SCOPE/leader, and attaches a lease.
- * A former primary that finds its own name there promotes itself without a check of its lag. Pure.
+ * Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
+ * promotes a node although another is ahead. Pure.
+ *
+ * Source: is_healthiest_node() in patroni/ha.py, and the key names in patroni/dcs/__init__.py, 3.0 to 4.1.
  */
 import { compareBytes } from '../../../boltdb/page.ts';
 import { plural } from '../../../util/plural.ts';
 import type { KeySample } from '../key-sample.ts';
 
-const SUFFIX = Buffer.from('/leader');
+export const INITIALIZE = Buffer.from('/initialize');
+export const FAILOVER = Buffer.from('/failover');
+const LEADER_KEYS = [Buffer.from('/leader'), Buffer.from('/sync'), FAILOVER];
 
 /** A screen names this many leader keys. */
 export const LEADER_KEYS_ON_SCREEN = 20;
 /** JSON names this many. */
 export const MAX_LEADER_KEYS = 1000;
 
-/** Only a key that also has a lease is a leader key. Tests it in place, because a database has millions of keys. */
-export function hasLeaderName(bytes: Buffer, from = 0, to = bytes.length): boolean {
-  const at = to - SUFFIX.length;
-  return at >= from && compareBytes(bytes, at, to, SUFFIX, 0, SUFFIX.length) === 0;
+/** Returns what precedes the name, with one character for each byte. Tests the key in place, because a database has millions. */
+export function prefixBefore(name: Buffer, bytes: Buffer, from = 0, to = bytes.length): string | undefined {
+  const at = to - name.length;
+  return at >= from && compareBytes(bytes, at, to, name, 0, name.length) === 0 ? bytes.toString('latin1', from, at) : undefined;
 }
 
-/** Returns the prefix of the keys that describe the nodes of the same election. */
-export function scopeOf(leaderKey: Buffer): Buffer {
-  return Buffer.from(leaderKey.subarray(0, leaderKey.length - SUFFIX.length + 1));
+/** A scope of Patroni is a prefix whose key `initialize` has PostgreSQL's system identifier. */
+export function isSystemIdentifier(value: Buffer): boolean {
+  return /^\d+$/.test(value.toString('latin1'));
+}
+
+export function isLeaderKey(scopes: ReadonlySet<string>, bytes: Buffer, from = 0, to = bytes.length): boolean {
+  return LEADER_KEYS.some((name) => {
+    const prefix = prefixBefore(name, bytes, from, to);
+    return prefix !== undefined && scopes.has(prefix);
+  });
 }
 
 /** @returns undefined if the build has omitted none */

@@ -6,7 +6,7 @@ import { createBoltWriter } from '../../../boltdb/write/writer.ts';
 import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
 import { encodeKeyValue } from '../../../mvcc/key-value.ts';
 import { encodeRevision } from '../../../mvcc/revision.ts';
-import { copyRecords, selectionOf } from './records.ts';
+import { copyRecords, select } from './records.ts';
 
 const { signal } = new AbortController();
 
@@ -40,9 +40,10 @@ test('a partial restore records the hash of the verified bytes, so that the rest
     };
     const writer = createBoltWriter({ write: async () => {} }, { pageSize: 1024 });
     const verified = { read: {} as never, db: await openBolt(inMemory(bytes), signal), scanned: scanResult, scratch };
-    const selection = selectionOf(
+    const selection = await select(
       { revision: undefined, only: [Buffer.from('/registry/')], without: [], defragmented: false, bump: 'none' },
-      scanResult.head,
+      verified,
+      signal,
     );
     const { hash, count } = await copyRecords(verified, selection, writer, { read, signal, onRecords: () => {} });
     expect(count).toBe(records.length);

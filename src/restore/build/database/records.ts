@@ -4,19 +4,18 @@ import { compareBytes, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../../
 import type { BoltWriter, BucketWriter } from '../../../boltdb/write/writer.ts';
 import { createRunningSum } from '../../../mvcc/crc32c/crc32c.ts';
 import type { ScannedLeaf, LeafGroup } from '../../../mvcc/integrity-scan/types.ts';
-import type { Head } from '../../../mvcc/head.ts';
 import { keyOf, parseKeyValue } from '../../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../../mvcc/kubernetes.ts';
 import { readLeaseIds } from '../../../mvcc/leases.ts';
 import { openRecords } from '../../../mvcc/records.ts';
-import { mainOf } from '../../../mvcc/revision.ts';
+import { isTombstone, mainOf } from '../../../mvcc/revision.ts';
 import type { RawRecord } from '../../../mvcc/record-source.ts';
 import { liveRecords, requireRevision } from '../../../mvcc/state.ts';
 import { release } from '../../../store/release-buffer.ts';
 import { KeySample } from '../key-sample.ts';
 import type { Content } from '../types.ts';
 import { HOST_ORDER } from './file.ts';
-import { hasLeaderName, MAX_LEADER_KEYS } from './leader-keys.ts';
+import { INITIALIZE, isLeaderKey, isSystemIdentifier, MAX_LEADER_KEYS, prefixBefore } from './leader-keys.ts';
 import { mustCompact } from './revision-bump.ts';
 import type { Verified } from './verified.ts';
 
@@ -26,7 +25,8 @@ export interface Selection {
   readonly live: boolean;
   readonly only: readonly Buffer[];
   readonly without: readonly Buffer[];
-  readonly omitsLeaderKeys: boolean;
+  /** The scopes of Patroni whose leader keys are omitted. */
+  readonly scopes: ReadonlySet<string>;
   readonly everything: boolean;
 }
 
@@ -42,12 +42,26 @@ export function excludesKeys(content: Content): boolean {
  * If any keys are excluded, the history of all keys is dropped. With history for only some keys, etcd would return
  * wrong results for reads at earlier revisions.
  */
-export function selectionOf(content: Content, head: Head): Selection {
+export async function select(content: Content, verified: Verified, signal: AbortSignal): Promise<Selection> {
+  const { head } = verified.scanned;
   const { only, without, revision = head.revision } = content;
   requireRevision(head, revision);
   const live = excludesKeys(content) || mustCompact(content);
-  const omitsLeaderKeys = content.leaderKeys === 'omit';
-  return { revision, live, only, without, omitsLeaderKeys, everything: !live && revision === head.revision };
+  const scopes = content.leaderKeys === 'omit' ? await findScopes(verified, revision, signal) : new Set<string>();
+  return { revision, live, only, without, scopes, everything: !live && revision === head.revision };
+}
+
+async function findScopes(verified: Verified, revision: bigint, signal: AbortSignal): Promise<Set<string>> {
+  const scopes = new Set<string>();
+  for await (const batch of readSelectedRecords(verified, { revision, live: false }, signal)) {
+    for (const record of batch) {
+      const prefix = prefixBefore(INITIALIZE, keyOf(record.value));
+      if (prefix === undefined) continue;
+      if (!isTombstone(record.key) && isSystemIdentifier(parseKeyValue(record.value).value)) scopes.add(prefix);
+      else scopes.delete(prefix);
+    }
+  }
+  return scopes;
 }
 
 export interface CopiedRecords {
@@ -108,7 +122,7 @@ class RecordCopier {
     this.#selection = selection;
     this.#bucket = bucket;
     this.#unmatched = [...selection.only, ...selection.without];
-    this.#filtered = hasPrefixes(selection) || selection.omitsLeaderKeys;
+    this.#filtered = hasPrefixes(selection) || selection.scopes.size > 0;
     this.#hash.update(Buffer.from('key'));
   }
 
@@ -240,8 +254,7 @@ class RecordCopier {
     if (this.#unmatched.length > 0 && startsWithAny(bytes, from, to, this.#unmatched))
       this.#unmatched = this.#unmatched.filter((prefix) => !startsWithAny(bytes, from, to, [prefix]));
     if (this.#filtered && !isWantedAt(bytes, from, to, this.#selection)) return false;
-    const mayBeOmitted = this.#selection.omitsLeaderKeys && hasLeaderName(bytes, from, to);
-    if (mayBeOmitted && parseKeyValue(bytes.subarray(at, end)).lease !== 0n) return false;
+    if (this.#filtered && isLeaderKey(this.#selection.scopes, bytes, from, to)) return false;
     this.#kubernetes ||= isKubernetesKey(bytes, from, to);
     return true;
   }
@@ -256,27 +269,30 @@ function endOf(bytes: Buffer, leaf: number, index: number): number {
 /** The protobuf tag of the key in a KeyValue (mvcc/key-value.ts). */
 const KEY_TAG = 0x0a;
 
-/** Counts the selected keys whose lease is missing: it expired or was revoked after the selected revision. */
-export async function countOrphans(verified: Verified, selection: Selection, signal: AbortSignal): Promise<number> {
-  const { db, scanned, scratch } = verified;
-  const leases = new Set<bigint>();
-  for await (const id of readLeaseIds(db, signal)) leases.add(id);
-  const source = await openRecords(db, signal);
-  let count = 0;
-  for await (const batch of liveRecords(source, scanned.head, selection.revision, { scratch, signal })) {
+export interface Orphans {
+  readonly keys: number;
+  readonly leases: ReadonlySet<bigint>;
+}
+
+/** Finds the selected keys whose lease is missing: it expired or was revoked after the selected revision. */
+export async function findOrphans(verified: Verified, selection: Selection, signal: AbortSignal): Promise<Orphans> {
+  const present = new Set<bigint>();
+  for await (const id of readLeaseIds(verified.db, signal)) present.add(id);
+  const orphans = { keys: 0, leases: new Set<bigint>() };
+  for await (const batch of readSelectedRecords(verified, { ...selection, live: true }, signal)) {
     for (const { value } of batch) {
       const { key, lease } = parseKeyValue(value);
-      if (lease === 0n || leases.has(lease)) continue;
-      const isOmitted = selection.omitsLeaderKeys && hasLeaderName(key);
-      if (!isOmitted && isWanted(key, selection)) count += 1;
+      if (lease === 0n || present.has(lease) || !isWanted(key, selection) || isLeaderKey(selection.scopes, key)) continue;
+      orphans.keys += 1;
+      orphans.leases.add(lease);
     }
   }
-  return count;
+  return orphans;
 }
 
 async function* readSelectedRecords(
   { db, scanned, scratch }: Verified,
-  { revision, live }: Selection,
+  { revision, live }: Pick<Selection, 'revision' | 'live'>,
   signal: AbortSignal,
 ): AsyncGenerator<readonly RawRecord[], void, undefined> {
   const source = await openRecords(db, signal);

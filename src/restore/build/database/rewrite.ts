@@ -1,33 +1,57 @@
 /**
  * Writes a new database, for a restore that excludes records or removes free pages. The source is first written to a
- * scratch file and proved there. Then its records are copied in order.
+ * temporary file and proved there. Then its records are copied in order.
  */
+import { dirname } from 'node:path';
+import { openBolt } from '../../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../../boltdb/random-access.ts';
 import { createBoltWriter } from '../../../boltdb/write/writer.ts';
+import { readNearestFreeBytes } from '../../../disk/free-space.ts';
 import { refused, WardenError } from '../../../errors.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
 import { copyBucket } from '../../../mvcc/copy-bucket.ts';
+import { writeLeases } from '../../../mvcc/leases.ts';
 import type { Scratch, ScratchFile } from '../../../mvcc/scratch.ts';
 import { release } from '../../../store/release-buffer.ts';
 import { command } from '../../../util/quote.ts';
 import type { BuiltDatabase, DatabaseRequest, RestoreContext } from '../types.ts';
 import { clusterEdits, requireStartable } from './cluster.ts';
-import { HOST_ORDER, type DatabaseFile } from './file.ts';
+import { createDatabaseFile, HOST_ORDER, type DatabaseFile } from './file.ts';
 import { scanDatabaseFile, computeStats, type DatabaseStats } from './measure.ts';
 import { bumpedRevision } from './revision-bump.ts';
-import { copyRecords, countOrphans, selectionOf, type CopiedRecords } from './records.ts';
-import { type PlainFile, type Verified, withVerified } from './verified.ts';
+import { copyRecords, findOrphans, select, type CopiedRecords } from './records.ts';
+import { type PlainFile, plainFileOf, type Verified, withVerified } from './verified.ts';
 
 export async function rewrite(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {
   const { source, scratchDirectory } = request;
-  const plain = await createPlainScratch(inspectScratch(scratchDirectory, source));
+  const plain = await createSourceCopy(request);
   try {
-    return await withVerified({ source, file: plain, scratchDirectory }, context, (verified) =>
-      build(request, verified, { file, read: plain.read }, context),
-    );
+    return await withVerified({ source, file: plain, scratchDirectory }, context, async (verified) => {
+      const db = await openBolt(readAhead({ size: verified.read.databaseBytes, read: plain.read }), context.signal);
+      return build(request, { ...verified, db }, { file, read: plain.read }, context);
+    });
   } finally {
     await plain.close();
+  }
+}
+
+/** The copy goes to the disk that has more room for it: that of the scratch directory, or that of the new database. */
+async function createSourceCopy({ source, scratchDirectory, path }: DatabaseRequest): Promise<PlainScratch> {
+  const scratch = inspectScratch(scratchDirectory, source);
+  const roomBeside = ((await readNearestFreeBytes(dirname(path))) ?? 0) - source.databaseBytes;
+  const scratchRoom = await readRoom(scratch).catch(() => -Infinity);
+  if (scratchRoom >= roomBeside) return createPlainScratch(scratch);
+  const file = await createDatabaseFile(`${path}.source`, source.databaseBytes, { isScratch: true });
+  return { ...plainFileOf(file), read: (offset, length) => file.access(Infinity).read(offset, length), close: () => file.discard() };
+}
+
+async function readRoom(scratch: Scratch): Promise<number> {
+  const file = await scratch.create();
+  try {
+    return (await file.readFreeBytes?.()) ?? 0;
+  } finally {
+    await file.close();
   }
 }
 
@@ -47,8 +71,8 @@ async function build(
   const { db, scanned } = verified;
   const { head } = scanned;
   await requireStartable(db, head, request, signal);
-  const selection = selectionOf(content, head);
-  const orphanedLeases = content.revision === undefined ? 0 : await countOrphans(verified, selection, signal);
+  const selection = await select(content, verified, signal);
+  const orphans = content.revision === undefined ? undefined : await findOrphans(verified, selection, signal);
 
   const writer = createBoltWriter(file, { pageSize: db.meta.pageSize, order: HOST_ORDER, signal });
   let bytes: number;
@@ -66,6 +90,10 @@ async function build(
     const edits = await clusterEdits(db, { cluster, minor, compacted }, signal);
     for (const { name, entries } of edits) await writer.smallBucket(name, entries);
     const done = new Set(['key', ...edits.map(({ name }) => name)]);
+    if (orphans !== undefined) {
+      await writeLeases(writer, db, new Map(Array.from(orphans.leases, (id) => [id, 0n])), signal);
+      done.add('lease');
+    }
     for (const name of await db.bucketKeys(signal)) if (!done.has(name.toString())) await copyBucket(writer, db, name, signal);
     bytes = await writer.finish();
   } catch (error) {
@@ -94,7 +122,7 @@ async function build(
     bytes,
     raisedFrom: bumped === undefined ? undefined : selection.revision,
     droppedAlarms: head.alarms.length,
-    orphanedLeases,
+    orphanedLeases: orphans?.keys ?? 0,
     leftOutKeys: copied.leftOutKeys,
     omittedLeaderKeys: copied.omittedLeaderKeys,
     unmatched: copied.unmatched,

@@ -11,6 +11,7 @@ import type { IntegrityScan, IntegrityScanResult } from '../../../mvcc/integrity
 import { hashKv } from '../../../mvcc/hash-kv.ts';
 import { openRecords } from '../../../mvcc/records.ts';
 import type { Scratch } from '../../../mvcc/scratch.ts';
+import type { DatabaseFile } from './file.ts';
 import { buildAndRead } from './in-place.ts';
 import type { DatabaseRead, RestoreContext, RestoreSource } from '../types.ts';
 
@@ -21,6 +22,23 @@ export interface PlainFile {
   write(offset: number, bytes: Buffer): Promise<void>;
   clear(): Promise<void>;
   access(size: number): RandomAccess;
+}
+
+/**
+ * The number of blocks (8 MiB in total) that may wait for the disk while the next blocks are decoded and scanned. A
+ * disk occasionally takes ten times as long for a block. With 3 blocks ahead, both CPUs were idle a third of the time,
+ * and with 8 a tenth.
+ */
+const WRITES_AHEAD = 8;
+
+export function plainFileOf(file: DatabaseFile): PlainFile {
+  return {
+    ahead: WRITES_AHEAD,
+    anyOrder: true,
+    write: (offset, bytes) => file.write(offset, bytes),
+    clear: () => file.truncate(0),
+    access: (size) => file.access(size),
+  };
 }
 
 export interface Verified {
