@@ -79,6 +79,8 @@ export type OtherCommand =
   | 'debian-root'
   | 'debian-shares'
   | 'debian-slim'
+  | 'patroni-3'
+  | 'patroni-4'
   | 'rpm'
   | 'rpmbuild'
   | 'buildah'

@@ -258,6 +258,9 @@ const PROGRAMS = {
     rootFileSystem: { suite: 'bookworm', packages: [...DEBIAN_BASE, ...FILE_SERVER] },
     install: APT,
   },
+  // Patroni 3.0 and 4.0 with PostgreSQL. They need dozens of Python modules and libraries, so each has its own root file system.
+  'patroni-3': patroni('patroni-3', 'bookworm', 'postgresql-15'),
+  'patroni-4': patroni('patroni-4', 'trixie', 'postgresql-17'),
   rpmbuild: { ...RPM, commands: ['rpmbuild'], install: 'the package rpm or rpm-build' },
   // This one runs on the test hosts.
   rpm: { ...RPM, commands: ['rpm'], suite: 'bookworm', static: true, install: APT },
@@ -347,6 +350,11 @@ const MODES = {
 function etcd(minor) {
   const commands = { etcd: 'go.etcd.io/etcd/server/v3', etcdctl: 'go.etcd.io/etcd/etcdctl/v3', etcdutl: 'go.etcd.io/etcd/etcdutl/v3' };
   return { commands: Object.keys(commands), minor, go: commands, install: `${GO} etcd ${minor}` };
+}
+
+function patroni(command, suite, postgresql) {
+  const packages = [...DEBIAN_BASE, 'patroni', 'python3-etcd', postgresql];
+  return { commands: [command], rootFileSystem: { suite, packages }, install: APT };
 }
 
 function node(nodeRelease) {

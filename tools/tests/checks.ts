@@ -82,6 +82,7 @@ export const EXTENDED_FILES = [
   'restore/addresses', // restore/clusters
   'restore/drill', // daemon/drill
   'restore/member-traces', // restore/damaged-database
+  'restore/patroni', // restore/leader-keys
   'restore/survivor-variants', // restore/survivor
   'restore/upgrade', // restore/versions
   'store/azure-crash', // store/s3-crash, store/azure-conformance
