@@ -117,11 +117,12 @@ describe.each([
     return (stderr + stdout).replaceAll(/\s+/g, ' ');
   }
 
-  /** Lets a node reach etcd, and waits until it leads, or has twice declined to. */
+  /** Lets a node reach etcd, starts it if needed, and waits until it leads, or has twice declined to. */
   async function connect(node: PatroniNode): Promise<void> {
     const refusals = (): number => node.log().match(/not the healthiest node|and following a leader/g)?.length ?? 0;
     const before = refusals();
     node.link.heal();
+    node.start();
     await node.until('in the election', async () => (await read('leader')).includes(node.name) || refusals() >= before + 2);
   }
 
@@ -137,7 +138,6 @@ describe.each([
       await loseEtcd(situation);
       if (situation.restartsStandby) await standby.kill();
       await restore();
-      if (situation.restartsStandby) standby.start();
       for (const node of first === 'standby' ? [standby, primary] : [primary, standby]) await connect(node);
       expect(await readRowsOfLeader()).toBe(ROWS);
     });
@@ -149,10 +149,7 @@ describe.each([
     const output = await restore();
     expect(output).toContain('if its last primary is down, stop its standbys before etcd starts');
     expect(output).toContain('start its last primary first');
-    for (const node of [primary, standby]) {
-      node.start();
-      await connect(node);
-    }
+    for (const node of [primary, standby]) await connect(node);
     expect(await readRowsOfLeader()).toBe(ROWS);
   });
 

@@ -24,6 +24,7 @@ export interface PatroniNode extends AsyncDisposable {
   readonly name: string;
   /** The node reaches etcd only through this proxy. */
   readonly link: TcpProxy;
+  /** Starts Patroni, unless it runs. It exits if it cannot reach etcd at its start. */
   start(): void;
   /** Ends Patroni and PostgreSQL at once, as a power cut does. */
   kill(): Promise<void>;
@@ -71,10 +72,11 @@ export async function createPatroniNode(root: string, name: string, etcd: string
   const node: PatroniNode = {
     name,
     link,
-    start: () => void (running = startProcess('unshare', inRoot(root, 'patroni', file))),
+    start: () => void (running ??= startProcess('unshare', inRoot(root, 'patroni', file))),
     async kill() {
       running?.kill('SIGKILL');
       await running?.exited;
+      running = undefined;
     },
     log: () => running?.output() ?? '',
     sql: async (query) =>
