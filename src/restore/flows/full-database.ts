@@ -20,14 +20,16 @@ export async function withRoomBelowQuota(options: RestoreOptions, prepared: Prep
   return { ...prepared, request: { ...request, content: { ...request.content, dropsBumpedHistory: true } } };
 }
 
-/** Without space for one more copy, the restore goes on with the history. */
+/** Without space for one more copy, in the scratch directory or beside the data, the restore goes on with the history. */
 async function canRewrite({ scratchDirectory, source, targets }: BuildRequest): Promise<boolean> {
   try {
-    const scratch = await findExisting(scratchDirectory);
     const directories = await Promise.all(targets.map(({ dataDir }) => findExisting(dataDir)));
-    const membersOnDisk = directories.filter(({ device }) => device === scratch.device).length;
-    const freeBytes = await readFreeBytes(scratch.path);
-    return freeBytes === undefined || freeBytes >= source.databaseBytes + membersOnDisk * (source.databaseBytes + WAL_FILE_BYTES);
+    for (const copy of [await findExisting(scratchDirectory), ...directories.slice(0, 1)]) {
+      const membersOnDisk = directories.filter(({ device }) => device === copy.device).length;
+      const freeBytes = (await readFreeBytes(copy.path)) ?? Infinity;
+      if (freeBytes >= source.databaseBytes + membersOnDisk * (source.databaseBytes + WAL_FILE_BYTES)) return true;
+    }
+    return false;
   } catch {
     return false;
   }

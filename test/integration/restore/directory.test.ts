@@ -318,6 +318,18 @@ describe('a disk', () => {
     expect(runBuildVia(mounted, buildSpec({ ...requested, builder: 'etcdutl' }))).toMatchObject({ ok: false, code: 'disk-full' });
   });
 
+  test.runIf(canMount)('that holds only the state directory does not stop a rewrite', () => {
+    mkdirSync(at('state'));
+    const script = `mount -t tmpfs -o size=8k tmpfs ${at('state')} && "$@"`;
+    const restore = ['restore', snapshot, '--defragmented', '--platform', 'plain', '--data-dir', at('m1'), '--state-dir', at('state')];
+    const { status, stderr } = spawnSync('unshare', ['-rmn', 'sh', '-c', script, 'sh', process.execPath, WARDEN, ...restore], {
+      encoding: 'utf8',
+      timeout: 120_000,
+    });
+    expect(status, stderr).toBe(0);
+    expect(readdirSync(at('m1/member/snap')).filter((name) => name.startsWith('db'))).toEqual(['db']);
+  });
+
   test.runIf(canMount)('with room for one restore is enough after a restore was killed in another container', () => {
     mkdirSync(at('disk'));
     const size = 64_000_000 + 2 ** 20 + Math.ceil(1.5 * statSync(snapshot).size);
