@@ -37,7 +37,8 @@ import type { LocalMember } from './host/types.ts';
 import type { Rebuild } from './types.ts';
 
 export interface Proposal {
-  readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> & Pick<Rebuild, 'named' | 'controlPlane' | 'sourceHosts'>;
+  readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> &
+    Pick<Rebuild, 'named' | 'controlPlane' | 'sourceHosts' | 'bump' | 'omitsLeaderKeys'>;
   readonly origin: GatheredFacts['source'];
   readonly databaseBytes: number;
   /** Set if this host needs a new control plane. */

@@ -1,4 +1,5 @@
 /** What `recover` says about the earlier attempts on this host. Pure. */
+import type { DataPaths } from '../data-dir/data-dir.ts';
 import { stampText } from '../data-dir/moved-away.ts';
 import type { Attempts, SetAsideData } from '../platform/attempts/read.ts';
 import { command } from '../util/quote.ts';
@@ -25,11 +26,13 @@ export function waysFurtherBack({ current, setAside }: Attempts, journal: SavedJ
   return versions.map(wayBackTo);
 }
 
-function wayBackTo({ dataDir, walDir, builtBy, stamp }: SetAsideData): string {
-  const data = { restore: 'restored', recover: 'recovered', none: 'original' }[builtBy ?? 'none'];
-  const walFlag = walDir === undefined ? [] : ['--from-wal-dir', walDir];
-  const recover = command('etcd-warden', 'recover', '--from-data-dir', dataDir, ...walFlag);
-  return `to go back to the ${data} data, as it was on ${stampText(stamp)}, run \`${recover}\``;
+function wayBackTo(version: SetAsideData): string {
+  const data = { restore: 'restored', recover: 'recovered', none: 'original' }[version.builtBy ?? 'none'];
+  return `to go back to the ${data} data, as it was on ${stampText(version.stamp)}, run \`${recoverFromCommandOf(version)}\``;
+}
+
+export function recoverFromCommandOf({ dataDir, walDir }: DataPaths): string {
+  return command('etcd-warden', 'recover', '--from-data-dir', dataDir, ...(walDir === undefined ? [] : ['--from-wal-dir', walDir]));
 }
 
 /** Returns the journal if its rebuild has finished, and the member still has that data. */

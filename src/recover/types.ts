@@ -13,12 +13,9 @@ export interface Rebuild extends ConfirmedRebuild {
   /** The old cluster has data of the v2 API, which no source contains. */
   readonly losesV2?: boolean;
   readonly token: string;
-  /** Undefined for `--no-bump`, and if no client can have seen a later revision. */
-  readonly bump: string | undefined;
   /** The prefixes of `--only` and `--without`. */
   readonly only: readonly string[];
   readonly without: readonly string[];
-  readonly omitsLeaderKeys?: boolean;
   /** Only in older journals: the leader keys that the operator was told to delete. */
   readonly keysToDelete?: readonly string[];
   readonly defragmented: boolean;

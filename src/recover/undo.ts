@@ -24,7 +24,7 @@ import { isNamedIn, majorityOf, ownClusterOf } from './decide/members.ts';
 import { takeBackOrder, undoOrder } from './decide/order.ts';
 import type { UndoStepName } from './decide/step-names.ts';
 import { isTakenBack, recordedIn } from './decide/progress.ts';
-import type { Observation, OldCluster, OldMember } from './decide/types.ts';
+import type { GatheredFacts, OldCluster, OldMember } from './decide/types.ts';
 import { locateUndoneData, putOldDataBack } from './host/old-data.ts';
 import { leavePrivateAddress } from './host/private-address.ts';
 import { reloadUnits, serviceOf, tryStart } from './host/service.ts';
@@ -48,7 +48,11 @@ export interface WrittenSince {
 }
 
 /** Probes the cluster that this host has built or joined. */
-export async function observeSuccessor(journal: SavedJournal, recorded: Recorded, context: RecoverContext): Promise<Observation> {
+export async function observeSuccessor(
+  journal: SavedJournal,
+  recorded: Recorded,
+  context: RecoverContext,
+): Promise<GatheredFacts['successor']> {
   const { member, successor } = journal;
   await refuseUntrustedDataLinks(member);
   const probe = new AddressProbe({ ...member, identity: undefined }, context);
@@ -66,7 +70,8 @@ export async function observeSuccessor(journal: SavedJournal, recorded: Recorded
     }),
   );
   const cluster = { ...described, members };
-  return probe.observe([cluster], journal.mode === 'join' ? (await probe.readThrough(cluster)).reads : [], recorded);
+  const observed = await probe.observe([cluster], journal.mode === 'join' ? (await probe.readThrough(cluster)).reads : [], recorded);
+  return { ...observed, hasRemovedMembers: onDisk.length > 0 && disk?.summary.hasRemovedMembers };
 }
 
 export async function readWritten(

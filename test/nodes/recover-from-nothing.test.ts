@@ -133,7 +133,7 @@ describe('a cluster with a load balancer and a worker', () => {
   });
 
   test('--undo leaves the host as it was, and --new-ca then recovers without the stored keys', async () => {
-    await fresh.sh(`etcd-warden recover --undo --yes ${withFiles}`, { env });
+    await fresh.sh(`etcd-warden recover --undo --yes --no-bump ${withFiles}`, { env });
     expect(await fresh.sh('find /etc/kubernetes -type f')).toBe('');
     const recovered = await recover(fresh, `--lost n2,n6 --new-ca ${withoutFiles}`);
     expect(recovered.controlPlane).toMatchObject({ nodeName: 'n4', createdKeys: ['ca', 'sa', 'front-proxy-ca', 'etcd/ca'] });

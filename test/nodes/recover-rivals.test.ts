@@ -171,7 +171,7 @@ test('after an undo without the store, another host does not recover beside the 
   await recover(a, from, bucket);
   await recover(a, ['--latest', ...from], bucket);
   expect(await recover(a, ['--undo', '--lost', 'm2', '--dry-run'])).toContain('whether m2 has other writes, because it is declared lost');
-  await warden(a, ['recover', '--yes', '--undo']);
+  await warden(a, ['recover', '--yes', '--undo', '--no-bump']);
   await untilWritten(victim, a, 'after the undo');
   const refusal = await recover(b, from, { ...bucket, code: 14 });
   expect(refusal).toContain(`runs on ${a.address} and may accept writes`);

@@ -1,6 +1,7 @@
 /** The one recovery of a StatefulSet that every CI run has, and its undo. */
 import { expect, test } from 'vitest';
 import { EtcdPods, MEMBERS } from '../support/nodes/etcd-pods.ts';
+import { warden } from '../support/nodes/recovery.ts';
 import { useCluster } from '../support/nodes/shared.ts';
 
 let pods: EtcdPods;
@@ -21,6 +22,9 @@ test('with two volumes emptied, a recovery that is killed and resumed gives ever
 
 test('an --undo that is killed and resumed names the keys that it gives up, and prints a command that saves them', async () => {
   await pods.etcdctl('put later precious');
+  const withoutFlag = await warden(pods.cluster.workstation, ['recover', '--statefulset', `${pods.namespace}/etcd`, '--undo', '--yes']);
+  expect(withoutFlag.code, withoutFlag.output).toBe(14);
+  expect(withoutFlag.output).toMatch(/to go back with a bump, recover from a backup of the old cluster.* add --no-bump/);
   await pods.recover(['--undo'], { crashAt: 'recover-undo-restore', transcript: 'statefulset-short' });
   const output = await pods.recover(['--undo'], { transcript: 'statefulset-short' });
   expect(output).toMatch(/ lost .*clients have written 1 key.*: later .*data-etcd-0 has no old data.*recorded the undo.*UNDONE/);

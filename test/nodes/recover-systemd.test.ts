@@ -132,10 +132,15 @@ describe('going back in time on healthy hosts', () => {
     const options = { ...bucket, transcript: 'systemd-undo' };
     await victim.etcd.etcdctl(a, 'put', 'later', 'x');
     expect(await recover(a, ['--undo'], { ...options, code: 14 })).toMatch(/on m2 .* then on m3 .* last on this host/);
+    const withoutFlag = (host: Host, ...args: string[]) => warden(host, ['recover', '--yes', '--undo', ...args], options);
+    const wayBack = expect.stringContaining(`recover --from-data-dir ${DATA}.before-restore-`) as string;
+    expect(await withoutFlag(b)).toMatchObject({ code: 14, output: wayBack });
     await recover(b, ['--undo'], options);
-    expect(await recover(c, ['--undo'], { ...options, code: 3 })).toContain('stays stopped');
-    expect(await recover(a, ['--undo', ...from()], options)).toMatch(/clients have written 1 key and deleted 0 .* later/);
-    await recover(c, ['--undo'], options);
+    expect(await withoutFlag(c)).toMatchObject({ code: 3, output: expect.stringContaining('stays stopped') as string });
+    const last = await withoutFlag(a, ...from());
+    expect(last.code, last.output).toBe(0);
+    expect(last.output).toMatch(/clients have written 1 key and deleted 0 .* later.*restart the clients that watch or cache keys/);
+    expect(await withoutFlag(c)).toMatchObject({ code: 0 });
     for (const host of [a, b, c]) await untilSucceeds(host, 'systemctl is-active etcd');
     expect([await victim.read(c, 'key'), await victim.read(a, 'later')]).toEqual(['accident', '']);
     expect(await a.read('/etc/default/etcd')).toBe(settings);

@@ -16,6 +16,7 @@ export type Rule =
   | 'nothing-to-undo'
   | 'successor-in-use'
   | 'ends-quorum'
+  | 'reverts-bump'
   | 'second-quorum';
 
 /** A decision against the command. Its hint is the complete advice. */

@@ -93,6 +93,9 @@ export interface ConfirmedRebuild {
   /** The source as the operator named it. Empty if the recovery chose it. */
   readonly named: string;
   readonly hadQuorum: boolean;
+  /** Undefined for `--no-bump`, and if no client can have seen a later revision. */
+  readonly bump?: string | undefined;
+  readonly omitsLeaderKeys?: boolean;
   /** The cluster of this host comes first. */
   clusters: readonly OldCluster[];
   /** The names of the members that the operator declared off. */
@@ -210,7 +213,7 @@ export interface GatheredFacts {
   /** The clusters that an unfinished rebuild supersedes. */
   readonly superseded: Observation;
   /** The cluster that the journal's run has built or joined. */
-  readonly successor: Observation;
+  readonly successor: Observation & { readonly hasRemovedMembers?: boolean | undefined };
   /** A running member of this cluster ID whose history differs from that of this host's data. */
   readonly history: { readonly differs: { readonly member: string; readonly reason: string } | undefined };
   /** What `member replace` finds wrong with this host's member. `replacing`: it is not listed, or its replacement has begun. */
@@ -268,6 +271,9 @@ export interface JoinDecision {
   readonly endsQuorum: boolean;
 }
 
+/** An undo takes back a bump that clients have seen. It is `optional` if the cluster works, and no host has begun the undo. */
+export type BumpReversal = 'optional' | 'under-way';
+
 export interface UndoDecision {
   readonly action: 'undo';
   /** The new cluster, if this host's member may still be a part of it. */
@@ -276,6 +282,7 @@ export interface UndoDecision {
   readonly endsQuorum: boolean;
   /** The data in the directory is not that of the run, and stays. */
   readonly keepsData?: true;
+  readonly revertsBump?: BumpReversal | undefined;
   readonly again: readonly RecoveryStepName[];
 }
 

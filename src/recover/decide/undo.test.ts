@@ -13,7 +13,8 @@ import {
   succession,
   withLearner,
 } from '../../../test/support/recovery-facts.ts';
-import type { Read } from './types.ts';
+import type { PastRebuild, Read } from './types.ts';
+import { bumpConsentOf } from './undo.ts';
 
 const UNDO = { action: 'undo' };
 const served = rebuildRun({ successor: 'b2', mayHaveServed: true, done: ['restore'] });
@@ -84,4 +85,38 @@ test.each<[string, object, Given]>([
   ],
 ])('an undo %s', (_, expected, given) => {
   expect(decideOn({ command: { mode: 'undo' }, host: { clusterId: 'b2' }, ...given })).toMatchObject(expected);
+});
+
+const finished: PastRebuild = {
+  ...served,
+  state: 'finished',
+  rebuild: { ...served.rebuild, bump: '1000000000', clusters: [clusterOf(LOST_TWO)] },
+};
+const ALL_JOINED = leaving(['self', 'responds', 'responds']).successor!;
+const joined = (changes: object = {}): Given => ({ journal: joinRun({ state: 'finished' }), successor: { ...ALL_JOINED, ...changes } });
+const recordOf = (changes: object) => [succession({ successor: joinRun().successor!, revision: '1000000007', ...changes })];
+const alone = observed(['self']);
+
+test.each<[string, string | undefined, Given]>([
+  ['a finished recovery', 'optional', { journal: finished, successor: alone }],
+  ['a recovery without a bump', undefined, { journal: { ...served, state: 'finished' }, successor: alone }],
+  ['a recovery that has served nobody', undefined, { journal: { ...finished, state: 'running', mayHaveServed: false } }],
+  ['an unfinished recovery that has served', 'under-way', { journal: { ...finished, state: 'running' }, successor: alone }],
+  ['a recovery that its other hosts have left', 'under-way', { journal: finished, successor: { ...alone, hasRemovedMembers: true } }],
+  ['the first host that joined', 'optional', joined({ successions: recordOf({}) })],
+  ['a cluster in which a member was only replaced', 'optional', joined({ successions: recordOf({}), hasRemovedMembers: true })],
+  ['a join without a bump', undefined, joined({ successions: recordOf({ source: { kind: 'disk', revision: '1000000007' } }) })],
+  ['a join to a recovery that is undone', 'under-way', joined({ successions: recordOf({ withdrawn: true }) })],
+  ['a join beside a host that runs its old member', 'under-way', joined({ clusters: [clusterOf(['self', 'responds', 'replaced'])] })],
+])('the undo of %s takes back a bump: %s', (_, expected, given) => {
+  const decision = decideOn({ ...given, host: { clusterId: 'b2' }, command: { mode: 'undo' } });
+  expect(decision.action === 'undo' ? decision.revertsBump : decision).toBe(expected);
+});
+
+test('a prompt names the way back that bumps, and --yes also needs --no-bump unless the undo is under way', () => {
+  const named = { warnings: [expect.stringContaining('with a bump instead, run X')], refusal: undefined };
+  expect(bumpConsentOf('optional', 'run X', {})).toEqual(named);
+  expect(bumpConsentOf('optional', 'run X', { yes: true, bump: false })).toEqual(named);
+  expect(bumpConsentOf('optional', 'run X', { yes: true }).refusal?.hint).toMatch(/run X.*--no-bump/);
+  expect(bumpConsentOf('under-way', 'run X', { yes: true }).refusal).toBeUndefined();
 });

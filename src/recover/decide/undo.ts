@@ -19,7 +19,20 @@ import {
 } from './members.ts';
 import { isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { Refusal } from './refusal.ts';
-import type { Facts, Gather, HostFacts, NothingToDo, Observation, OldCluster, PastRebuild, PastRun, UndoDecision } from './types.ts';
+import type {
+  BumpReversal,
+  ConfirmedRebuild,
+  Facts,
+  Gather,
+  GatheredFacts,
+  HostFacts,
+  NothingToDo,
+  Observation,
+  OldCluster,
+  PastRebuild,
+  PastRun,
+  UndoDecision,
+} from './types.ts';
 import { memberText } from '../../util/names.ts';
 
 const GO_BACK = 'go back with a backup instead: `etcd-warden list`';
@@ -31,7 +44,7 @@ type Outcome = Gather | Refusal | UndoDecision | NothingToDo;
 
 export function decideUndo(facts: Facts): Outcome {
   const outcome = decideTakeBack(facts);
-  return outcome.action === 'undo' && facts.host.isOvertaken === true ? { ...outcome, keepsData: true } : outcome;
+  return outcome.action === 'undo' && facts.host.isOvertaken === true ? { ...outcome, keepsData: true, revertsBump: undefined } : outcome;
 }
 
 function decideTakeBack({ command, host, journal: run, successor }: Facts): Outcome {
@@ -48,7 +61,58 @@ function decideTakeBack({ command, host, journal: run, successor }: Facts): Outc
   if (refusal !== undefined) return refusal;
   if (!mayBeInUse(run)) return UNDO;
   if (successor === undefined) return { action: 'gather', fact: 'successor' };
-  return run.mode === 'join' ? decideLeave(successor, command.lost) : decideEnd(successor, run);
+  const outcome = run.mode === 'join' ? decideLeave(successor, command.lost) : decideEnd(successor, run);
+  if (outcome.action !== 'undo' || !wasBumped(run, successor)) return outcome;
+  return { ...outcome, revertsBump: run.state === 'finished' && !hasBegunElsewhere(run, successor) ? 'optional' : 'under-way' };
+}
+
+/** A join that finds no record of the recovery assumes the default. */
+function wasBumped(run: PastRun, { successions }: Observation): boolean {
+  if (run.mode === 'rebuild') return run.rebuild.bump !== undefined;
+  return !successions.some(({ successor, revision, source }) => successor === run.successor && revision === source.revision);
+}
+
+/** A host that is undone leaves the new cluster. Without a quorum it stays listed, but runs its old member again. */
+function hasBegunElsewhere(run: PastRun, observed: GatheredFacts['successor']): boolean {
+  const { members } = ownClusterOf(observed);
+  const records = observed.successions.filter(({ successor }) => successor === run.successor);
+  const isWithdrawn = graphOf(records).linksIn('undone').length > 0;
+  const formerSizes = [...records, ...(run.mode === 'rebuild' ? run.rebuild.clusters : [])].map((former) => former.members.length);
+  const hasShrunk = observed.hasRemovedMembers === true && formerSizes.some((size) => members.length < size);
+  return isWithdrawn || hasShrunk || members.some(({ state }) => state === 'replaced');
+}
+
+/** The old data keeps every key, and Patroni may have changed its primary since. */
+export function staleLeaderWarningsOf(run: { readonly rebuild: ConfirmedRebuild; readonly mayHaveServed?: boolean } | undefined): string[] {
+  if (run?.rebuild.omitsLeaderKeys !== true || run.mayHaveServed !== true) return [];
+  return [
+    'the old data has the former leader keys of Patroni. If its primary has changed since, stop the other nodes until that primary leads',
+  ];
+}
+
+/** `bump` is false for `--no-bump`. */
+export interface ConsentFlags {
+  readonly yes?: boolean | undefined;
+  readonly bump?: boolean | undefined;
+}
+
+export interface BumpConsent {
+  readonly warnings: readonly string[];
+  readonly refusal: Refusal | undefined;
+}
+
+/**
+ * Watchers that have seen the bump would wait for a revision that the old data reaches only after a billion writes.
+ * @param wayBack how to return to the old data with a bump
+ */
+export function bumpConsentOf(reversal: BumpReversal | undefined, wayBack: string, { yes, bump }: ConsentFlags): BumpConsent {
+  if (reversal === undefined) return { warnings: [], refusal: undefined };
+  const harm = 'the undo takes the revision bump back, so clients that watch keys would miss all changes until they restart';
+  if (reversal === 'under-way') return { warnings: [harm], refusal: undefined };
+  const lacksConsent = yes === true && bump !== false;
+  if (!lacksConsent) return { warnings: [`${harm}. To go back with a bump instead, ${wayBack}`], refusal: undefined };
+  const hint = `to go back with a bump, ${wayBack}. To undo anyway, add --no-bump, and restart those clients afterwards`;
+  return { warnings: [], refusal: new Refusal('reverts-bump', harm, hint) };
 }
 
 function refuseWithoutData(run: PastRun, host: HostFacts): Refusal | undefined {

@@ -8,11 +8,11 @@ import { compareCopies, readAccount } from '../../restore/loss/compare.ts';
 import { emptyCopy, endingAt, readDiskCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
 import { isWholeDisk } from '../../restore/loss/source.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
-import { givenUpByUndo } from '../decide/undo.ts';
+import { type BumpConsent, bumpConsentOf, type ConsentFlags, givenUpByUndo } from '../decide/undo.ts';
 import { locationOf, othersOf } from '../decide/members.ts';
 import { mayBeInUse } from '../decide/progress.ts';
 import type { Command, UndoDecision } from '../decide/types.ts';
-import { waysFurtherBack } from '../earlier-attempts.ts';
+import { recoverFromCommandOf, waysFurtherBack } from '../earlier-attempts.ts';
 import { readUnexpectedData } from '../host/later-data.ts';
 import { locateOldData, locateUndoneData } from '../host/old-data.ts';
 import type { RebuildJournal, SavedJournal } from '../journal.ts';
@@ -48,6 +48,14 @@ export async function prepareUndo(host: HostRun, decision: UndoDecision, journal
       return withSaveCommand(outcome, loss, await locateUndoneData(journal), 'the old data');
     },
   };
+}
+
+export async function readBumpConsent(journal: SavedJournal, { revertsBump }: UndoDecision, flags: ConsentFlags): Promise<BumpConsent> {
+  const old = await locateOldData(journal);
+  if (old !== undefined) return bumpConsentOf(revertsBump, `run \`${recoverFromCommandOf(old)}\``, flags);
+  // Without old data, the host of the recovery starts nothing that a client could watch.
+  const reversal = journal.mode === 'join' ? revertsBump : undefined;
+  return bumpConsentOf(reversal, 'recover with --from-data-dir on a host that has the old data', flags);
 }
 
 /** Returns the sentences that lead from the present data to that of earlier attempts. */

@@ -16,6 +16,7 @@ export interface SnapshotSummary {
   /** Empty while authentication is disabled. */
   readonly rootUsers: readonly RootUser[];
   readonly members: readonly StoredMember[];
+  readonly hasRemovedMembers: boolean;
 }
 
 /**
@@ -31,14 +32,15 @@ const PAGE_CACHE_BYTES = 2 << 20;
  */
 export async function summarizeSnapshot(file: RandomAccess, signal: AbortSignal): Promise<SnapshotSummary> {
   const db = await openBolt(withPageCache(file), signal);
-  const [head, auth, first, { members }] = await allInOrder([
+  const [head, auth, first, { members, removed }] = await allInOrder([
     readHead(db, signal),
     isAuthEnabled(db, signal),
     readSample(db, 0n, signal),
     readStoredMembers(db, signal),
   ]);
   const kubernetes = first?.hasKubernetes === true || (await laterSampleHasKubernetes(db, first, head.revision, signal));
-  return { head, auth, members, kubernetes, rootUsers: auth ? await readRootUsers(db, signal) : [] };
+  const rootUsers = auth ? await readRootUsers(db, signal) : [];
+  return { head, auth, members, hasRemovedMembers: removed.length > 0, kubernetes, rootUsers };
 }
 
 /** Like `Promise.all`, but leaves no work running, and throws the error that is first in the list. */

@@ -35,7 +35,7 @@ export class Terminals {
   /** Runs a line whatever its exit code, and agrees to the question of `recover`. */
   async type(host: Host, line: string, { interruption, onText }: TypeOptions = {}): Promise<Screen> {
     const crash = interruption?.kind === 'kill' ? { ETCD_WARDEN_TEST: '1', ETCD_WARDEN_CRASH_AT: interruption.crashPoint } : {};
-    const confirmed = line.replace(/^etcd-warden recover\b/, '$& --yes');
+    const confirmed = line.replace(/^etcd-warden recover\b/, line.includes(' --undo') ? '$& --yes --no-bump' : '$& --yes');
     const shell = ['timeout', `${COMMAND_TIMEOUT_SECONDS}`, 'bash', '-c', foregroundScript(interruption), 'bash', confirmed];
     const [file, ...args] = host.commandLine(shell, { ...this.#env, ...crash });
     const startedMs = performance.now();

@@ -41,15 +41,19 @@ export async function recoverWithPrompt(host: Host, args: readonly string[], opt
 }
 
 /**
- * Runs `recover --yes`.
+ * Runs `recover --yes`. An undo also gets `--no-bump`.
  * @returns its output
  * @throws Error with the output if the exit code is another
  */
 export async function recover(host: Host, args: readonly string[], options: RecoverOptions & { code?: number } = {}): Promise<string> {
-  const { code, stdout, stderr, output } = await warden(host, ['recover', '--yes', ...args], options);
+  const { code, stdout, stderr, output } = await warden(host, ['recover', ...consentTo(args), ...args], options);
   const expected = options.crashAt === undefined ? (options.code ?? 0) : 137;
   if (code === expected) return args.includes('--json') ? stdout : output;
   throw new Error(`recover ${args.join(' ')} on ${host.name} exited with ${code}, not ${expected}:\n${stderr}${stdout}`);
+}
+
+function consentTo(args: readonly string[]): string[] {
+  return args.includes('--undo') ? ['--yes', '--no-bump'] : ['--yes'];
 }
 
 /** Waits until `recover` has passed its question on this host. An operator would wait for the `--join` commands. */

@@ -3,6 +3,8 @@ import { basename } from 'node:path';
 import type { DataPaths } from '../../../data-dir/data-dir.ts';
 import { ERRORS } from '../../../errors.ts';
 import { type AbandonedData, exportFromVolume, type ExportRequest } from '../../../recover/statefulset/export.ts';
+import type { PodJournal } from '../../../recover/statefulset/journal.ts';
+import type { PodState } from '../../../recover/statefulset/pod-state.ts';
 import type { Session } from '../../../recover/statefulset/session.ts';
 import { command } from '../../../util/quote.ts';
 import { formatBytes } from '../../../util/units.ts';
@@ -31,6 +33,14 @@ export function saveWarningsOf(invocation: RecoverInvocation, abandoned: readonl
 export function olderVersionsWarningOf(invocation: RecoverInvocation, claim: string, path: string): string {
   const fetch = exportCommandOf(invocation, claim, { dataDir: path, walDir: undefined }, basename(path));
   return `the snapshot of older versions is on ${claim}. \`${fetch}\` fetches it for \`get --put\``;
+}
+
+/** Pods recover only from a store, or from the data that they run on. */
+export function wayBackWithBumpOf(invocation: RecoverInvocation, { builder, setAside }: PodJournal, pods: readonly PodState[]): string {
+  const fromBackup = 'recover from a backup of the old cluster';
+  const [paths, claim] = [setAside?.[builder], pods.find(({ name }) => name === builder)?.claim];
+  if (paths === undefined || claim === undefined) return fromBackup;
+  return `${fromBackup}. \`${exportCommandOf(invocation, claim, paths, 'old.db')}\` saves its last data, and \`etcd-warden import old.db\` makes that a backup`;
 }
 
 function exportCommandOf({ context }: RecoverInvocation, claim: string, { dataDir, walDir }: DataPaths, file: string): string {

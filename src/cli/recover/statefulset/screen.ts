@@ -1,4 +1,5 @@
 /** The parts that the screens of a StatefulSet share, and their confirmation. */
+import type { WardenError } from '../../../errors.ts';
 import { declarationsOf } from '../../../recover/decide/pods/declarations.ts';
 import type { SetChange } from '../../../recover/decide/pods/types.ts';
 import type { Readings } from '../../../recover/statefulset/plan.ts';
@@ -68,6 +69,8 @@ interface PodQuestion {
   readonly what: string;
   readonly subject: Subject;
   readonly screen: Screen;
+  /** It applies once everything is declared. */
+  readonly refusal?: WardenError | undefined;
 }
 
 type Answer = { readonly kind: 'dry-run'; readonly result: CommandResult } | ({ readonly kind: 'confirmed' } & Confirmation);
@@ -75,9 +78,10 @@ type Answer = { readonly kind: 'dry-run'; readonly result: CommandResult } | ({ 
 export async function confirmPlan(
   { session, readings }: SetCall,
   plan: SetChange,
-  { what, subject, screen }: PodQuestion,
+  { what, subject, screen, refusal }: PodQuestion,
 ): Promise<Answer> {
-  const answer = await confirmScreen(subject, screen, { what, ...declarationsOf(plan, readings.pods, session.journal) });
+  const { clusters, findRefusal } = declarationsOf(plan, readings.pods, session.journal);
+  const answer = await confirmScreen(subject, screen, { what, clusters, findRefusal: (lost) => findRefusal(lost) ?? refusal });
   if (answer.kind === 'dry-run') return answer;
   return { kind: 'confirmed', loss: screen.loss, lost: answer.lost.map(({ name }) => name) };
 }

@@ -1,12 +1,13 @@
 /** Shows and confirms `recover --statefulset --undo`. */
 import type { SetRelease, SetUndo } from '../../../recover/decide/pods/types.ts';
+import { bumpConsentOf, staleLeaderWarningsOf } from '../../../recover/decide/undo.ts';
 import { restartSteps } from '../../../recover/next-steps.ts';
 import { abandonedDataOf } from '../../../recover/statefulset/export.ts';
 import type { PodJournal } from '../../../recover/statefulset/journal.ts';
 import { perform, prepareUndo } from '../../../recover/statefulset/run.ts';
 import type { CommandResult } from '../../command.ts';
 import { resultOf, type Screen } from '../call.ts';
-import { saveWarningsOf } from './export.ts';
+import { saveWarningsOf, wayBackWithBumpOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, type SetCall, subjectOf } from './screen.ts';
 
 export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<CommandResult> {
@@ -16,12 +17,19 @@ export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<C
   const prepared = await prepareUndo(session, plan, readings);
   const { journal } = prepared;
   const subject = subjectOf(call, journal.cluster, journal.builder);
+  const reversal = plan.action === 'undo' ? plan.revertsBump : undefined;
+  const consent = bumpConsentOf(reversal, wayBackWithBumpOf(call.invocation, journal, pods), call.invocation.options);
   const screen: Screen = {
     action: 'undo',
     headline: `Undo the recovery that started at ${journal.stamp} in ${placeOf(session)}.`,
     facts: [['found', podsText(pods, journal.successor)]],
     loss: plan.loss,
-    warnings: [...warningsOf(plan, journal), ...prepared.warnings],
+    warnings: [
+      ...warningsOf(plan, journal),
+      ...prepared.warnings,
+      ...consent.warnings,
+      ...(plan.action === 'undo' ? staleLeaderWarningsOf(journal) : []),
+    ],
     steps: prepared.steps,
     json: {
       endsQuorum: false,
@@ -29,7 +37,7 @@ export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<C
       ...podsJson(session, pods),
     },
   };
-  const answer = await confirmPlan(call, plan, { what: `undo it in ${name}`, subject, screen });
+  const answer = await confirmPlan(call, plan, { what: `undo it in ${name}`, subject, screen, refusal: consent.refusal });
   if (answer.kind === 'dry-run') return answer.result;
 
   const done = await perform(prepared, answer);

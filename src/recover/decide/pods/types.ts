@@ -1,7 +1,7 @@
 /** The facts from which `recover --statefulset` decides, and its decisions. They are plain data, and IDs are in hex. */
 import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../restore/loss/account/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
-import type { Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild } from '../types.ts';
+import type { BumpReversal, Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild } from '../types.ts';
 import type { RecoveryStepName } from '../step-names.ts';
 
 export interface VolumeData {
@@ -190,6 +190,7 @@ export interface SetUndo extends Omit<SetResume, 'action'> {
   readonly action: 'undo';
   /** The pods whose old data was removed, so that they stay down. */
   readonly cleaned: readonly PodFacts[];
+  readonly revertsBump: BumpReversal | undefined;
 }
 
 /** Later events have overtaken the run, so its undo only puts back the settings that it has changed. */

@@ -35,7 +35,9 @@ export function decideSetUndo({ command, set, journal: run, pods, surroundings, 
 
   const again = STOP_STEPS.map((name): PodUndoStepName => `undo-${name}`);
   if (run.owesStores === true) again.push('undo-withdraw');
-  const plan = { action: 'undo', clusters, touched, cleaned, again } as const;
+  const hasSeenBump = run.mayHaveServed === true && run.rebuild.bump !== undefined && replaced.length > 0;
+  const reversal = run.state === 'finished' ? 'optional' : 'under-way';
+  const plan = { action: 'undo', clusters, touched, cleaned, again, revertsBump: hasSeenBump ? reversal : undefined } as const;
   const movesData = stops && run.before !== undefined;
   if (!movesData) return { ...plan, loss: run.undoLoss ?? NO_LOSS };
   const newest = run.mayHaveServed === true ? newestBuiltOf(run, pods) : undefined;
