@@ -2,9 +2,7 @@
  * Notifies each receiver of each problem: once when it starts, periodically while it lasts, and once when it is
  * resolved. There is no queue: after a failure, the next notification contains the current problems. A receiver
  * therefore gets one notification at a time, a slow receiver does not delay the others, and memory stays bounded.
- *
- * A problem that cannot be checked is not resolved. Alertmanager resolves what is not resent, so it keeps getting those.
- * Nor is a problem resolved when a worse form takes its place.
+ * planner.ts has the rules. This class adds the daemon's delays, its role as a standby, and the delivery.
  */
 import type { Config, Receiver } from '../config/types.ts';
 import { asError } from '../errors.ts';
@@ -16,6 +14,7 @@ import { backoffMs } from '../util/backoff.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { type fetchFiringAlerts, mayBeSentByOther, resolvesOtherHost } from './firing-alerts.ts';
 import { ALERT_TTL_MS } from './payloads.ts';
+import { byKey, keyOf, planAction, planTakeover, type ProblemState, stateOfAbsent, worsens } from './planner.ts';
 import { retryAfterOf, TransientFailure } from './retry.ts';
 import type { send } from './send.ts';
 import type { Condition, IsUnchecked, Notice, NoticeRecord, UnsentProblems } from './types.ts';
@@ -64,10 +63,9 @@ interface Problem {
   readonly sinceMs: number;
   /** When the problem or a milder form of it began. */
   readonly beganMs: number;
+  state: ProblemState;
+  /** Set if it is gone. */
   endedMs: number | undefined;
-  isUnchecked: boolean;
-  /** The problem is absent, but a worse form of it is present. */
-  isReplaced: boolean;
   /** A receiver has got the problem, so it waits for no delay again. */
   isAnnounced: boolean;
 }
@@ -136,7 +134,7 @@ export class Notifier {
     const current = byKey(situation.conditions.filter((condition) => this.#isOurs(condition)));
     for (const [key, condition] of current) {
       const known = this.#problems.get(key) ?? { sinceMs: clock.now(), beganMs: this.#beginningOf(condition, atMs), isAnnounced: false };
-      this.#problems.set(key, { ...known, condition, endedMs: undefined, isUnchecked: false, isReplaced: false });
+      this.#problems.set(key, { ...known, condition, state: 'present', endedMs: undefined });
     }
     for (const [key, problem] of this.#problems) if (!current.has(key)) this.#noteAbsence(key, problem, atMs);
     // The conditions list causes before their symptoms, and a notification keeps that order.
@@ -190,46 +188,38 @@ export class Notifier {
   }
 
   #noteAbsence(key: string, problem: Problem, atMs: number): void {
+    const { condition, sinceMs } = problem;
     const receivers = [...this.#receivers.values()];
-    const isOurs = this.#isOurs(problem.condition);
+    const isOurs = this.#isOurs(condition);
     // A problem that was checked and found gone stays gone.
-    problem.isUnchecked =
-      isOurs && problem.endedMs === undefined && this.#situation.isUnchecked({ ...problem.condition, sinceMs: problem.sinceMs });
-    problem.isReplaced = isOurs && !problem.isUnchecked && this.#worseFormsOf(problem.condition).length > 0;
-    const mayLast = problem.isUnchecked || problem.isReplaced;
-    problem.endedMs = mayLast ? undefined : (problem.endedMs ?? atMs);
+    const isUnchecked = isOurs && problem.state !== 'gone' && this.#situation.isUnchecked({ ...condition, sinceMs });
+    problem.state = isOurs ? stateOfAbsent(condition, isUnchecked, this.#situation.conditions) : 'gone';
+    problem.endedMs = problem.state === 'gone' ? (problem.endedMs ?? atMs) : undefined;
     if (!isOurs) for (const { sent } of receivers) sent.delete(key);
-    const isOpen = problem.isUnchecked ? problem.isAnnounced : receivers.some(({ sent }) => sent.has(key));
-    if (!isOpen && !problem.isReplaced) this.#problems.delete(key);
+    const isOpen = isUnchecked ? problem.isAnnounced : receivers.some(({ sent }) => sent.has(key));
+    if (!isOpen && problem.state !== 'replaced') this.#problems.delete(key);
   }
 
-  #isDue(problem: Problem, { receiver, sent }: ReceiverState, atMs: number): boolean {
-    const { condition, beganMs, endedMs, isUnchecked, isReplaced, isAnnounced } = problem;
-    const { afterMs, repeatMs } = this.#config;
-    const isAlertmanager = receiver.kind === 'alertmanager';
-    const sentMs = sent.get(keyOf(condition));
-    if (endedMs !== undefined) return sentMs !== undefined && atMs - endedMs >= afterMs;
-    if (isReplaced) {
-      // Alertmanager would page for both forms. Other receivers get the ending with that of the worse form.
-      const hasWorseForm = this.#worseFormsOf(condition).some((worse) => sent.has(keyOf(worse)));
-      return isAlertmanager && sentMs !== undefined && hasWorseForm;
-    }
-    const isLeftToActiveDaemon = !this.#isActiveFor(condition.cluster) && condition.isLocal !== true;
-    if (isLeftToActiveDaemon) return false;
-    if (isUnchecked && !isAlertmanager) return false;
-    if (sentMs !== undefined) return atMs - sentMs >= (isAlertmanager ? ALERT_INTERVAL_MS : repeatMs);
-    if (isAnnounced || condition.urgent === true || this.#isEscalation(condition)) return true;
-    return atMs - beganMs >= (condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs);
+  #isDelayed({ condition, state, beganMs, endedMs, isAnnounced }: Problem, { sent }: ReceiverState, atMs: number): boolean {
+    const { afterMs } = this.#config;
+    if (endedMs !== undefined) return atMs - endedMs < afterMs;
+    // The receiver gets the worse form first.
+    if (state === 'replaced') return !this.#worseFormsOf(condition).some((worse) => sent.has(keyOf(worse)));
+    if (isAnnounced || condition.urgent === true || this.#isEscalation(condition)) return false;
+    return atMs - beganMs < (condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs);
   }
 
-  #dueNotices(state: ReceiverState, atMs: number): Notice[] {
-    const due = [...this.#problems.values()].filter((problem) => this.#isDue(problem, state, atMs));
-    return due.map(({ condition, sinceMs, endedMs, isUnchecked, isReplaced }) => ({
-      ...condition,
-      sinceMs,
-      isUnchecked,
-      resolved: endedMs !== undefined || isReplaced,
-    }));
+  #dueNotices(to: ReceiverState, atMs: number): Notice[] {
+    const policy = { receiver: to.receiver.kind, repeatMs: this.#config.repeatMs, alertRepeatMs: ALERT_INTERVAL_MS };
+    return [...this.#problems.values()].flatMap((problem): Notice[] => {
+      const { condition, state, sinceMs } = problem;
+      const sentMs = to.sent.get(keyOf(condition));
+      const sentAgoMs = sentMs === undefined ? undefined : atMs - sentMs;
+      const action = planAction({ state, sentAgoMs, isDelayed: this.#isDelayed(problem, to, atMs) }, policy);
+      const isLeftToActiveDaemon = !this.#isActiveFor(condition.cluster) && condition.isLocal !== true;
+      if (action === 'wait' || (action === 'fire' && isLeftToActiveDaemon)) return [];
+      return [{ ...condition, sinceMs, isUnchecked: state === 'unchecked', resolved: action === 'resolve' }];
+    });
   }
 
   /** A problem that this process has sent ends with its own text. */
@@ -241,24 +231,22 @@ export class Notifier {
   #repeatedResolutions({ resolutions }: ReceiverState, atMs: number): Notice[] {
     for (const [key, { firstMs }] of resolutions) {
       const problem = this.#problems.get(key);
-      const hasReturned = problem !== undefined && problem.endedMs === undefined && !problem.isReplaced;
+      const hasReturned = problem?.state === 'present' || problem?.state === 'unchecked';
       if (hasReturned || atMs - firstMs > RESOLUTION_REPEAT_MS) resolutions.delete(key);
     }
     return [...resolutions.values()].filter(({ lastMs }) => atMs - lastMs >= RESOLUTION_INTERVAL_MS).map(({ notice }) => notice);
   }
 
-  /**
-   * Returns the alerts of an earlier process or another daemon that must keep firing: those that this daemon cannot
-   * check yet, and those that it has found too, or in a worse form, but would delay. All others expire.
-   */
-  #takenOver(firing: readonly Notice[]): Notice[] {
-    return firing.flatMap((alert): Notice[] => {
-      const own = this.#problems.get(keyOf(alert));
-      if (!this.#isActiveFor(alert.cluster) || own?.isAnnounced === true) return [];
-      if (own?.isReplaced === false) return [{ ...own.condition, sinceMs: alert.sinceMs, resolved: false }];
-      const worse = this.#worseFormsOf(alert);
-      if (worse.length > 0) return worse.map((condition) => ({ ...condition, sinceMs: alert.sinceMs, resolved: false }));
-      return this.#situation.isUnchecked(alert) ? [{ ...alert, isUnchecked: true }] : [];
+  /** An alert that already fires waits for no delay. */
+  #takenOver(firing: readonly Notice[], due: readonly Notice[]): Notice[] {
+    return planTakeover(firing, {
+      due,
+      isOurs: (alert) => this.#isActiveFor(alert.cluster) && this.#problems.get(keyOf(alert))?.isAnnounced !== true,
+      isUnchecked: this.#situation.isUnchecked,
+      foundFormsOf: (alert) => {
+        const own = this.#problems.get(keyOf(alert));
+        return own === undefined || own.state === 'replaced' ? this.#worseFormsOf(alert) : [own.condition];
+      },
     });
   }
 
@@ -304,8 +292,7 @@ export class Notifier {
     if (!isTakeOverDue && !due.some(({ resolved }) => resolved)) return due;
     this.#takeOverMs = atMs + ALERT_INTERVAL_MS;
     const firing = await this.#fetchFiring(state.receiver);
-    const dueKeys = new Set(due.map(keyOf));
-    const takenOver = this.#takenOver(firing?.filter((alert) => !dueKeys.has(keyOf(alert))) ?? []);
+    const takenOver = this.#takenOver(firing ?? [], due);
     return [...due.filter((notice) => !notice.resolved || this.#mayResolve(notice, state, firing)), ...takenOver];
   }
 
@@ -343,27 +330,4 @@ export class Notifier {
     const outlook = error instanceof TransientFailure ? 'the daemon will retry' : 'check the receiver with `etcd-warden notify test`';
     logger[isLogged ? 'warn' : 'debug']({ receiver: kind, error, inMs }, `cannot send a notification; ${outlook}`);
   }
-}
-
-function worsens(condition: Condition, milder: Condition): boolean {
-  return condition.cluster === milder.cluster && isWorseForm(condition.code, milder.code);
-}
-
-function keyOf({ cluster = '', code }: Condition): string {
-  return `${cluster}/${code}`;
-}
-
-/** Joins conditions with the same code, for example two missing stores of one cluster. */
-export function byKey(conditions: readonly Condition[]): Map<string, Condition> {
-  const all = new Map<string, Condition>();
-  for (const condition of conditions) {
-    const same = all.get(keyOf(condition));
-    all.set(keyOf(condition), same === undefined ? condition : joined(same, condition));
-  }
-  return all;
-}
-
-function joined(first: Condition, second: Condition): Condition {
-  const subjects = first.subjects && second.subjects && [...first.subjects, ...second.subjects];
-  return { ...first, text: `${first.text}; ${second.text}`, ...(first.subjects && { subjects }) };
 }

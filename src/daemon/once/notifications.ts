@@ -6,7 +6,7 @@ import { asError } from '../../errors.ts';
 import type { Notice as MaintenanceNotice } from '../../maintenance/planner/types.ts';
 import { fetchFiringAlerts } from '../../notify/firing-alerts.ts';
 import type { Host } from '../../notify/host.ts';
-import { byKey } from '../../notify/notifier.ts';
+import { byKey } from '../../notify/planner.ts';
 import { TransientFailure, withRetries } from '../../notify/retry.ts';
 import { send } from '../../notify/send.ts';
 import { readReceiverId, type SentNotice } from '../../notify/sent-notice.ts';
