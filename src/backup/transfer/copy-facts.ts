@@ -18,8 +18,8 @@ export function missingChecksOf({ sharedChecks = [] }: Backup, sources: readonly
   const isOnSource = ({ holders }: SharedCheck): boolean => sources.some(({ name }) => name !== to.name && holders.includes(name));
   const isOnDestination = ({ holders }: SharedCheck): boolean => holders.includes(to.name);
   // An archive may hold a backup that was released in its source. That release must not end the archive's own hold.
-  const lastWord = sharedChecks.find((check) => check.kind !== 'suspect' && isOnDestination(check));
-  const hasOwnHold = lastWord?.kind === 'hold' && !isOnSource(lastWord);
+  const deciding = sharedChecks.filter(isOnDestination).find(({ kind }) => kind === 'hold' || kind === 'release');
+  const hasOwnHold = deciding?.kind === 'hold' && !isOnSource(deciding);
   const missing = sharedChecks.filter((check) => isOnSource(check) && !isOnDestination(check));
   return hasOwnHold ? missing.filter(({ kind }) => kind !== 'release') : missing;
 }

@@ -153,7 +153,7 @@ describe('one backup', () => {
     expect(JSON.stringify(receiver.heard[1])).toMatch(/resolved/i);
   });
 
-  test('succeeds even if its heartbeat fails and its metrics cannot be written', async () => {
+  test('takes its backup and sends its heartbeat although its metrics cannot be written, and then fails', async () => {
     const args = [
       'backup',
       '--endpoints',
@@ -164,7 +164,7 @@ describe('one backup', () => {
       join(directory, 'none/x.prom'),
     ];
     const result = await runWarden(args, { env: { ETCD_WARDEN_HEARTBEAT_URL: 'http://127.0.0.1:1/s3cr3t' } });
-    expect(result.code).toBe(0);
+    expect(result).toMatchObject({ code: 19, stdout: expect.stringContaining(': complete') });
     expect(result.stderr).toMatch(/cannot write the metrics/);
     expect(result.stderr).toMatch(/the heartbeat failed: 127.0.0.1:1 is unreachable/);
     expect(result.stderr).not.toContain('s3cr3t');
