@@ -17,7 +17,7 @@ import { isBriefHang, isDropped, isHang, isMajorityDown, presenceOf, REACH_HINT 
 import { selectCluster, distinctMembers, type Identity, combineEndpointErrors } from './cluster-selection.ts';
 import { metricsUrlFailureText } from '../client/metrics-address.ts';
 import { isProxyList, MemberClient } from '../client/member-client.ts';
-import { leadsToSeparateCluster, refuseSeparateClusters } from './separate-clusters.ts';
+import { compareWithKnown, refuseSeparateClusters } from './separate-clusters.ts';
 import { hasLeader, isVoter, leaderOf, onlyLearnersNote, partitionedIn } from './quorum.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
 import { labelOf } from './cluster-view.ts';
@@ -495,9 +495,9 @@ class ClusterProbe {
         await this.#recordUnverified(clusterId, address, refusal);
         continue;
       }
-      const separate = await leadsToSeparateCluster(this.#access, response, configured, this.#options.signal);
-      if (typeof separate === 'string') this.#notes.push(separate);
-      if (separate !== true) return response;
+      const comparison = await compareWithKnown(this.#access, response, configured, this.#options.signal);
+      if (comparison.kind === 'unknown') this.#notes.push(comparison.note);
+      if (comparison.kind !== 'separate') return response;
       this.#separate.add(address);
     }
     return undefined;

@@ -24,6 +24,10 @@ export const SEPARATE_HINT =
   'specify members of only one cluster with --endpoints or `endpoints` in the configuration. Hosts that were restored or started ' +
   'individually do not form a cluster: stop them, and restore all of them with one `etcd-warden restore` plan';
 
+export type Comparison = { readonly kind: 'together' | 'separate' } | { readonly kind: 'unknown'; readonly note: string };
+
+const TOGETHER: Comparison = { kind: 'together' };
+
 /**
  * @param identities identities with the same cluster ID
  * @returns notes about comparisons that failed
@@ -50,18 +54,17 @@ export async function refuseSeparateClusters(
 }
 
 /**
- * Whether an address from the member list certainly leads to a different cluster than the known endpoints.
- * @returns a note if the comparison failed
+ * Compares an address from the member list with the known endpoints.
  * @throws WardenError `interrupted`
  */
-export async function leadsToSeparateCluster(
+export async function compareWithKnown(
   access: ClusterAccess,
   found: ReportedIdentity,
   known: readonly ReportedIdentity[],
   signal: AbortSignal | undefined,
-): Promise<boolean | string> {
+): Promise<Comparison> {
   const other = known.find((one) => one.clusterId === found.clusterId && contradict(one, found));
-  return other === undefined ? false : await compare(access, other, found, signal);
+  return other === undefined ? TOGETHER : await compare(access, other, found, signal);
 }
 
 /** A learner keeps reporting a dead leader, and a member without a leader cannot commit anything. */
@@ -82,9 +85,9 @@ async function groupByCluster(
     let own: ReportedIdentity[] | undefined;
     for (const group of groups) {
       const other = group.find((one) => needsComparison(one, identity));
-      const separate = other === undefined ? false : await compare(access, other, identity, signal);
-      if (typeof separate === 'string') notes.push(separate);
-      if (separate === true) continue;
+      const comparison = other === undefined ? TOGETHER : await compare(access, other, identity, signal);
+      if (comparison.kind === 'unknown') notes.push(comparison.note);
+      if (comparison.kind === 'separate') continue;
       own = group;
       break;
     }
@@ -94,26 +97,27 @@ async function groupByCluster(
   return groups;
 }
 
-/** Returns true if the endpoints are certainly separate, or a note if the comparison failed. */
 async function compare(
   access: ClusterAccess,
   a: ReportedIdentity,
   b: ReportedIdentity,
   signal: AbortSignal | undefined,
-): Promise<boolean | string> {
+): Promise<Comparison> {
   const [atA, atB] = [new MemberClient(access, a.endpoint), new MemberClient(access, b.endpoint)];
   try {
-    return await withTimeout(access.requestTimeoutMs, signal, async (timeoutSignal) => {
-      for (let attempt = 1; ; attempt++) {
+    return await withTimeout(access.requestTimeoutMs, signal, async (timeoutSignal): Promise<Comparison> => {
+      for (let attempt = 1; attempt <= REQUIRED_OBSERVATIONS; attempt++) {
+        if (attempt > 1) await sleep(RECHECK_DELAY_MS, undefined, { signal: timeoutSignal });
         // Compare in both directions, because one more entry can make the indexes equal by chance.
-        if ((await seesCommit(atA, atB, timeoutSignal)) && (await seesCommit(atB, atA, timeoutSignal))) return false;
-        if (attempt === REQUIRED_OBSERVATIONS) return !(await rotates(atA, timeoutSignal)) && !(await rotates(atB, timeoutSignal));
-        await sleep(RECHECK_DELAY_MS, undefined, { signal: timeoutSignal });
+        if ((await seesCommit(atA, atB, timeoutSignal)) && (await seesCommit(atB, atA, timeoutSignal))) return TOGETHER;
       }
+      const isProxy = (await rotates(atA, timeoutSignal)) || (await rotates(atB, timeoutSignal));
+      return isProxy ? TOGETHER : { kind: 'separate' };
     });
   } catch (error) {
     if (signal?.aborted === true) throw error;
-    return `cannot determine whether ${a.endpoint} and ${b.endpoint} belong to the same cluster: ${asError(error).message}`;
+    const note = `cannot determine whether ${a.endpoint} and ${b.endpoint} belong to the same cluster: ${asError(error).message}`;
+    return { kind: 'unknown', note };
   } finally {
     atA.close();
     atB.close();
