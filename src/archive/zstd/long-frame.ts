@@ -12,6 +12,8 @@ import { passFrame } from './split-stream.ts';
 
 /** `zstd --long=31` has the largest window that zstd writes. */
 const MAX_WINDOW_LOG = 31;
+/** Lets a decoder accept every window. {@link requireWindow} bounds its memory. */
+export const ANY_WINDOW = { [constants.ZSTD_d_windowLogMax]: MAX_WINDOW_LOG };
 const OUTPUT_LENGTH = 2 ** 18;
 
 /**
@@ -33,9 +35,7 @@ export async function* decodeLongFrame(queue: ByteQueue, header: FrameHeader, la
   }
 
   const source = Readable.from(readStored(), { highWaterMark: 1 });
-  const plain = source.pipe(
-    createZstdDecompress({ chunkSize: OUTPUT_LENGTH, params: { [constants.ZSTD_d_windowLogMax]: MAX_WINDOW_LOG } }),
-  );
+  const plain = source.pipe(createZstdDecompress({ chunkSize: OUTPUT_LENGTH, params: ANY_WINDOW }));
   // pipe() does not forward errors.
   source.on('error', (error) => plain.destroy(error));
   try {

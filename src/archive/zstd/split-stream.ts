@@ -20,14 +20,20 @@ const CHUNK_LENGTH = 2 ** 20;
  * Yields the same bytes, in chunks that never span two frames. It holds no complete frame in
  * memory. Bytes that are not zstd are passed on, so that the decoder names the fault.
  * @param onTruncated is called if the stream ends inside a frame
+ * @param checkFrame may refuse a frame before it is yielded
  */
-export async function* splitAtFrames(source: AsyncIterable<Buffer>, onTruncated: () => void): AsyncGenerator<Buffer> {
+export async function* splitAtFrames(
+  source: AsyncIterable<Buffer>,
+  onTruncated: () => void,
+  checkFrame: (header: FrameHeader) => void,
+): AsyncGenerator<Buffer> {
   const queue = new ByteQueue(source);
   try {
     while (await queue.fill(1)) {
       await queue.fill(MAX_FRAME_HEADER_LENGTH);
       const start = queue.peek(MAX_FRAME_HEADER_LENGTH);
       const header = parseFrameHeader(start);
+      if (header !== undefined) checkFrame(header);
       if (header === undefined) yield* pass(queue, SKIPPABLE_HEADER_LENGTH + (skippableLength(start) ?? Infinity), onTruncated);
       else yield* passFrame(queue, header, onTruncated);
     }

@@ -36,6 +36,16 @@ describe('a log that is compressed with zstd', () => {
     expect(damage).toBe('the zstd file is truncated');
   });
 
+  test('is read if it has a long window, as from `journalctl | zstd --long=28`', async () => {
+    // A frame without a content size, whose only block is raw.
+    const header = Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0, (28 - 10) << 3, (6 << 3) | 1, 0, 0]);
+    expect(await read(header, Buffer.from('a line'))).toEqual({ text: 'a line', damage: undefined });
+  });
+
+  test('is not called empty if it ends inside its first block', async () => {
+    await expect(read(compress(FIRST).subarray(0, 100))).rejects.toThrow('no line of the log can be read: the zstd file is truncated');
+  });
+
   test('is reported as damaged if its content does not match its checksum', async () => {
     const frame = compress(FIRST);
     frame[frame.length - 1]! ^= 1;

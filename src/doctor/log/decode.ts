@@ -5,7 +5,8 @@
 import { Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
-import { skippableLength } from '../../archive/zstd/frame-header.ts';
+import { type FrameHeader, skippableLength } from '../../archive/zstd/frame-header.ts';
+import { ANY_WINDOW, requireWindow } from '../../archive/zstd/long-frame.ts';
 import { splitAtFrames } from '../../archive/zstd/split-stream.ts';
 import { usageError } from '../../errors.ts';
 import { formatOf } from './formats.ts';
@@ -20,12 +21,13 @@ export interface LogBytes {
 const HEAD_BYTES = 1024;
 const CHUNK_BYTES = 1024 * 1024;
 
-/** @throws WardenError `usage` if the file is not text */
+/** @throws WardenError `usage` if the file is not text; `refused` if this host lacks the memory to decompress it */
 export async function openLog(input: Readable, signal: AbortSignal): Promise<LogBytes> {
   const file = await peek(input.iterator() as AsyncIterator<Buffer>);
   const compression = compressionOf(file.head);
   let damage: string | undefined;
   const bytes = compression === undefined ? file : await peek(decompress(file.all, compression, signal, (reason) => (damage = reason)));
+  if (bytes.head.length === 0 && damage !== undefined) throw usageError(`no line of the log can be read: ${damage}`, 'copy the file again');
   const format = formatOf(bytes.head);
   if (format !== undefined) throw usageError(`this is not an etcd log, but ${format.name}`, format.hint);
   const encoding = getBOMEncoding(bytes.head);
@@ -74,10 +76,14 @@ async function* decompress(
   signal: AbortSignal,
   fail: (reason: string) => void,
 ): AsyncGenerator<Buffer, void, undefined> {
-  const decompressor = compression === 'gzip' ? createGunzip({ chunkSize: CHUNK_BYTES }) : createZstdDecompress({ chunkSize: CHUNK_BYTES });
+  const decompressor =
+    compression === 'gzip'
+      ? createGunzip({ chunkSize: CHUNK_BYTES })
+      : createZstdDecompress({ chunkSize: CHUNK_BYTES, params: ANY_WINDOW });
   const failTruncated = (): void => fail(`the ${compression} file is truncated`);
+  const checkFrame = (header: FrameHeader): void => requireWindow(header, 'the zstd file', process.availableMemory());
   // In object mode, the stream never joins chunks.
-  const source = Readable.from(compression === 'gzip' ? bytes : splitAtFrames(bytes, failTruncated), { objectMode: true });
+  const source = Readable.from(compression === 'gzip' ? bytes : splitAtFrames(bytes, failTruncated, checkFrame), { objectMode: true });
   source.on('error', (error) => decompressor.destroy(error));
   source.pipe(decompressor);
   try {
