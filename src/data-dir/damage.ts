@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
-import { openBolt } from '../boltdb/bolt.ts';
+import { type Bolt, openBolt } from '../boltdb/bolt.ts';
 import { readHead, releaseOf } from '../mvcc/head.ts';
 import { ignoreErrno } from '../util/errno.ts';
 import { readFileHead } from './files.ts';
@@ -10,7 +10,7 @@ import { ENTRY, identityIn, numbersIn, readLogFile, SNAPSHOT, WAL_HEAD_BYTES } f
 
 export interface Damage {
   /** The code of its finding. */
-  readonly code: 'wal-damaged' | 'database-damaged' | 'snapshot-missing';
+  readonly code: 'wal-damaged' | 'database-damaged' | 'snapshot-missing' | 'data-missing';
   readonly message: string;
 }
 
@@ -26,8 +26,20 @@ const META_MAGIC_OFFSETS = [16, 4096 + 16] as const;
  * @param inUse whether a process is writing to the database, in which case only its first bytes can be checked
  */
 export async function findDamage(directory: string, wal: readonly string[], inUse: boolean): Promise<Damage[]> {
-  const found = [...(await checkWalHead(wal)), ...(await checkDatabaseHead(join(directory, 'db')))];
+  const database = join(directory, 'db');
+  if (wal.length === 0 && (await isUnused(database)))
+    return [{ code: 'data-missing', message: `it has only an empty database, ${database}, as a failed start leaves it` }];
+  const found = [...(await checkWalHead(wal)), ...(await checkDatabaseHead(database))];
   return found.length > 0 || inUse ? found : checkAgainstRaftSnapshot(directory, wal);
+}
+
+/** etcd creates its database before it checks `initial-cluster` or contacts a peer, and its WAL only afterwards. */
+async function isUnused(database: string): Promise<boolean> {
+  const isEmpty = async (db: Bolt, name: string): Promise<boolean> => (await (await db.bucket(name))?.last()) === undefined;
+  return withFile(database, async (file) => {
+    const db = await openBolt(file);
+    return (await isEmpty(db, 'key')) && (await isEmpty(db, 'members'));
+  }).catch(() => false);
 }
 
 /** etcd writes the member's IDs into a file before it gives it its name. Without them, it panics without a useful reason. */

@@ -144,6 +144,39 @@ describe('the cause', () => {
   ])('is unknown if %s', (_, part) => expect(causeWith(part)).toBeUndefined());
 });
 
+describe('a failed first start', () => {
+  const failed = failedWith('start-failed', { cause: 'setting-invalid', text: "couldn't find local name" });
+  const leftover: DiskFacts = { ...DISK, damage: ['only an empty database'], damageCode: 'data-missing' };
+  const peersWith = (knowMember: boolean | undefined): Peers => peersIn(['running', 'running'], { knowMember });
+
+  describe.each([
+    ['an empty database', leftover],
+    ['nothing', { ...DISK, data: 'none' } as const],
+  ])('that has left %s', (_, disk) => {
+    test("has etcd's reason as its cause, also after the unit was stopped", () => {
+      const part = { ...failed, unitState: 'inactive', disk, peers: peersWith(false) };
+      expect(causeWith(part)).toMatchObject({ code: 'settings-invalid', message: "etcd.service has failed: couldn't find local name" });
+      expect(commandsWith(part)).toBe('systemctl start etcd');
+    });
+
+    test('leaves the start to the operator if no other member can tell whether it has run', () => {
+      const { code, steps } = causeWith({ ...failed, disk, peers: peersWith(undefined) })!;
+      expect(code).toBe('settings-invalid');
+      expect(steps.map(({ decision }) => decision)).toEqual([true, true, true, true]);
+    });
+
+    test('is a loss, with that reason as evidence, if the member has run before', () => {
+      const cause = causeWith({ ...failed, disk, peers: peersWith(true) });
+      expect(cause).toMatchObject({ code: 'data-missing', evidence: expect.arrayContaining(["its last exit: couldn't find local name"]) });
+    });
+  });
+
+  test('is not the exit of a process whose data directory was deleted', () => {
+    const part = { ...failedWith('start-failed', { cause: 'file-missing' }), peers: peersWith(undefined) };
+    expect(causeWith({ ...part, disk: { ...DISK, data: 'none' } })?.code).toBe('data-missing');
+  });
+});
+
 describe('recover', () => {
   test('is not advised for a wrong flag, or while the hosts of the peers are up', () => {
     const part = { obstacles: obstacle('flag-unknown'), peers: peersIn(['stopped', 'unreachable']) };

@@ -1,6 +1,7 @@
 /** Decides why the member of this host does not respond. Each rule names one cause, and the first that applies wins. Pure. */
 import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
+import type { Exit } from '../../etcd/log/exits.ts';
 import type { FaultCode, StartCause } from '../../etcd/log/faults.ts';
 import { describePeerTls, START_REMEDIES } from '../../etcd/log/remedies.ts';
 import type { StartObstacle, StartObstacleCode } from '../../platform/start/types.ts';
@@ -35,7 +36,7 @@ interface Found {
   readonly message: string;
   readonly steps: readonly Step[];
   /** etcd can start after these steps: in the usual way, or with this step. */
-  readonly starts?: true | Step;
+  readonly starts?: true | Step | undefined;
   readonly isDataGone?: boolean;
 }
 type Rule = (facts: HostFacts) => Found | undefined;
@@ -56,7 +57,12 @@ export function causeOf(facts: HostFacts): Cause | undefined {
   const { code, message, starts, isDataGone = false } = found;
   const fixes = [...found.steps, ...(starts === undefined ? [] : startSteps(facts, starts === true ? startStep(facts) : starts))];
   const steps = PEER_CODES.has(code) ? fixes : withPeerFixes(fixes, facts);
-  const evidence = [...peers.others.map(peerText), ...(peers.haveQuorum ? ['the other members have a quorum'] : [])];
+  const exit = isDataGone ? lastExitOf(facts) : undefined;
+  const evidence = [
+    ...(exit === undefined || message.includes(exit.text) ? [] : [`its last exit: ${exit.text}`]),
+    ...peers.others.map(peerText),
+    ...(peers.haveQuorum ? ['the other members have a quorum'] : []),
+  ];
   return { code, message, fix: stepLine(fixes[0]!), gone: { data: isDataGone, members: areHostsGone(peers) }, evidence, steps };
 }
 
@@ -215,25 +221,54 @@ const DATA_FAULTS: ReadonlySet<FaultCode> = new Set([
   'member-was-removed',
 ] as const);
 
+/** A start that fails before etcd has created its WAL leaves no data, or only an empty database. */
+function isEmpty({ disk }: HostFacts): boolean {
+  return typeof disk === 'object' && (disk.data === 'none' || disk.damageCode === 'data-missing');
+}
+
+function rebuildSteps({ peers }: HostFacts): Step[] {
+  const title = peers.haveQuorum ? 'replace this member from the others' : 'rebuild this member from the newest data that is left';
+  const recover = recoverStep(`${title}; its old data is kept`);
+  const last = { ...recover, title: `only if they cannot form a quorum: ${title}`, decision: true };
+  const mayReturn = peers.others.length > 1 && lacksQuorum(peers, false);
+  return mayReturn ? [...peerSteps({ ...peers, haveQuorum: true }), last] : [recover];
+}
+
+const FIND_DATA = manualStep('only if the data is elsewhere: mount its disk, or correct data-dir');
+
+function firstStartStep(facts: HostFacts): Step {
+  return { ...startStep(facts), title: 'only if this member has never run: start it', decision: true };
+}
+
+/** etcd's reason for a failed start outranks what that start has left behind, unless the others know that the member had data. */
+const firstStartFailed: Rule = (facts) => {
+  const { peers, disk } = facts;
+  const exit = lastExitOf(facts);
+  if (!isEmpty(facts) || peers.knowMember === true || exit?.hasExited !== true || DATA_FAULTS.has(exit.code)) return undefined;
+  const hasLeftDatabase = typeof disk === 'object' && disk.data === 'present';
+  // A process whose data directory is deleted also exits for a missing file.
+  const isFailedStart = hasLeftDatabase || (exit.code === 'start-failed' && exit.cause !== 'file-missing');
+  if (!isFailedStart) return undefined;
+  const { starts, ...reason } = reasonOf(exit, facts);
+  if (peers.knowMember === false) return { ...reason, starts };
+  const rebuild = { ...recoverStep('only if it has run, and its data is lost: rebuild it'), decision: true };
+  return { ...reason, steps: [...reason.steps, firstStartStep(facts), FIND_DATA, rebuild], isDataGone: true };
+};
+
 const dataGone: Rule = (facts) => {
   const { instance, peers } = facts;
   const disk = typeof facts.disk === 'object' ? facts.disk : undefined;
   const exit = lastExitOf(facts);
-  const gone = (code: FindingCode, message: string, more: readonly Step[] = []): Found => {
-    const title = peers.haveQuorum ? 'replace this member from the others' : 'rebuild this member from the newest data that is left';
-    const recover = recoverStep(`${title}; its old data is kept`);
-    const last = { ...recover, title: `only if they cannot form a quorum: ${title}`, decision: true };
-    const mayReturn = peers.others.length > 1 && lacksQuorum(peers, false);
-    const visits = peerSteps({ ...peers, haveQuorum: true });
-    return { code, message, steps: [...(mayReturn ? [...visits, last] : [recover]), ...more], isDataGone: true };
-  };
+  const gone = (code: FindingCode, message: string, more: readonly Step[] = []): Found => ({
+    code,
+    message,
+    steps: [...rebuildSteps(facts), ...more],
+    isDataGone: true,
+  });
   // A member that was added starts empty.
-  if (disk?.data === 'none' && peers.knowMember !== false) {
-    const message = `the data directory ${instance.effective.dataDir} ${disk.exists ? 'has no data' : 'does not exist'}`;
-    const start = { ...startStep(facts), title: 'only if this member has never run: start it', decision: true };
-    const check = manualStep('only if the data is elsewhere: mount its disk, or correct data-dir');
-    const { steps, ...found } = gone('data-missing', message, peers.knowMember === true ? [] : [start]);
-    return { ...found, steps: [...steps, check] };
+  if (isEmpty(facts) && peers.knowMember !== false) {
+    const message = `the data directory ${instance.effective.dataDir} ${disk?.exists === true ? 'has no data' : 'does not exist'}`;
+    return gone('data-missing', message, [...(peers.knowMember === true ? [] : [firstStartStep(facts)]), FIND_DATA]);
   }
   // The log may be about data that was replaced since.
   const isAboutThisData = exit?.followedBy === 'start' || (disk?.changedMs ?? 0) < (exit?.timeMs ?? Infinity) + 1_000;
@@ -243,10 +278,10 @@ const dataGone: Rule = (facts) => {
     return gone(exit.code, `${FINDINGS[exit.code].title}: ${instance.label} exits with "${exit.text}"`);
   const [damage] = disk?.damage ?? [];
   const code = disk?.damageCode ?? 'database-damaged';
-  return damage === undefined ? undefined : gone(code, `the data of ${instance.label} is damaged: ${damage}`);
+  return damage === undefined || isEmpty(facts) ? undefined : gone(code, `the data of ${instance.label} is damaged: ${damage}`);
 };
 
-function lastExitOf({ log }: HostFacts) {
+function lastExitOf({ log }: HostFacts): Exit | undefined {
   return log?.exit?.followedBy === 'success' ? undefined : log?.exit;
 }
 
@@ -280,10 +315,15 @@ const EXIT_CODES: Partial<Record<StartCause, FindingCode>> = {
 };
 
 const exited: Rule = (facts) => {
-  const { instance, unitState, port } = facts;
+  const { unitState, port } = facts;
   const exit = lastExitOf(facts);
   // An operator has stopped the unit since, or k3s runs with its etcd.
   if (exit === undefined || unitState === 'inactive' || port === 'silent' || DATA_FAULTS.has(exit.code)) return undefined;
+  return reasonOf(exit, facts);
+};
+
+function reasonOf(exit: Exit, facts: HostFacts): Found {
+  const { instance } = facts;
   const { cause, text, times } = exit;
   const code = (cause && EXIT_CODES[cause]) ?? exit.code;
   const how = code === 'out-of-memory' ? 'ran out of memory' : times > 1 ? `has failed ${times} times` : 'has failed';
@@ -299,7 +339,7 @@ const exited: Rule = (facts) => {
     };
   const steps = code === 'settings-invalid' ? withSettingsFiles(fix, instance) : fix;
   return { code, message: `${instance.label} ${how}: ${text}`, steps, starts: true };
-};
+}
 
 const stopped: Rule = (facts) => {
   const { instance, unitState, obstacles, disk, log, pod } = facts;
@@ -398,5 +438,5 @@ const unresponsive: Rule = ({ instance: { label, effective }, process, port, pee
 };
 
 /** What forbids a start comes first. A cause comes before its effects: a full disk also stops the kubelet. */
-const STOPPED_RULES = [held, superseded, diskHangs, obstructed, locked, tooOld, dataGone, unsupervised, exited, stopped];
+const STOPPED_RULES = [held, superseded, diskHangs, obstructed, locked, tooOld, firstStartFailed, dataGone, unsupervised, exited, stopped];
 const RUNNING_RULES = [suspended, superseded, diskHangs, locked, obstructed, cutOffByTls, moved, blocked, waiting, exited, unresponsive];
