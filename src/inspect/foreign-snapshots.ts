@@ -107,7 +107,7 @@ function locationOf(address: string): OtherLocation | undefined {
   return { root: parts.slice(0, -2).join('/'), cluster: key.cluster, newestMs: timeOfId(key.id) ?? 0 };
 }
 
-function looksLikeSnapshot({ key, size }: ObjectInfo): boolean {
+export function looksLikeSnapshot({ key, size }: Pick<ObjectInfo, 'key' | 'size'>): boolean {
   const name = posix.basename(key);
   if (size < MIN_SNAPSHOT_BYTES || OTHER_SUFFIX.test(name)) return false;
   return SNAPSHOT_SUFFIX.test(name) || SNAPSHOT_WORD.test(name);

@@ -1,11 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, expect, test, vi } from 'vitest';
 import { boltFile } from '../../test/support/database/bolt-file.ts';
 import { OpenScratch } from '../archive/scratch.ts';
-import { openSnapshotFile } from './snapshot-file.ts';
+import { openSnapshotFile, requireFile } from './snapshot-file.ts';
 
 const { signal } = new AbortController();
 const directory = mkdtempSync(join(tmpdir(), 'snapshot-file-'));
@@ -29,7 +29,7 @@ test.each([
   await expect(open(name, content)).rejects.toMatchObject({
     code: 'bolt-damaged',
     message: `${join(directory, name)} ${message}`,
-    hint: expect.stringMatching(/copy it again; otherwise use another backup, or take a new one$/) as string,
+    hint: expect.stringMatching(/copy it again; otherwise use another snapshot, or take a new one$/) as string,
   });
 });
 
@@ -56,4 +56,20 @@ test.each([
   } finally {
     append.mockRestore();
   }
+});
+
+const V2_BACKUP = boltFile({ members: [] }, { pageSize: 4096 }).bytes;
+
+test.each<[string, Record<string, Buffer>, RegExp]>([
+  ['its snapshot, before its member', { 'snapshot.db': bytes, 'member/snap/db': bytes }, /^use the snapshot \S+\/snapshot\.db$/],
+  ['its snapshot that is complete', { 'a.db': bytes, 'b.db': TRUNCATED }, /^use the snapshot \S+\/a\.db, or list/],
+  ['its database', { 'member/snap/db': bytes }, /^this is an etcd data directory: .*\/member\/snap\/db$/],
+  ['no database of etcd 2', { 'member/snap/db': V2_BACKUP, 'snapshot.db.gz': gzipSync(bytes) }, /^list the backups [^:]+: `[^`]+`$/],
+])('the hint for a directory names %s', async (_, files, hint) => {
+  const path = mkdtempSync(join(directory, 'nightly-'));
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(path, name)), { recursive: true });
+    writeFileSync(join(path, name), content);
+  }
+  await expect(requireFile(path)).rejects.toMatchObject({ code: 'usage', hint: expect.stringMatching(hint) as string });
 });

@@ -1,6 +1,7 @@
 /** Opens a snapshot file: as etcdctl saves it, or compressed, zipped or encrypted. Reports the type of any other file. */
 import { createReadStream, type Stats } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
 import { isAge } from '../archive/age/age.ts';
 import { decodeBytes } from '../archive/decode.ts';
 import { diskError } from '../archive/disk-errors.ts';
@@ -13,10 +14,13 @@ import { unfinishedNote } from '../boltdb/errors.ts';
 import { METAS_LENGTH, readMetas } from '../boltdb/meta.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { usageError, WardenError } from '../errors.ts';
+import { readHead } from '../mvcc/head.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
 import { isDenied } from '../util/permission.ts';
-import { command } from '../util/quote.ts';
+import { command, quote } from '../util/quote.ts';
+import { succeeds } from '../util/waiting.ts';
 import { foreignKind } from './file-type.ts';
+import { looksLikeSnapshot } from './foreign-snapshots.ts';
 import { downloadHint, isAddress } from './remote-file.ts';
 import { inspectScratch } from './scratch.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
@@ -28,6 +32,7 @@ type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchD
 
 /** The path of the database within an etcd data directory. */
 const DATABASE = 'member/snap/db';
+const MAX_CHECKED_FILES = 10;
 
 /** Enough to recognize every kind of file, and to read the title of an error page. */
 const START_LENGTH = 4096;
@@ -59,18 +64,42 @@ export async function requireFile(path: string): Promise<Stats> {
       hint: 'for a backup in a store, pass the backup ID and name the store with --from',
     });
   });
-  if (found.isDirectory()) {
-    const database = await stat(`${path}/${DATABASE}`).catch(async (error: unknown) => {
-      if (isDenied(error)) throw await diskError(error, 'read', path, 0);
-    });
-    const hint =
-      database === undefined
-        ? `to list backups in this directory: ${command('etcd-warden', 'list', '--from', path)}`
-        : `this is an etcd data directory: stop the member, then use ${path}/${DATABASE}`;
-    throw new WardenError('usage', `${path} is a directory, not a snapshot`, { hint });
-  }
+  if (found.isDirectory()) throw usageError(`${path} is a directory, not a snapshot`, await findHintForDirectory(path));
   if (!found.isFile()) throw usageError(`${path} is not a regular file`, 'save the snapshot to a file first');
   return found;
+}
+
+/** Names only a file that opens as an etcd database. Snapshots come first: `member` may be stale, or a backup of etcd 2. */
+async function findHintForDirectory(path: string): Promise<string> {
+  const snapshots = await listSnapshotFiles(path);
+  for (const file of snapshots.slice(0, MAX_CHECKED_FILES))
+    if (await isEtcdDatabase(file)) return `use the snapshot ${quote(file)}${snapshots.length > 1 ? `, or ${listHint(path)}` : ''}`;
+  const database = join(path, DATABASE);
+  await stat(database).catch(async (error: unknown) => {
+    if (isDenied(error)) throw await diskError(error, 'read', path, 0);
+  });
+  if (!(await isEtcdDatabase(database))) return listHint(path);
+  const useDatabase = `this is an etcd data directory: stop the member, then use ${quote(database)}`;
+  return snapshots.length === 0 ? useDatabase : `${listHint(path)}. Also, ${useDatabase}`;
+}
+
+function listHint(path: string): string {
+  return `list the backups in this directory: \`${command('etcd-warden', 'list', '--from', path)}\``;
+}
+
+/** Returns the files that look like snapshots by their names, the newest first. */
+async function listSnapshotFiles(directory: string): Promise<string[]> {
+  const files: { readonly path: string; readonly mtimeMs: number }[] = [];
+  for (const name of await readdir(directory).catch(() => [])) {
+    const path = join(directory, name);
+    const stats = await stat(path).catch(() => undefined);
+    if (stats?.isFile() === true && looksLikeSnapshot({ key: name, size: stats.size })) files.push({ path, mtimeMs: stats.mtimeMs });
+  }
+  return files.sort((a, b) => b.mtimeMs - a.mtimeMs).map(({ path }) => path);
+}
+
+function isEtcdDatabase(path: string): Promise<boolean> {
+  return succeeds(withFile(path, async (file) => readHead(await openBolt(file))));
 }
 
 async function openAnyFile(path: string, options: FileOptions): Promise<OpenArchive> {
