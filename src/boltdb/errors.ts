@@ -1,4 +1,5 @@
-import { WardenError } from '../errors.ts';
+/** These errors do not know whether the database is a backup or a member's data. {@link blame} adds that. */
+import { type ErrorCode, WardenError } from '../errors.ts';
 import { formatBytes } from '../util/units.ts';
 
 export function notBolt(message: string): WardenError {
@@ -30,11 +31,24 @@ export class Damage extends WardenError {
   constructor(location: PageLocation | string, reason: string, text?: { readonly message: string; readonly hint: string }) {
     const where = typeof location === 'string' ? location : describeLocation(location);
     super('bolt-damaged', text?.message ?? `${where} of the database is damaged: ${reason}`, {
-      hint: text?.hint ?? 'use another backup; `bbolt check FILE` lists all problems in this one',
+      hint: text?.hint ?? 'use an intact copy of this data; `bbolt check FILE` lists all problems in this one',
     });
     const { id, path = [] }: PageLocation = typeof location === 'string' ? {} : location;
     this.finding = { page: id, bucket: path, reason };
   }
+}
+
+/** The codes of a database whose own content is wrong, unlike those of its archive or its disk. */
+export const CONTENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set(['not-bolt', 'not-etcd', 'bolt-damaged', 'history-broken']);
+
+/**
+ * Says which database is damaged, for a command that reads several. Returns other errors unchanged.
+ * @param hint replaces the hint of the error
+ */
+export function blame(error: unknown, name: string, hint?: string): unknown {
+  if (!(error instanceof WardenError) || !CONTENT_ERROR_CODES.has(error.code)) return error;
+  const message = error.message.includes(name) ? error.message : `${name}: ${error.message}`;
+  return new WardenError(error.code, message, { hint: hint ?? error.hint, cause: error });
 }
 
 /** @param location a string for locations that are not pages, e.g. `the end` */
@@ -51,7 +65,7 @@ export function incomplete(fileBytes: number, databaseBytes: number, name?: stri
   const sizes = actual === expected ? `${fileBytes} of ${databaseBytes} bytes` : `${actual} of ${expected}`;
   return new Damage('the end', `the file has ${fileBytes} bytes, but its database has ${databaseBytes}`, {
     message: `${name ?? 'the database file'} is incomplete: it has only ${sizes}${unfinishedNote(name)}`,
-    hint: 'the rest cannot be recovered from this file. If it is a copy, copy it again; otherwise use another backup, or take a new one',
+    hint: 'the rest cannot be recovered from this file. If it is a copy, copy it again; otherwise use another snapshot, or take a new one',
   });
 }
 

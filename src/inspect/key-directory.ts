@@ -1,6 +1,7 @@
 /** Opens the keys of a snapshot through its key index, or by reading the whole file. */
 import { ScratchCache } from '../archive/scratch-cache.ts';
 import { openBolt } from '../boltdb/bolt.ts';
+import { blame } from '../boltdb/errors.ts';
 import { WardenError } from '../errors.ts';
 import { readHead } from '../mvcc/head.ts';
 import { command } from '../util/quote.ts';
@@ -29,7 +30,7 @@ export async function openKeyDirectory(
         note?.(
           `the key index of ${snapshot.name} has no trusted signature, so keys may be missing from this result; \`${command('etcd-warden', 'verify', snapshot.name, '--repair-index')}\` rebuilds the index`,
         );
-      return { directory: closingToo(directory, cache), indexed: true };
+      return { directory: directoryOf(snapshot, directory, cache), indexed: true };
     }
   } catch (error) {
     // Without the private key, the snapshot itself is unreadable too.
@@ -40,16 +41,26 @@ export async function openKeyDirectory(
   }
   await checkRevision(snapshot, signal);
   const directory = scanDirectory(snapshot, { scratch, identities, progress: options.progress, values: cache });
-  return { directory: closingToo(directory, cache), indexed: false };
+  return { directory: directoryOf(snapshot, directory, cache), indexed: false };
 }
 
-function closingToo(directory: KeyDirectory, cache: ScratchCache | undefined): KeyDirectory {
+/** Names the snapshot in errors, and closes the cache too. */
+function directoryOf({ name, backup }: OpenedSnapshot, directory: KeyDirectory, cache: ScratchCache | undefined): KeyDirectory {
+  function fail(error: unknown): never {
+    throw blame(error, name, backup && 'use another backup: `etcd-warden list` shows all backups');
+  }
   return {
     isRemote: directory.isRemote,
     expect: (range) => directory.expect?.(range),
-    entries: (range, signal) => directory.entries(range, signal),
-    find: (key, signal) => directory.find(key, signal),
-    value: (entry, revision, signal) => directory.value(entry, revision, signal),
+    async *entries(range, signal) {
+      try {
+        yield* directory.entries(range, signal);
+      } catch (error) {
+        fail(error);
+      }
+    },
+    find: (key, signal) => directory.find(key, signal).catch(fail),
+    value: (entry, revision, signal) => directory.value(entry, revision, signal).catch(fail),
     async close() {
       await Promise.all([directory.close(), cache?.close()]);
     },

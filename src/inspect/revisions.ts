@@ -1,5 +1,6 @@
 /** The revisions that a snapshot contains, and the state of a key at one of them. */
 import { openBolt } from '../boltdb/bolt.ts';
+import { blame } from '../boltdb/errors.ts';
 import { WardenError } from '../errors.ts';
 import { readHead } from '../mvcc/head.ts';
 import { newerSchema } from '../mvcc/schema.ts';
@@ -18,7 +19,9 @@ export async function readRevisionRange(snapshot: OpenedSnapshot, signal: AbortS
   const manifest = snapshot.backup?.manifest;
   if (manifest !== undefined)
     return { ...revisionRangeOf(BigInt(manifest.compactRevision), BigInt(manifest.revision)), newer: newerSchema(manifest) };
-  const head = await readHead(await openBolt(snapshot.file, signal), signal);
+  const head = await openBolt(snapshot.file, signal)
+    .then((db) => readHead(db, signal))
+    .catch((error: unknown) => Promise.reject(blame(error, snapshot.name)));
   return { ...revisionRangeOf(head.compactRevision, head.revision), newer: newerSchema(head) };
 }
 

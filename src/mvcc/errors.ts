@@ -1,6 +1,6 @@
 import { WardenError } from '../errors.ts';
 
-const HINT = { hint: 'verify another copy of this backup, or use another backup' };
+const HINT = { hint: 'use an intact copy of this data' };
 
 /** @param reason what is wrong, without the bytes of keys or values: they may be secrets */
 export function notEtcd(reason: string): WardenError {

@@ -1,4 +1,5 @@
 /** Verifies stored backups, and records the results next to them. */
+import { CONTENT_ERROR_CODES } from '../boltdb/errors.ts';
 import { dateAfterStoredChecks, writeCheck } from '../catalog/facts.ts';
 import { wasRemoved } from '../catalog/removal/removal-guard.ts';
 import { factContext } from '../catalog/signing/settings.ts';
@@ -113,8 +114,6 @@ function levelOfDamage(error: Error, code: ErrorCode, requested: VerifyLevel): V
   const isContentDamage = error instanceof ContentDamagedError || CONTENT_ERROR_CODES.has(code);
   return requested === 'proved' && !isContentDamage ? 'content' : requested;
 }
-
-const CONTENT_ERROR_CODES: ReadonlySet<ErrorCode> = new Set(['not-bolt', 'not-etcd', 'bolt-damaged', 'history-broken']);
 
 /** Damaged host files fail the run too. */
 function runOf({ id, store, level, outcome, code, files }: VerifyLine): Omit<CheckFields, 'kind'> {

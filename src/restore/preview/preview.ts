@@ -1,5 +1,6 @@
 /** Previews what a restore would undo, by comparing its data with the running cluster or with the database of a stopped member. */
 import { stat } from 'node:fs/promises';
+import { blame } from '../../boltdb/errors.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -140,7 +141,10 @@ async function compareWithCurrent(
   let now: DiffSide<PreviewKey>;
   let present: CurrentData;
   if (cluster instanceof Error) {
-    const database = await openData({ path: path! }, inputs, context);
+    const database = await openData({ path: path! }, inputs, context).catch((error: unknown) => {
+      // This reads all of it, so any later damage is that of the other side.
+      throw blame(error, path!, `the damage is in the member's data, which the restore replaces, and not in ${source.name}`);
+    });
     opened.push(database);
     const sameHistory = await continuesHistory(database.snapshot, data, signal);
     now = snapshotSide(database.directory, database.revision);

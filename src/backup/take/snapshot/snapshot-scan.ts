@@ -1,4 +1,5 @@
 /** Scans a snapshot for damage while it streams by, and collects the records for the key index in the same pass. */
+import { CONTENT_ERROR_CODES } from '../../../boltdb/errors.ts';
 import { randomInt } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { collectGarbage } from '../../../archive/free-memory.ts';
@@ -83,11 +84,4 @@ export function isSnapshotError(error: unknown): error is WardenError {
   return error instanceof WardenError && SNAPSHOT_ERROR_CODES.has(error.code);
 }
 
-const SNAPSHOT_ERROR_CODES: ReadonlySet<string> = new Set([
-  'snapshot-wrong-length',
-  'not-bolt',
-  'not-etcd',
-  'bolt-damaged',
-  'history-broken',
-  'verification-failed',
-]);
+const SNAPSHOT_ERROR_CODES: ReadonlySet<string> = new Set([...CONTENT_ERROR_CODES, 'snapshot-wrong-length', 'verification-failed']);
