@@ -1,4 +1,5 @@
 /** Formats what a restore would undo, as text and JSON. */
+import { CONTENT_ERROR_CODES } from '../../boltdb/errors.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { count, listText } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
@@ -98,9 +99,10 @@ function headline({ ageMs, time, compared, error }: Preview, detail: Detail): Te
     const { message, hint } = error ?? {};
     const why = `${data}. Nothing could be compared, because ${message}.`;
     const other = 'Use --data-dir to specify the data directory of a stopped member on this host';
+    const isDamage = error !== undefined && CONTENT_ERROR_CODES.has(error.code);
+    const instead = !isDamage && `${other}, and compare with that directory instead.`;
     // A hint can be a command, which must not be wrapped.
-    if (hint !== undefined)
-      return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), `${other}, and compare with that directory instead.`];
+    if (hint !== undefined) return [why, (width, edit) => render(verbatim(edit(hintLine(hint))), width), instead];
     return `${why} ${other}. If the cluster runs at a different address, set it in the configuration file or with --endpoints.`;
   }
   const effects = effectsText(compared.groups);

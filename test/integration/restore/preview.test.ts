@@ -208,4 +208,18 @@ describe('without a running cluster', () => {
     expect(hash()).toBe(before);
     expect(existsSync(`${database}.lock`)).toBe(false);
   });
+
+  test('an error names the side that is damaged, and does not blame the intact backup', async () => {
+    await backUpAndChange();
+    const [member] = cluster.members;
+    await member!.stop();
+    const database = join(member!.dataDir, 'member/snap/db');
+    const intact = readFileSync(database);
+    for (const damaged of [intact.subarray(0, 8192), Buffer.from(intact).fill(0, 8192)]) {
+      writeFileSync(database, damaged);
+      const { error } = await preview(1, '--latest', '--from', store, '--endpoints', NO_MEMBER, '--data-dir', member!.dataDir);
+      expect(error).toMatchObject({ message: expect.stringContaining(database), hint: expect.stringContaining("in the member's data") });
+    }
+    expect((await runWarden(['diff', 'latest', database, '--from', store])).stderr).toContain(`error: ${database}: page`);
+  });
 });
