@@ -10,6 +10,7 @@ const DISK_TIMEOUT_MS = 4_000;
 
 export interface DatabaseFacts {
   readonly members: readonly StoredMember[];
+  readonly hasRemovedMembers: boolean;
   /** The newest etcd release that has run on the data. */
   readonly release: string;
   /** The size that counts toward the quota. */
@@ -21,8 +22,8 @@ export function readDatabaseFacts(dataDir: string, signal: AbortSignal): Promise
   const read = (): Promise<DatabaseFacts> =>
     withFile(join(dataDir, 'member/snap/db'), async (file) => {
       const db = await openBolt(file, signal);
-      const { members } = await readStoredMembers(db, signal);
-      return { members, release: releaseOf(await readHead(db, signal)), bytes: db.length };
+      const { members, removed } = await readStoredMembers(db, signal);
+      return { members, hasRemovedMembers: removed.length > 0, release: releaseOf(await readHead(db, signal)), bytes: db.length };
     });
   return withDiskTimeout(dataDir, read, { signal, timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
 }

@@ -63,7 +63,7 @@ const URGENT: readonly (readonly FindingCode[])[] = [
   CERTIFICATE_FAULT_CODES,
   // The steps for an outage start or restart members.
   ['cluster-disputed', 'force-new-cluster-set', 'cluster-unreachable', 'no-quorum'],
-  ['foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
+  ['cluster-split', 'foreign-member', 'corrupt-alarm', 'members-disagree', 'members-diverged', 'writes-time-out'],
   ['writes-left-behind'],
   ['defrag-paused', 'no-space', 'quota-near'],
   ['no-spare-member', 'member-down', 'member-unstarted'],

@@ -6,6 +6,7 @@ import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { refuseUntrustedDataLinks } from '../data-dir/links.ts';
 import { WardenError } from '../errors.ts';
+import { isListed } from '../etcd/cluster/split.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import { differenceIn } from '../format/history-comparison.ts';
 import { mergeSuccessions, type Succession } from '../format/succession.ts';
@@ -273,10 +274,9 @@ async function probeUnlisted(
   const candidates = await probe.describe(current.clusterId, [...configuredMembers, ...membersInBackup]);
   for (const other of othersOf([candidates])) {
     const memberId = (await probe.responseAt(other.clientUrls))?.memberId;
-    const isSame = ({ id, name, peerUrls }: OldMember): boolean =>
-      id === memberId || name === other.name || peerUrls.some((url) => other.peerUrls.includes(url));
+    const isMember = isListed(other, listed) || listed.some(({ id }) => id === memberId);
     const isThisHost = other.name === member.name || other.clientUrls.includes(member.clientUrl);
-    if (!isThisHost && !listed.some(isSame)) unlisted.push(other);
+    if (!isThisHost && !isMember) unlisted.push(other);
   }
   return unlisted;
 }

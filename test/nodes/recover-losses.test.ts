@@ -51,6 +51,7 @@ test('hosts that were restored separately are stopped and joined, and their writ
 
   const from = ['--from', '/var/store'];
   expect(await recover(c, from, { ...options, code: 14 })).toMatch(/runs separately on s1 .* s2 .*--from-data-dir/);
+  expect((await warden(c, ['doctor', ...from], options)).stdout).toMatch(/runs separately on s1 .* s2 .*recover --from-data-dir/s);
   const recovering = recover(c, ['--from-data-dir', DATA, ...from], options);
   await Promise.race([untilWaiting(c), recovering]);
   const join = ['--join', c.address];

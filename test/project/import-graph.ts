@@ -58,6 +58,7 @@ const PLAIN_FILES = new Set([
   'util/fallback.ts',
   'etcd/cluster/voters.ts',
   'etcd/cluster/presence.ts',
+  'etcd/cluster/split.ts',
   'util/suggestions.ts',
   'util/yaml-errors.ts',
   'util/quote.ts',

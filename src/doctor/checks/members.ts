@@ -3,6 +3,7 @@ import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { votersOf } from '../../etcd/cluster/voters.ts';
+import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { count } from '../../util/plural.ts';
 import { certainOf, conditionsOf } from '../members/evaluate.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
@@ -22,13 +23,14 @@ import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
 import { evaluateSuccession } from '../members/succession.ts';
 import { memberText } from '../../util/names.ts';
 import { checkSingleEndpoint } from '../members/single-endpoint.ts';
+import { checkForSplit } from '../members/split.ts';
 
 export const members: DoctorCheck = {
   name: 'members',
   async run(checkContext) {
     const { view, by, state, context, samples, succession, cluster } = checkContext;
     const local = await findLocalMembers(cluster, view, context.signal);
-    const closedPorts = await findClosedPeerPorts(view, local, context.signal);
+    const [closedPorts, split] = await Promise.all([findClosedPeerPorts(view, local, context.signal), checkForSplit(checkContext, local)]);
     const all = [
       ...conditionsOf(view, { samples: new Map([...samples].map(([id, [, latest]]) => [id, latest])) }),
       ...peerPortConditions(view, closedPorts, commandBuildersOf(checkContext).etcdctl),
@@ -45,18 +47,18 @@ export const members: DoctorCheck = {
     const recoveries = succession === undefined ? [] : evaluateSuccession(succession, cluster.backup.stores.length > 0);
     const { disks, gaps, unchecked } = await readMemberDisks(cluster, view, context);
     const measured = [measuredOf(view), ...unreadSettingsText(view, local), ...diskLimitsOf(disks)].join('; ');
-    // A copy of the manifest harms only an operator's next edit, so the daemon stays silent.
-    const hazards = restartHazards(local).filter(({ code }) => by === 'operator' || code !== 'manifest-copy');
+    // Some hazards harm only an operator's next edit or start, so the daemon stays silent.
+    const hazards = restartHazards(local).filter(({ code }) => by === 'operator' || FINDINGS[code].behavior.alert !== 'none-command-only');
     const report = reportOf('members', {
       measured,
-      findings: [...recoveries, ...findings, ...evaluateDisks(disks), ...hazards],
-      gaps: [...gapsOf(view), ...gaps],
+      findings: [...recoveries, ...split.findings, ...findings, ...evaluateDisks(disks), ...hazards],
+      gaps: [...gapsOf(view), ...split.gaps, ...gaps],
     });
     // The grace period starts again with each restart of the daemon.
     const inGracePeriod = all.filter((condition) => !shown.includes(condition));
     return {
       ...report,
-      notes: await checkSingleEndpoint(checkContext),
+      notes: [...split.notes, ...(await checkSingleEndpoint(checkContext))],
       unchecked: [...unchecked, ...inGracePeriod.map(({ finding }) => finding.code)],
     };
   },

@@ -49,7 +49,7 @@ export async function probeOtherSigns(
 }
 
 /** The advertised client URL may be that of a load balancer. If it is unknown, members usually share the port. */
-function clientPortAtPeerHost({ effective }: EtcdInstance, { peerUrls: [peerUrl = ''], clientUrls }: Voter): string | undefined {
+export function clientPortAtPeerHost({ effective }: EtcdInstance, { peerUrls: [peerUrl = ''], clientUrls }: Voter): string | undefined {
   const clientUrl = [...clientUrls, ...effective.clientUrls].find((url) => isHttp(url));
   if (clientUrl === undefined) return undefined;
   const url = new URL(clientUrl);

@@ -156,7 +156,7 @@ describe('a failed first start', () => {
     test("has etcd's reason as its cause, also after the unit was stopped", () => {
       const part = { ...failed, unitState: 'inactive', disk, peers: peersWith(false) };
       expect(causeWith(part)).toMatchObject({ code: 'settings-invalid', message: "etcd.service has failed: couldn't find local name" });
-      expect(commandsWith(part)).toBe('systemctl start etcd');
+      expect(commandsWith(part)).toBe('systemctl start --no-block etcd');
     });
 
     test('leaves the start to the operator if no other member can tell whether it has run', () => {

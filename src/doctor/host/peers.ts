@@ -122,7 +122,7 @@ export async function probeOthers(
 const PEER_STATES = { responds: 'running', silent: 'hung', refused: 'stopped', unknown: 'unreachable' } as const;
 
 /** Returns the files with which etcd itself connects to its peers, if this user may read them. */
-async function readPeerTls({ tlsFiles = {} }: Launch): Promise<Tls | undefined> {
+export async function readPeerTls({ tlsFiles = {} }: Launch): Promise<Tls | undefined> {
   const [certFile, keyFile] = ['cert', 'key'].map((kind) => tlsFiles[`peer-client-${kind}-file`] ?? tlsFiles[`peer-${kind}-file`]);
   const caFile = tlsFiles['peer-trusted-ca-file'];
   const tls = { caFile, certFile, keyFile, insecureSkipVerify: caFile === undefined };

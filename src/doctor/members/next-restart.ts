@@ -1,8 +1,9 @@
 /** Warns of settings that do no harm until etcd restarts. Pure. */
+import { isAbsolute } from 'node:path';
 import { describeCopies, moveCopiesStep } from '../../platform/instances/manifest-copies.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { configFileOf, isSet } from '../../platform/settings.ts';
+import { configFileOf, isSet, settingOf } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { Finding } from '../types.ts';
@@ -17,6 +18,7 @@ export function restartHazards({ members }: Pick<LocalMembers, 'members'>): Find
       ...copyFindings(name, instance),
       ...(isForced ? [forcedFinding(name, instance)] : []),
       ...(conflict === undefined ? [] : [movedFinding(name, conflict)]),
+      ...relativeFindings(name, instance),
     ];
   });
 }
@@ -35,6 +37,22 @@ function copyFindings(name: string, { manifest, manifestCopies }: EtcdInstance):
 function movedFinding(name: string, measured: string): Finding {
   const step = { title: 'correct the data directory in the settings, before etcd restarts', where: name, commands: [], decision: true };
   return { code: 'data-dir-changes', subject: name, measured, steps: [step] };
+}
+
+/** A unit, a pod and a container define the working directory. For any other process, it is wherever the operator happens to be. */
+function relativeFindings(name: string, { next, effective, label }: EtcdInstance): Finding[] {
+  const { complete, dataDir, walDir, inside } = effective;
+  const isInContainer = inside?.dataDir !== dataDir;
+  if (next !== undefined || !complete || dataDir === undefined || isInContainer) return [];
+  const relative = [
+    { flag: 'data-dir', path: dataDir },
+    { flag: 'wal-dir', path: walDir },
+  ].filter(({ flag, path }) => path !== undefined && !isAbsolute(settingOf(effective, flag) ?? ''));
+  if (relative.length === 0) return [];
+  const flags = relative.map(({ flag }) => `--${flag}`).join(' and ');
+  const step = { title: `give etcd an absolute ${flags} at its next start`, where: name, commands: [], decision: true };
+  const measured = `${label} finds ${relative.map(({ path }) => path).join(' and ')} only relative to its working directory`;
+  return [{ code: 'data-dir-relative', subject: name, measured, steps: [step] }];
 }
 
 function forcedFinding(name: string, { label, next, effective, files = [], manifest, platform, unit }: EtcdInstance): Finding {

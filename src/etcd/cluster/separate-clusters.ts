@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { hex } from '../ids.ts';
 import type { ReportedIdentity } from './cluster-selection.ts';
+import { howToEndSplit } from './split.ts';
 import { MemberClient } from '../client/member-client.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
@@ -20,9 +21,7 @@ import type { ClusterAccess } from '../types.ts';
 const REQUIRED_OBSERVATIONS = 2;
 const RECHECK_DELAY_MS = 100;
 
-export const SEPARATE_HINT =
-  'specify members of only one cluster with --endpoints or `endpoints` in the configuration. Hosts that were restored or started ' +
-  'individually do not form a cluster: stop them, and restore all of them with one `etcd-warden restore` plan';
+export const SEPARATE_HINT = `specify members of only one cluster with --endpoints or \`endpoints\` in the configuration. To join hosts that were started or restored on their own: ${howToEndSplit('run `etcd-warden recover --from-data-dir DATA_DIR`')}`;
 
 export type Comparison = { readonly kind: 'together' | 'separate' } | { readonly kind: 'unknown'; readonly note: string };
 

@@ -4,7 +4,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import type { StartObstacle } from '../../platform/start/types.ts';
 import { type NextStart, startGates } from './start-gates.ts';
 
-const DATABASE = { members: [], release: '3.6.0', bytes: 1_000 };
+const DATABASE = { members: [], hasRemovedMembers: false, release: '3.6.0', bytes: 1_000 };
 const FINE: NextStart = { obstacles: [], version: '3.6.4', database: DATABASE, quota: 4_000, formerQuota: 4_000 };
 const HEALTHY = clusterViewOf([memberView(1n)]);
 const FULL: ClusterView = { ...HEALTHY, alarms: [{ type: 'NOSPACE', memberId: 1n }] };

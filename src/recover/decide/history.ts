@@ -1,10 +1,10 @@
 /** Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that. */
-import { memberArgument } from '../../util/names.ts';
+import { describeSplit, howToEndSplit } from '../../etcd/cluster/split.ts';
+import { memberArgument, memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
-import { isRunning, locationOf, ownClusterOf } from './members.ts';
+import { isRunning, ownClusterOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
-import { memberText } from '../../util/names.ts';
 
 type NamedHost = Pick<HostFacts, 'name' | 'dataDir' | 'isPod'>;
 
@@ -64,8 +64,8 @@ export function findTwins({ twins = [] }: SituationFacts, host: HostFacts): Refu
   if (twins.length === 0) return undefined;
   return new Refusal(
     'other-history',
-    `etcd runs separately on ${twins.map(locationOf).join(', ')}, with the cluster ID of ${name}: members were restored on their own, or started with --force-new-cluster`,
-    `on the host whose data you keep, add ${command('--from-data-dir', dataDir)}. It shows what the others lose, and waits until they have stopped. If the others are still one cluster, and are right, ${toReplace(host)} with their --endpoints`,
+    describeSplit(twins, name),
+    `${howToEndSplit(`add ${command('--from-data-dir', dataDir)}`)}. If the others are still one cluster, and are right, ${toReplace(host)} with their --endpoints`,
   );
 }
 

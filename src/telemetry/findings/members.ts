@@ -109,6 +109,13 @@ export const MEMBER_FINDINGS = {
     ...actWithNote('If the member was started as a new cluster by mistake, replace it: docs/replace.md.', 'Otherwise correct the address.'),
     behavior: { scope: 'cluster', foundBy: 'probe', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
+  'cluster-split': {
+    verdict: 'bad',
+    title: 'the hosts in `initial-cluster` run as separate clusters',
+    why: 'An etcd that has data ignores `initial-cluster`, as when its package has started it before it was configured. Each host accepts writes, and clients see different data.',
+    act: 'Choose the host whose data you keep, and run `etcd-warden recover --from-data-dir DATA_DIR` there: docs/recovery.md.',
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
+  },
   'peer-port-unreachable': {
     verdict: 'warn',
     title: 'the peer port of a member cannot be reached',
@@ -200,6 +207,13 @@ export const MEMBER_FINDINGS = {
     why: 'If that directory is empty or old, the member fails to start, or starts without its current data.',
     act: 'Correct the settings, or move the data while etcd is stopped.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
+  },
+  'data-dir-relative': {
+    verdict: 'warn',
+    title: "a member's data directory depends on its working directory",
+    why: 'If etcd is started from another directory, it starts there without its data.',
+    act: 'Start etcd with an absolute `--data-dir`.',
+    behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'none-command-only' },
   },
   'manifest-copy': {
     verdict: 'warn',

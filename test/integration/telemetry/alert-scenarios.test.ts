@@ -194,9 +194,12 @@ test('the findings about a host fire from a standby', async () => {
     [`etcd_warden_leader{${PROD}}`]: '0x30',
     ...finding('force-new-cluster-set'),
     ...finding('data-dir-changes'),
+    ...finding('cluster-split'),
     ...finding('recovery-unfinished'),
   };
-  const alerts = ['RecoveryUnfinished', 'ForceNewClusterSet', 'DataDirChanges'].map((name) => `EtcdDoctor${name}{cluster="prod"}`);
+  const alerts = ['RecoveryUnfinished', 'ForceNewClusterSet', 'DataDirChanges', 'ClusterSplit'].map(
+    (name) => `EtcdDoctor${name}{cluster="prod"}`,
+  );
   const firing = { '10m': alerts.slice(0, 1), '65m': alerts };
   await expect(expectAlerts({ alerts: /^EtcdDoctor/, interval: '5m' }, { standby: { series, firing } })).resolves.toBeUndefined();
 });

@@ -543,6 +543,15 @@ groups:
           summary: Cluster {{ $labels.cluster }} runs an etcd release that may lose data
           description: This etcd release can lose data. After a crash, a member's data can differ from the rest of the cluster without raising an alarm.
           runbook: docs/alerts.md#etcdwardenbadrelease
+      - alert: EtcdDoctorClusterSplit
+        expr: max by (cluster) (etcd_warden_finding{code="cluster-split"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster }}: the hosts in `initial-cluster` run as separate clusters'
+          description: The hosts in `initial-cluster` run as separate clusters. An etcd that has data ignores `initial-cluster`, as when its package has started it before it was configured. Each host accepts writes, and clients see different data.
+          runbook: docs/findings.md#cluster-split
       - alert: EtcdDoctorForceNewClusterSet
         expr: max by (cluster) (etcd_warden_finding{code="force-new-cluster-set"}) == 1
         for: 1h

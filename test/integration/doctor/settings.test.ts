@@ -1,0 +1,118 @@
+// @programs etcd etcd-3.6
+/** Settings that etcd rejects, ignores or reads differently than its operator has meant them. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { inspectDataDir } from '../../../src/data-dir/data-dir.ts';
+import { runDoctor } from '../../../src/doctor/run-checks.ts';
+import { minorsUnderTest, program } from '../../../tools/programs.ts';
+import { freePorts, run, startProcess, until } from '../../support/processes.ts';
+import { product } from '../../support/product.ts';
+import { temporaryDirectory } from '../../support/watchdog.ts';
+
+interface Host {
+  readonly name: string;
+  readonly dataDir: string;
+  readonly endpoint: string;
+  readonly peerUrl: string;
+}
+
+async function hostsIn(directory: string, ...names: readonly string[]): Promise<Host[]> {
+  const ports = await freePorts(2 * names.length);
+  const [endpoints, peerUrls] = [0, 1].map((half) => names.map((_, index) => `http://127.0.0.1:${ports[2 * index + half]}`));
+  return names.map((name, index) => ({ name, dataDir: join(directory, name), endpoint: endpoints![index]!, peerUrl: peerUrls![index]! }));
+}
+
+function listenFlags({ endpoint, peerUrl }: Host): string[] {
+  return [`--listen-client-urls=${endpoint}`, `--advertise-client-urls=${endpoint}`, `--listen-peer-urls=${peerUrl}`];
+}
+
+function clusterFlags({ name, peerUrl }: Host, members: readonly Host[]): string[] {
+  const list = members.map((member) => `${member.name}=${member.peerUrl}`).join(',');
+  return [`--name=${name}`, `--initial-advertise-peer-urls=${peerUrl}`, `--initial-cluster=${list}`];
+}
+
+const etcdctl = ({ endpoint }: Host, ...args: readonly string[]) => run(program('etcdctl', '3.6'), [`--endpoints=${endpoint}`, ...args]);
+
+async function start(host: Host, flags: readonly string[], cwd?: string) {
+  const dataFlags = cwd === undefined ? [`--data-dir=${host.dataDir}`] : [];
+  const etcd = startProcess(program('etcd', '3.6'), [...dataFlags, ...listenFlags(host), ...flags], cwd === undefined ? {} : { cwd });
+  onTestFinished(() => etcd.stop());
+  const isHealthy = async (): Promise<boolean> => (await fetch(`${host.endpoint}/health`).catch(() => undefined))?.ok === true;
+  await until(isHealthy, () => `etcd does not respond: ${etcd.output()}`);
+  return etcd;
+}
+
+/** With a metrics sample in the state, the doctor does not wait for a second one. */
+async function check(directory: string, { endpoint }: Host, by: 'operator' | 'schedule' = 'operator') {
+  const { config, context } = product({ directory, cluster: { endpoints: [endpoint] } });
+  const { checks, steps } = await runDoctor(
+    config.clusters['main']!,
+    { by, checks: ['members'], memory: { figures: {}, learned: {} } },
+    context(),
+  );
+  return { ...checks[0]!, codes: checks[0]!.findings.map(({ code }) => code), steps };
+}
+
+test.each(minorsUnderTest())('what a failed first start of etcd %s leaves behind is no damaged WAL', async (minor) => {
+  const [host] = (await hostsIn(temporaryDirectory('first-start'), 'n1')) as [Host];
+  const flags = [`--data-dir=${host.dataDir}`, ...listenFlags(host), ...clusterFlags(host, [{ ...host, name: 'other' }])];
+  await expect(run(program('etcd', minor), flags)).rejects.toThrow(/couldn't find local name/);
+  const found = await inspectDataDir({ dataDir: host.dataDir, walDir: undefined }, new AbortController().signal);
+  expect(found.data === 'none' ? 'data-missing' : found.damageCode).toBe('data-missing');
+});
+
+describe('the hosts in initial-cluster', () => {
+  async function twoHosts() {
+    const directory = temporaryDirectory('split');
+    return { directory, hosts: (await hostsIn(directory, 'n1', 'n2')) as [Host, Host] };
+  }
+
+  test.each<[string, (host: Host) => string[]]>([
+    ['with the default settings, and so with the same IDs', () => []],
+    ['as clusters with different IDs', (host) => clusterFlags(host, [host])],
+  ])('are a split if they first started alone, %s', async (_, firstFlags) => {
+    const { directory, hosts } = await twoHosts();
+    const [n1, n2] = hosts;
+    await Promise.all(hosts.map(async (host) => (await start(host, firstFlags(host))).stop()));
+    await start(n1, clusterFlags(n1, hosts));
+    expect(await check(directory, n1)).toMatchObject({ notes: [expect.stringMatching(/names n2 .* no member, and does not respond/)] });
+
+    await start(n2, clusterFlags(n2, hosts));
+    const { findings, steps } = await check(directory, n1);
+    expect(findings).toContainEqual(expect.objectContaining({ code: 'cluster-split', measured: expect.stringContaining('on n2') }));
+    expect(steps?.[0]?.commands).toEqual([expect.stringContaining(`etcd-warden recover --from-data-dir ${n1.dataDir}`)]);
+  });
+
+  test('are a split after --force-new-cluster on each', async () => {
+    const { directory, hosts } = await twoHosts();
+    const running = await Promise.all(hosts.map((host) => start(host, clusterFlags(host, hosts))));
+    for (const etcd of running) await etcd.stop();
+    // A member that meets the other while it starts is told that it was removed, and exits.
+    for (const host of hosts) await (await start(host, [...clusterFlags(host, hosts), '--force-new-cluster'])).stop();
+    await Promise.all(hosts.map((host) => start(host, clusterFlags(host, hosts))));
+    expect((await check(directory, hosts[0])).codes).toContain('cluster-split');
+  });
+
+  test('are no split if one was removed, even if its host runs another etcd since', async () => {
+    const { directory, hosts } = await twoHosts();
+    const [n1, n2] = hosts;
+    const flags = (host: Host): string[] => [...clusterFlags(host, hosts), '--strict-reconfig-check=false'];
+    const [, removed] = await Promise.all(hosts.map((host) => start(host, flags(host))));
+    const [id] = /^\w+(?=, started, n2,)/m.exec(await etcdctl(n1, 'member', 'list'))!;
+    await etcdctl(n1, 'member', 'remove', id);
+    await removed!.stop();
+    rmSync(n2.dataDir, { recursive: true });
+    await start(n2, clusterFlags(n2, [n2]));
+    // A snapshot commits the removal to the database.
+    await etcdctl(n1, 'snapshot', 'save', join(directory, 'snapshot.db'));
+    expect(await check(directory, n1)).toMatchObject({ codes: [], gaps: [], notes: [] });
+  });
+});
+
+test('an etcd with a relative data directory gets a warning', async () => {
+  const directory = temporaryDirectory('relative');
+  const [host] = (await hostsIn(directory, 'n1')) as [Host];
+  await start(host, clusterFlags(host, [host]), directory);
+  expect((await check(directory, host)).codes).toEqual(['data-dir-relative']);
+});
