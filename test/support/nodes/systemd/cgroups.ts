@@ -4,12 +4,13 @@
  * hosts. No existing cgroup is changed.
  */
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { chownSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { run } from '../../processes.ts';
-import { isNetwork, type Network } from '../network.ts';
+import type { Network } from '../network.ts';
 
 const PREFIX = 'etcd-warden-test-';
 /** A cgroup can be removed only after its processes have exited, which takes a moment. */
@@ -23,12 +24,9 @@ export interface Cgroups {
 }
 
 /** The cgroups are removed when this process exits, however it exits. */
-export async function createCgroups(network: Network): Promise<Cgroups> {
-  const parent = findOwnCgroup();
-  // After all processes of a run were killed at once, its cgroups are left.
-  for (const name of readdirSync(parent))
-    if (name.startsWith(PREFIX) && !isNetwork(Number(name.slice(PREFIX.length)))) await run('sh', ['-c', REMOVE, join(parent, name)]);
-  const top = join(parent, `${PREFIX}${network.pid}`);
+export function createCgroups(network: Pick<Network, 'pid'>): Cgroups {
+  // A run in another PID namespace can have the same PID, and its processes cannot be seen. So no other cgroup is removed.
+  const top = join(findOwnCgroup(), `${PREFIX}${network.pid}-${randomBytes(6).toString('hex')}`);
   const owner = Number(readFileSync(`/proc/${network.pid}/uid_map`, 'utf8').trim().split(/\s+/)[1]);
   try {
     mkdirSync(top);
@@ -56,7 +54,7 @@ export async function createCgroups(network: Network): Promise<Cgroups> {
   };
 }
 
-function findOwnCgroup(): string {
+export function findOwnCgroup(): string {
   const mount = /^\S+ (\S+) cgroup2 /m.exec(readFileSync('/proc/self/mounts', 'utf8'))?.[1];
   const path = /^0::(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1];
   if (mount === undefined || path === undefined) throw new Error('hosts with systemd need cgroup v2, which this host has not mounted');

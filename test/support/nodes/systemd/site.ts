@@ -93,7 +93,7 @@ export async function startSite(): Promise<Site> {
       : >etc/machine-id
       echo 'u etcd - - /var/lib/etcd' >usr/lib/sysusers.d/etcd.conf
       echo 'd /var/lib/etcd 0700 etcd etcd' >usr/lib/tmpfiles.d/etcd.conf`);
-    return new Site(network, await createCgroups(network));
+    return new Site(network, createCgroups(network));
   } catch (error) {
     await network.stop();
     throw error;
