@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config';
 import { TestSequencer } from './tools/tests/sequencer.ts';
+import { ResultReporter } from './tools/tests/results.ts';
 import { DurationReporter } from './tools/tests/durations.ts';
 
 // Unit and integration tests are separate projects, so that the fast ones can run on their own after every change.
@@ -24,8 +25,8 @@ const LONG_TESTS = [
   'recover/decide/pods/simulation',
   'recover/decide/simulation',
 ].map((name) => `src/${name}.test.ts`);
-/** The tests of the executable, of setup and of .ci/run start processes, like integration tests. */
-const PROCESS_TESTS = 'test/project/{bin,ci,setup}.test.ts';
+/** The tests of the executable, of setup, of the runner and of .ci/run start processes, like integration tests. */
+const PROCESS_TESTS = 'test/project/{bin,ci,runner,setup}.test.ts';
 /** tools/test.ts sets this path and reads the report. */
 const REPORT = process.env['ETCD_WARDEN_REPORT'];
 /** `npm test` prints only failures and totals. The longer suites also show their progress and their slowest files. */
@@ -34,6 +35,7 @@ const PROGRESS = process.env['ETCD_WARDEN_SUITE'] === 'quick' ? ['minimal'] : ['
 const UNIT_TIMEOUT_MS = 60_000;
 /** By default, `expect.poll` gives up after a second, and a busy host can pause a process for that long. */
 const PATIENT_POLL = { poll: { timeout: 20_000 } };
+const HOST_PATHS = ['test/support/setup/host-paths.ts'];
 const SEEDS = ['test/support/setup/seeds.ts'];
 const PROCESS_STATE = ['test/support/setup/process-state.ts'];
 const SUGGESTIONS = ['test/support/setup/suggestions.ts'];
@@ -46,7 +48,7 @@ const LARGE_HEAP_FLAGS = ['--min-semi-space-size=16', '--initial-old-space-size=
  */
 const MALLOC_TUNABLES = 'glibc.malloc.hugetlb=1:glibc.malloc.mmap_threshold=33554432:glibc.malloc.trim_threshold=268435456';
 const UNIT_OPTIONS = {
-  setupFiles: [...PROCESS_STATE, ...SEEDS, ...SUGGESTIONS],
+  setupFiles: [...HOST_PATHS, ...PROCESS_STATE, ...SEEDS, ...SUGGESTIONS],
   // Test files share modules. The modules hold no state between tests, and reloading them for each file took a third
   // of the time.
   isolate: false,
@@ -58,7 +60,7 @@ export default defineConfig({
   test: {
     maxWorkers: 2,
     sequence: { sequencer: TestSequencer },
-    reporters: [...PROGRESS, ...(REPORT === undefined ? [] : [['json', { outputFile: REPORT }] as const])],
+    reporters: [...PROGRESS, ...(REPORT === undefined ? [] : [new ResultReporter(REPORT)])],
     projects: [
       {
         test: {
@@ -69,16 +71,24 @@ export default defineConfig({
         },
       },
       { test: { name: 'unit-long', include: LONG_TESTS, ...UNIT_OPTIONS } },
-      { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: SEEDS, testTimeout: UNIT_TIMEOUT_MS } },
+      { test: { name: 'unit-alone', include: ISOLATED_TESTS, setupFiles: [...HOST_PATHS, ...SEEDS], testTimeout: UNIT_TIMEOUT_MS } },
       // These tests run only with `npm run test:stores`, because their servers take too long to build for every run.
-      { test: { name: 'stores', include: ['test/stores/**/*.test.ts'], setupFiles: PROGRAMS, testTimeout: 300_000, hookTimeout: 300_000 } },
+      {
+        test: {
+          name: 'stores',
+          include: ['test/stores/**/*.test.ts'],
+          setupFiles: [...HOST_PATHS, ...PROGRAMS],
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+        },
+      },
       // The files share one Kubernetes cluster, so they run one at a time.
       {
         test: {
           name: 'nodes',
           include: ['test/nodes/**/*.test.ts'],
           globalSetup: 'test/support/nodes/global-setup.ts',
-          setupFiles: PROGRAMS,
+          setupFiles: [...HOST_PATHS, ...PROGRAMS],
           fileParallelism: false,
           testTimeout: 600_000,
           hookTimeout: 900_000,
@@ -90,6 +100,7 @@ export default defineConfig({
           include: ['test/integration/**/*.test.ts', PROCESS_TESTS],
           globalSetup: 'test/support/setup/build-cli.ts',
           setupFiles: [
+            ...HOST_PATHS,
             'test/support/setup/file-isolation.ts',
             ...PROCESS_STATE,
             ...PROGRAMS,

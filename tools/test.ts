@@ -1,226 +1,247 @@
 /**
  * Runs the checks of a suite in sequence, continues after failures, and prints a summary. Arguments select checks and
  * their order (`npm test -- lint types`). `--shard=1/4` runs a quarter of the test files of each check.
- * `--fail-on-flaky` also fails the run for a test that passes only on retry.
+ * `--fail-on-flaky` also fails the run for a test that passes only on retry. `npm run test:all` skips the files that have
+ * passed on this tree, unless `--fresh` is given.
  */
-import { spawn } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { delimiter, dirname, join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { isEveryVariantTested, nodeBinary } from './programs.ts';
 import { type Check, checksOf, LEFT_OUT, type Suite } from './tests/checks.ts';
+import { hidingPrefix } from './tests/host-paths.ts';
+import { appendResult, type FileResult, readResults, readTreeId } from './tests/results.ts';
 import { supportChanged } from './tests/support-changed.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const SETUP = join(ROOT, 'tools/setup.cjs');
-const REPORTS = join(ROOT, '.tmp/reports');
 /** Each test file runs in a process that loads the same packages. */
 const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 /** If more files than this fail, a temporary overload of the host is not the cause, so none is retried. */
 const MAX_RETRIED_FILES = 6;
 /** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
 const RETRYABLE_DIRECTORIES = /^test\/(integration|nodes)\//;
-/** The summary shows this much of an error. */
-const [ERROR_LINES, ERROR_COLUMNS] = [4, 300];
 
-interface Outcome {
-  name: string;
-  seconds: number;
-  passed: number;
-  failed: number;
-  /** The failed tests, each with its file and its error. */
-  failures: string[];
-  /** The tests that passed only on retry, in the same form. */
-  flaky: string[];
-  /** The tests that did not run, as `FILE: NAME`. */
-  skipped: string[];
-}
-
-interface Report {
-  numPassedTests: number;
-  numFailedTests: number;
-  testResults: {
-    name: string;
-    status: string;
-    /** The error outside the tests. */
-    message?: string;
-    assertionResults: { fullName: string; status: string; failureMessages?: string[] | null }[];
-  }[];
+/** What is known about a check on this tree. */
+interface Standing {
+  readonly name: string;
+  /** Undefined if the check has never started. */
+  readonly fileCount: number | undefined;
+  /** The last result of each file that has one. */
+  readonly results: readonly FileResult[];
+  /** The failures of files that have passed since. */
+  readonly flaky: readonly string[];
 }
 
 const { values, positionals: wanted } = parseArgs({
   allowPositionals: true,
   options: {
     slow: { type: 'boolean', default: false },
-    shard: { type: 'string' },
+    shard: { type: 'string', default: '1/1' },
     'fail-on-flaky': { type: 'boolean', default: false },
+    fresh: { type: 'boolean', default: false },
   },
 });
 const suite = selectSuite();
 const checks = checksOf(suite, { hasSupportChanged: supportChanged(ROOT) });
 const unknown = wanted.filter((name) => !checks.some((check) => check.name === name));
-if (unknown.length > 0) {
-  console.error(`unknown check: ${unknown.join(', ')}; valid checks are ${checks.map((check) => check.name).join(', ')}`);
+if (unknown.length > 0) refuse(`unknown check: ${unknown.join(', ')}; valid checks are ${checks.map((check) => check.name).join(', ')}`);
+const [, shard = 0, shards = 0] = /^(\d+)\/(\d+)$/.exec(values.shard)?.map(Number) ?? [];
+if (shard < 1 || shard > shards) refuse(`invalid --shard ${values.shard}; the first of four is 1/4`);
+
+const selected = wanted.length === 0 ? checks : wanted.flatMap((name) => checks.filter((check) => check.name === name));
+const tree = suite === 'all' ? readTreeId(ROOT) : undefined;
+const RESULTS = join(ROOT, '.tmp/results', tree ?? `run-${process.pid}`);
+if (values.fresh || tree === undefined) for (const check of selected) rmSync(resultsOf(check), { force: true });
+mkdirSync(RESULTS, { recursive: true });
+
+const children = new Set<ChildProcess>();
+let stoppedBy: NodeJS.Signals | undefined;
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => stop(signal));
+
+void setUpBinaries(selected.flatMap(({ needs }) => needs ?? []));
+for (const check of selected) if (stoppedBy === undefined) await runCheck(check);
+printSummary();
+if (tree === undefined) rmSync(RESULTS, { recursive: true });
+
+function refuse(message: string): never {
+  console.error(message);
   process.exit(2);
 }
-
-rmSync(REPORTS, { recursive: true, force: true });
-mkdirSync(REPORTS, { recursive: true });
-const selected = wanted.length === 0 ? checks : wanted.flatMap((name) => checks.filter((check) => check.name === name));
-void setUpBinaries(selected.flatMap(({ needs }) => needs ?? []));
-const outcomes: Outcome[] = [];
-for (const check of selected) outcomes.push(await runCheck(check));
-printSummary(outcomes);
 
 function selectSuite(): Suite {
   if (isEveryVariantTested()) return 'all';
   return values.slow ? 'slow' : 'quick';
 }
 
-async function runCheck(check: Check): Promise<Outcome> {
-  console.log(`\n== ${check.name}`);
-  const started = Date.now();
-  if (check.node !== undefined && (await run([SETUP, check.node])) !== 0)
-    return { name: check.name, seconds: 0, passed: 0, failed: 1, failures: [`the setup of ${check.node}`], flaky: [], skipped: [] };
-  // A retry names its files, so it must not be sharded again.
-  const shard = check.vitest === true && values.shard !== undefined ? [`--shard=${values.shard}`] : [];
-  const first = await runOnce(check, check.name, [...shard, ...(check.files ?? [])]);
-  const failures = [...failedTests(first.report), ...failedFiles(first.report)];
-  const flaky = check.retry === true && (await passesInIsolation(check, first)) ? failures : [];
-  const isForgiven = flaky.length > 0 && !values['fail-on-flaky'];
-  return {
-    name: check.name,
-    seconds: (Date.now() - started) / 1000,
-    passed: first.passed + (isForgiven ? flaky.length : 0),
-    failed: isForgiven ? 0 : first.failed,
-    failures: flaky.length > 0 ? [] : failures,
-    flaky,
-    skipped: skippedTests(first.report),
-  };
+function stop(signal: NodeJS.Signals): void {
+  stoppedBy ??= signal;
+  for (const child of children) child.kill(signal);
 }
 
-interface RunResult extends Pick<Outcome, 'passed' | 'failed'> {
-  report: Report | undefined;
+async function runCheck(check: Check): Promise<void> {
+  const all = check.vitest === true ? listFiles(check) : [check.name];
+  writeFileSync(fileCountOf(check), String(all.length));
+  const files = check.vitest === true ? all.filter((_, index) => index % shards === shard - 1) : all;
+  const passed = new Set(standingOf(check).results.flatMap(({ file, failures }) => (failures.length === 0 ? file : [])));
+  const open = files.filter((file) => !passed.has(file));
+  const remembered = open.length < files.length ? `: ${files.length - open.length} of ${files.length} have passed on this tree` : '';
+  console.log(`\n== ${check.name}${remembered}`);
+  if (open.length === 0) return;
+  await runFiles(check, open);
+
+  const failed = standingOf(check).results.filter(({ file, failures }) => open.includes(file) && failures.length > 0);
+  if (stoppedBy !== undefined || !mayRetry(check, failed)) return;
+  const again = failed.map(({ file }) => file);
+  console.log(`\n== ${check.name}, retrying in isolation: ${again.join(', ')}`);
+  await runFiles({ ...check, workers: 1 }, again);
 }
 
-async function runOnce(check: Check, name: string, extraArgs: string[] = []): Promise<RunResult> {
+function mayRetry({ retry, retrySetup }: Check, failed: readonly FileResult[]): boolean {
+  if (retry !== true || failed.length === 0 || failed.length > MAX_RETRIED_FILES) return false;
+  return failed.every(({ file, hasFailedOutsideTests }) => RETRYABLE_DIRECTORIES.test(file) && (!hasFailedOutsideTests || retrySetup));
+}
+
+/** @throws if the check has no test file, which must not count as a success */
+function listFiles({ name, script, args: [, ...flags], files = [] }: Check): string[] {
+  const args = [join(ROOT, 'node_modules', script), 'list', ...files, '--filesOnly', ...flags, '--json'];
+  const listed = JSON.parse(execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }) || '[]') as { file: string }[];
+  if (listed.length === 0) throw new Error(`the check ${name} has no test file`);
+  return listed.map(({ file }) => relative(ROOT, file)).toSorted();
+}
+
+async function runFiles(check: Check, files: readonly string[]): Promise<void> {
+  const path = resultsOf(check);
+  const [startedMs, earlier] = [Date.now(), readResults(path).length];
+  const code = await start(check, files);
+  if (stoppedBy !== undefined) return;
+  const results = readResults(path).slice(earlier);
+  const unfinished = check.vitest === true ? files.filter((file) => !results.some((result) => result.file === file)) : [];
+  const hasFailed = code !== 0 || unfinished.length > 0;
+  const isExplained = unfinished.length === 0 && results.some(({ failures }) => failures.length > 0);
+  if (check.vitest === true && (!hasFailed || isExplained)) return;
+
+  // A run can also fail outside any file, as in a global hook. One file takes the blame, so that the next run repeats it.
+  const file = unfinished[0] ?? files.at(-1)!;
+  const rest = unfinished.length === 0 ? '' : `, and ${unfinished.length} of its files have no result`;
+  const failures = hasFailed ? [`${check.name} has exited with ${code}${rest}`] : [];
+  const seconds = results.length === 0 ? (Date.now() - startedMs) / 1000 : 0;
+  appendResult(path, { file, seconds, passed: Number(!hasFailed), failures, hasFailedOutsideTests: hasFailed, skipped: [] });
+}
+
+/** @returns the exit code */
+async function start(check: Check, files: readonly string[]): Promise<number> {
+  const setupCode = check.node === undefined ? 0 : await run([SETUP, check.node]);
+  if (setupCode !== 0) return setupCode;
   // Vitest rejects an option that is given twice.
   const workers = check.workers === undefined ? [] : [`--maxWorkers=${check.workers}`];
   const node = check.node === undefined ? process.execPath : nodeBinary(check.node);
-  const env = { ...check.env, ETCD_WARDEN_REPORT: reportOf(name), ETCD_WARDEN_SUITE: suite };
-  const code = await run([join(ROOT, 'node_modules', check.script), ...check.args, ...workers, ...extraArgs], { node, env });
-  const report = check.vitest === true ? readReport(name) : undefined;
-  const passed = report?.numPassedTests ?? (code === 0 ? 1 : 0);
-  // A run can fail without a failed test, because of an error outside any test or because no test ran. That must not
-  // count as a success.
-  const failed = Math.max(report?.numFailedTests ?? 0, code === 0 ? 0 : 1);
-  return { passed, failed, report };
-}
-
-/** Returns whether all files with a failed test pass when they run in isolation. */
-async function passesInIsolation(check: Check, { report }: RunResult): Promise<boolean> {
-  const files = (report?.testResults ?? []).filter(({ status }) => status === 'failed');
-  if (files.length === 0) return false;
-  if (failedFiles(report).length > 0 && check.retrySetup !== true) return false;
-  if (files.some(({ name }) => !RETRYABLE_DIRECTORIES.test(relative(ROOT, name)))) return false;
-  if (files.length > MAX_RETRIED_FILES) return false;
-  console.log(`\n== ${check.name}, retrying in isolation: ${files.map(({ name }) => relative(ROOT, name)).join(', ')}`);
-  const second = await runOnce(
-    { ...check, workers: 1 },
-    `${check.name}-again`,
-    files.map(({ name }) => name),
-  );
-  return second.failed === 0 && second.passed > 0;
-}
-
-function failedTests(report: Report | undefined): string[] {
-  return (report?.testResults ?? []).flatMap(({ name, assertionResults }) =>
-    assertionResults
-      .filter(({ status }) => status === 'failed')
-      .map(({ fullName, failureMessages }) => withError(`${relative(ROOT, name)}: ${fullName.trim()}`, failureMessages?.[0])),
-  );
-}
-
-/** Often only the end of a long log is kept, so the summary repeats the start of each error. */
-function withError(what: string, error = ''): string {
-  const lines = error.split('\n').filter((line) => line.trim() !== '');
-  return [what, ...lines.slice(0, ERROR_LINES).map((line) => line.slice(0, ERROR_COLUMNS))].join('\n  ');
-}
-
-/** A test skips itself if it is a case of `test:all`, or needs what setup cannot provide, such as root, mounts or IPv6. */
-function skippedTests(report: Report | undefined): string[] {
-  const passedFiles = (report?.testResults ?? []).filter(({ status }) => status !== 'failed');
-  return passedFiles.flatMap(({ name, assertionResults }) =>
-    assertionResults.filter(({ status }) => status !== 'passed').map(({ fullName }) => `${relative(ROOT, name)}: ${fullName.trim()}`),
-  );
-}
-
-/** If a file failed as a whole, the report lists none of its tests as failed. */
-function failedFiles(report: Report | undefined): string[] {
-  return (report?.testResults ?? [])
-    .filter(({ status, assertionResults }) => status === 'failed' && assertionResults.every((test) => test.status !== 'failed'))
-    .map(({ name, message }) => withError(relative(ROOT, name), message));
+  const env = { ...check.env, ETCD_WARDEN_REPORT: resultsOf(check), ETCD_WARDEN_SUITE: suite };
+  const args = [join(ROOT, 'node_modules', check.script), ...check.args, ...workers];
+  return check.vitest === true ? run([...args, ...files], { node, env, prefix: hidingPrefix() }) : run(args, { node, env });
 }
 
 /** Builds the binaries at low priority. If this fails, tests that wait for a binary set it up themselves and report the cause. */
 async function setUpBinaries(sets: readonly string[]): Promise<void> {
-  for (const name of sets) await run([SETUP, name], { priority: constants.priority.PRIORITY_BELOW_NORMAL });
+  for (const name of sets) if (stoppedBy === undefined) await run([SETUP, name], { priority: constants.priority.PRIORITY_BELOW_NORMAL });
 }
 
 interface RunOptions {
   node?: string;
   env?: Record<string, string>;
   priority?: number;
+  prefix?: readonly string[];
 }
 
-function run(args: string[], { node = process.execPath, env, priority }: RunOptions = {}): Promise<number> {
+function run(args: string[], { node = process.execPath, env, priority, prefix = [] }: RunOptions = {}): Promise<number> {
   // Scripts that start `node` by its name must get the same one.
   const PATH = node === process.execPath ? process.env['PATH'] : [dirname(node), process.env['PATH']].join(delimiter);
+  const [program = node, ...rest] = [...prefix, node, ...args];
   return new Promise((resolve, reject) => {
-    const child = spawn(node, args, {
+    const child = spawn(program, rest, {
       cwd: ROOT,
       env: { NODE_COMPILE_CACHE, ...process.env, PATH, ...env },
       stdio: ['ignore', 'inherit', 'inherit'],
     });
+    children.add(child);
     if (priority !== undefined && child.pid !== undefined) setPriority(child.pid, priority);
     child.on('error', reject);
-    child.on('exit', (code) => resolve(code ?? 1));
+    child.on('exit', (code) => {
+      children.delete(child);
+      resolve(code ?? 1);
+    });
   });
 }
 
-function reportOf(name: string): string {
-  return join(REPORTS, `${name}.json`);
+function resultsOf({ name }: Check): string {
+  return join(RESULTS, `${name}.jsonl`);
 }
 
-function readReport(name: string): Report | undefined {
-  try {
-    return JSON.parse(readFileSync(reportOf(name), 'utf8')) as Report;
-  } catch {
-    // Vitest exited before it wrote a report. Its exit code determines the outcome.
-    return undefined;
+function fileCountOf({ name }: Check): string {
+  return join(RESULTS, `${name}.count`);
+}
+
+function standingOf(check: Check): Standing {
+  const histories = [...Map.groupBy(readResults(resultsOf(check)), ({ file }) => file).values()];
+  const passed = histories.filter((history) => history.at(-1)!.failures.length === 0);
+  return {
+    name: check.name,
+    fileCount: existsSync(fileCountOf(check)) ? Number(readFileSync(fileCountOf(check), 'utf8')) : undefined,
+    results: histories.map((history) => history.at(-1)!),
+    flaky: [...new Set(passed.flat().flatMap(({ failures }) => failures))],
+  };
+}
+
+function failureCountOf({ results, flaky }: Standing): number {
+  return sum(results, ({ failures }) => failures.length) + (values['fail-on-flaky'] ? flaky.length : 0);
+}
+
+function sum<T>(items: readonly T[], valueOf: (item: T) => number): number {
+  return items.reduce((total, item) => total + valueOf(item), 0);
+}
+
+function verdictOf(standing: Standing): string {
+  const { fileCount, results, flaky } = standing;
+  if (failureCountOf(standing) > 0) return `FAILED (${failureCountOf(standing)})`;
+  if (results.length === 0) return 'not run';
+  if (results.length !== fileCount) return 'incomplete';
+  return flaky.length > 0 ? `ok, FLAKY (${flaky.length})` : 'ok';
+}
+
+function printTable(standings: readonly Standing[]): void {
+  const rows = standings.map((standing) => {
+    const { name, fileCount, results } = standing;
+    const passedFiles = results.filter(({ failures }) => failures.length === 0).length;
+    const [tests, seconds] = [sum(results, ({ passed }) => passed), sum(results, (result) => result.seconds)];
+    return [name, `${passedFiles}/${fileCount ?? '?'}`, String(tests), seconds.toFixed(0), verdictOf(standing)];
+  });
+  const table = [['part', 'files', 'tests', 'seconds', 'result'], ...rows];
+  const widthOf = (column: number): number => Math.max(...table.map((row) => row[column]!.length));
+  for (const [name = '', ...cells] of table) {
+    const numbers = cells.slice(0, -1).map((cell, index) => cell.padStart(widthOf(index + 1)));
+    console.log([name.padEnd(widthOf(0)), ...numbers, cells.at(-1)].join('  '));
   }
 }
 
-function printSummary(all: Outcome[]): void {
+/** The table has every part of `test:all`. The rest, and the exit code, concern the selected checks. */
+function printSummary(): void {
+  const standings = selected.map(standingOf);
+  const results = standings.flatMap((standing) => standing.results);
   console.log('\n== summary');
-  const width = Math.max(...all.map(({ name }) => name.length));
-  for (const { name, seconds, passed, failed } of all) {
-    console.log(
-      `${name.padEnd(width)} ${seconds.toFixed(1).padStart(7)} s  ${failed === 0 ? 'ok' : `FAILED (${failed})`}${passed > 1 ? `, ${passed} tests passed` : ''}`,
-    );
-  }
-  for (const failure of all.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${failure}`);
-  for (const failure of all.flatMap(({ flaky }) => flaky))
-    console.log(`\nFLAKY: failed, then passed when retried in isolation: ${failure}`);
-  const seconds = all.reduce((sum, each) => sum + each.seconds, 0);
-  const passed = all.reduce((sum, each) => sum + each.passed, 0);
-  const failed = all.reduce((sum, each) => sum + each.failed, 0);
-  const skipped = all.flatMap((each) => each.skipped);
+  const skipped = results.flatMap((result) => result.skipped);
   if (skipped.length > 0) console.log(['\nSkipped on this host, or in this suite:', ...skipped].join('\n  '));
   if (LEFT_OUT[suite].length > 0) console.log(['\nNot run:', ...LEFT_OUT[suite]].join('\n  '));
-  console.log(`\nThe checks took ${(seconds / 60).toFixed(1)} min.`);
+  for (const failure of standings.flatMap(({ flaky }) => flaky)) console.log(`\nFLAKY: failed, then passed without a change: ${failure}`);
+  for (const failure of results.flatMap(({ failures }) => failures)) console.log(`\nFAILED: ${failure}`);
+  console.log(tree === undefined ? '' : `\nOn tree ${tree}:`);
+  printTable(suite === 'all' ? checks.map(standingOf) : standings);
+  if (tree !== undefined && readTreeId(ROOT) !== tree) console.log('\nThe tree has changed during this run, so the next run starts anew.');
+  if (stoppedBy !== undefined) console.log(`\nStopped by ${stoppedBy}.${tree === undefined ? '' : ' The same command goes on.'}`);
+  console.log(`\nThis run took ${(process.uptime() / 60).toFixed(1)} min.`);
+  const failed = sum(standings, failureCountOf);
   // Scripts parse this line.
-  console.log(`${passed} passed, ${failed} failed`);
-  process.exitCode = failed === 0 ? 0 : 1;
+  console.log(`${sum(results, ({ passed }) => passed)} passed, ${failed} failed`);
+  process.exitCode = stoppedBy === undefined ? Number(failed > 0) : 128 + constants.signals[stoppedBy];
 }

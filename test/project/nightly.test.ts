@@ -1,8 +1,6 @@
-import { spawnSync } from 'node:child_process';
-import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { checksOf } from '../../tools/tests/checks.ts';
 
@@ -77,49 +75,6 @@ test('all workflows pin the minor version of Go that the newest Go module asks f
   expect(new Set(versions)).toEqual(new Set([`1.${newestMinor}`]));
 });
 
-/** Stands in for Vitest. It records its arguments, and its one test passes only on retry. */
-const FLAKY_VITEST = `
-import { appendFileSync, writeFileSync } from 'node:fs';
-const report = process.env.ETCD_WARDEN_REPORT;
-const passes = report.endsWith('-again.json');
-const status = passes ? 'passed' : 'failed';
-const result = { fullName: 'it elects', status, failureMessages: passes ? [] : ['Error: no leader\\n    at a.test.ts:7'] };
-const file = { name: process.cwd() + '/test/nodes/a.test.ts', status, assertionResults: [result] };
-appendFileSync('calls', process.argv.slice(2).join(' ') + '\\n');
-writeFileSync(report, JSON.stringify({ numPassedTests: Number(passes), numFailedTests: Number(!passes), testResults: [file] }));
-process.exitCode = Number(!passes);
-`;
-
-/** Runs a command line in a copy of the test runner, whose setup installs nothing. */
-function runWithFlakyTest(commandLine: string): { status: number | null; stdout: string; calls: string[] } {
-  const cwd = mkdtempSync(join(tmpdir(), 'etcd-warden-nightly-'));
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
-  for (const path of ['test.ts', 'programs.ts', 'tests', 'setup', 'node'])
-    cpSync(join(ROOT, 'tools', path), join(cwd, 'tools', path), { recursive: true });
-  writeFileSync(join(cwd, 'tools/setup.cjs'), '');
-  const scripts = { test: 'node tools/test.ts', 'test:all': JSON.parse(read('package.json')).scripts['test:all'] };
-  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ type: 'module', scripts }));
-  mkdirSync(join(cwd, 'node_modules/vitest'), { recursive: true });
-  writeFileSync(join(cwd, 'node_modules/vitest/vitest.mjs'), FLAKY_VITEST);
-  const env = { HOME: cwd, PATH: `${dirname(process.execPath)}:${process.env['PATH']}`, npm_config_update_notifier: 'false' };
-  const { status, stdout } = spawnSync('sh', ['-c', commandLine], { cwd, env, encoding: 'utf8' });
-  return { status, stdout, calls: readFileSync(join(cwd, 'calls'), 'utf8').trim().split('\n') };
-}
-
-describe('a test that passes only on retry', () => {
-  test('fails its part of the nightly workflow, whose retry is not sharded', () => {
-    const step = nightly.jobs.test.steps.at(-1)!.run!;
-    const { status, stdout, calls } = runWithFlakyTest(step.replace(/\$\{\{.*\}\}/, 'nodes --shard=2/4'));
-    expect(stdout).toMatch(/FLAKY: .*it elects/);
-    expect(stdout).toContain('0 passed, 1 failed');
-    expect(status).toBe(1);
-    expect(calls).toEqual(['run --project nodes --shard=2/4', expect.not.stringContaining('--shard')]);
-  });
-
-  test('is only listed in other runs, with its file and its error', () => {
-    const { status, stdout } = runWithFlakyTest('npm run test:all -- nodes');
-    expect(stdout).toMatch(/FLAKY: .*test\/nodes\/a\.test\.ts: it elects\n +Error: no leader\n +at a\.test\.ts:7\n/);
-    expect(stdout).toContain('1 passed, 0 failed');
-    expect(status).toBe(0);
-  });
+test('a test that passes only on retry fails its part of the nightly workflow', () => {
+  expect(nightly.jobs.test.steps.at(-1)!.run).toMatch(/^npm run test:all -- --fail-on-flaky /);
 });

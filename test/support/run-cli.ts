@@ -3,6 +3,7 @@ import type { Output } from '../../src/cli/output/terminal.ts';
 import { runCli as runUnchecked } from '../../src/cli/run.ts';
 import { checkPrintedFlags } from './printed-flags.ts';
 import { collectSuggestions } from './suggestions/printed.ts';
+import { stateDirectory } from './watchdog.ts';
 
 /** Runs a command line in this process, and checks the flags and the commands that it prints. */
 export async function runCli(args: readonly string[], environment: CliEnvironment): Promise<number> {
@@ -19,7 +20,7 @@ export async function runCli(args: readonly string[], environment: CliEnvironmen
       environment.output.err(text);
     },
   };
-  const code = await runUnchecked(args, { ...environment, output });
+  const code = await runUnchecked(args, { ...environment, env: { STATE_DIRECTORY: stateDirectory(), ...environment.env }, output });
   collectSuggestions(args, stdout.join('\n'), stderr.join('\n'));
   await checkPrintedFlags(args, stdout.join('\n'), stderr.join('\n'));
   return code;

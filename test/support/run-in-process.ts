@@ -27,7 +27,7 @@ interface RunOptions {
 export async function runInProcess(args: readonly string[], { env = {}, ask, errTerminal = false }: RunOptions = {}): Promise<CliResult> {
   const output = recordedOutput();
   const code = await runCli(args, {
-    env: withOwnState(env),
+    env,
     output: { ...output, errTerminal },
     ...(ask === undefined ? {} : { prompt: ask }),
   });
