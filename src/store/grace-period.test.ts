@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { waitForStores } from './grace-period.ts';
+import { manualClock } from '../../test/support/manual-clock.ts';
 
 const never = (): Promise<boolean> => new Promise(() => {});
 
@@ -16,9 +17,11 @@ describe('waiting for several stores', () => {
   });
 
   test('gives the other stores a grace period after the first success', async () => {
-    const startedMs = performance.now();
-    await waitForStores([Promise.resolve(true), never()], { untilMs: (sinceMs) => sinceMs + 50 });
-    expect(performance.now() - startedMs).toBeGreaterThanOrEqual(49);
+    const clock = manualClock();
+    const waiting = waitForStores([Promise.resolve(true), never()], { untilMs: (sinceMs) => sinceMs + 5 }).then(() => 'done');
+    expect(await Promise.race([waiting, delay(20, 'waiting')])).toBe('waiting');
+    clock.advance(5);
+    expect(await waiting).toBe('done');
   });
 
   test('the grace period can be shortened', async () => {
@@ -30,7 +33,7 @@ describe('waiting for several stores', () => {
     // Lets the first task settle, so that only the signal can end the wait.
     expect(await Promise.race([waiting, delay(20, 'waiting')])).toBe('waiting');
     shutdown.abort();
-    expect(await Promise.race([waiting, delay(1000, 'waiting')])).toBe('done');
+    expect(await waiting).toBe('done');
   });
 
   test('throws the error of a task, but ignores later ones', async () => {

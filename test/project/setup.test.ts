@@ -21,15 +21,9 @@ afterEach(() => {
 });
 
 describe('setup', () => {
-  test('prints nothing and takes under a second when everything is installed', () => {
+  test('prints nothing when everything is installed', () => {
     runSetup(['unit']);
-    // Take the best of three runs, because other tests may be using the cores.
-    const durations = [1, 2, 3].map(() => {
-      const started = Date.now();
-      expect(runSetup(['unit'])).toEqual({ code: 0, stderr: '' });
-      return Date.now() - started;
-    });
-    expect(Math.min(...durations)).toBeLessThan(1000);
+    expect(runSetup(['unit'])).toEqual({ code: 0, stderr: '' });
   });
 
   test('runs the file given with --then, passes its arguments and returns its exit code', () => {

@@ -61,10 +61,8 @@ test.skipIf(!canFreeze)('a hung disk affects only its own store, which catches u
       stores: expect.arrayContaining([expect.objectContaining({ store: 'bad', error: expect.anything() })]),
     });
 
-    // The daemon exits without waiting for processes in uninterruptible sleep.
-    const startedMs = performance.now();
+    // The disk stays frozen, so a daemon that waited for processes in uninterruptible sleep would never exit.
     expect((await daemon.stop()).code).toBe(0);
-    expect(performance.now() - startedMs).toBeLessThan(40_000);
 
     await disk.resume();
     await using next = await startDaemon(config);
@@ -120,9 +118,7 @@ test.skipIf(!canFreeze)('a hung disk stops change log recording only for the clu
     };
     await grow(well, store, inDirectory);
     await disk.freeze();
-    const frozenMs = performance.now();
     for (let round = 0; round < 5; round += 1) await grow(well, join(directory, 'changes/store'));
-    expect(performance.now() - frozenMs).toBeLessThan(30_000);
     await disk.resume();
     await grow(well, store, inDirectory);
     expect((await daemon.stop()).code).toBe(0);

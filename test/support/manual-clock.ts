@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { onTestFinished, vi } from 'vitest';
 
 /**
@@ -10,4 +11,12 @@ export function manualClock({ msPerRead = 0 } = {}): { advance(ms: number): void
   const now = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += msPerRead));
   onTestFinished(() => now.mockRestore());
   return { advance: (ms) => void (nowMs += ms) };
+}
+
+/** Whether the work ends only after a timer that starts before it. A busy host delays both, and cannot change their order. */
+export async function outlastsTimer(ms: number, work: () => Promise<unknown>): Promise<boolean> {
+  const timer = delay(ms, true);
+  const done = work();
+  const [hasOutlasted] = await Promise.all([Promise.race([timer, done.then(() => false)]), done]);
+  return hasOutlasted;
 }

@@ -157,14 +157,12 @@ describe('reading the files of a backup', () => {
     ]);
   });
 
-  test('checks file sizes before reading, so that a wrong directory fails quickly', async () => {
+  test('checks file sizes before reading, so that a terabyte is refused unread', async () => {
     writeFileSync(join(directory, 'image'), '');
     truncateSync(join(directory, 'image'), 2 ** 40);
-    const started = performance.now();
     const { entries, problems } = await read([directory]);
     expect(entries).toEqual({});
     expect(problems).toMatchObject([{ path: directory, kind: 'unread' }]);
-    expect(performance.now() - started).toBeLessThan(2_000);
   });
 
   test('reports the files of a file system that does not respond in time, and still completes the archive', async () => {

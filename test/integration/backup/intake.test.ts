@@ -16,6 +16,7 @@ import { startReceiver } from '../../support/network/receiver.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { decode, encode, messages } from '../../support/etcd/protobuf.ts';
+import { outlastsTimer } from '../../support/manual-clock.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -350,11 +351,11 @@ describe('a cluster with authentication', () => {
     await using proxy = await startTcpProxy(cluster.endpoints[0]!);
     const { dbSize } = await cluster.members[0]!.status();
     const subject = subjectOf({ endpoints: [proxy.endpoint] }, { user: 'root', password: 'root', discover: false, coordinate: true });
-    const started = performance.now();
     const slot = new Date().toISOString();
     proxy.limit(dbSize / 5);
-    const result = await subject.backup({ slot });
-    expect(performance.now() - started).toBeGreaterThan(3_500);
+    const running = subject.backup({ slot });
+    expect(await outlastsTimer(3_500, () => running)).toBe(true);
+    const result = await running;
     expect(result.outcome).toBe('complete');
     expect(readWarnings(subject, result)).toEqual([]);
     expectOnly(subject, result);

@@ -205,35 +205,31 @@ describe('--json', () => {
 
 describe('Ctrl-C', () => {
   /** Signals a command that is waiting for an etcd that accepts the connection but never responds. */
-  async function interruptWaitingCommand(
-    signals: readonly NodeJS.Signals[],
-  ): Promise<{ code: number | null; stderr: string; tookMs: number }> {
+  async function interruptWaitingCommand(signals: readonly NodeJS.Signals[]): Promise<{ code: number | null; stderr: string }> {
     const { createServer } = await import('node:net');
     const unresponsive = createServer().listen(0, '127.0.0.1');
     await once(unresponsive, 'listening');
     const { port } = unresponsive.address() as { port: number };
     const connected = once(unresponsive, 'connection');
-    const longTimeouts = ['--request-timeout', '60s', '--dial-timeout', '60s'];
+    // These outlast the test.
+    const longTimeouts = ['--request-timeout', '10m', '--dial-timeout', '10m'];
     const running = startWarden(['status', '--endpoints', `http://127.0.0.1:${port}`, '--from', store, ...longTimeouts]);
     await connected;
-    const startedAt = performance.now();
     for (const signal of signals) running.kill(signal);
     const { code, stderr } = await running.done;
     unresponsive.close();
-    return { code, stderr, tookMs: performance.now() - startedAt };
+    return { code, stderr };
   }
 
   test('once stops cleanly with exit code 130 and a message', async () => {
-    const { code, stderr, tookMs } = await interruptWaitingCommand(['SIGINT']);
+    const { code, stderr } = await interruptWaitingCommand(['SIGINT']);
     expect(code).toBe(130);
     expect(stderr).toMatch(/^SIGINT: stopping; press Ctrl-C again to exit immediately\nerror: stopped by SIGINT\nhint: /);
-    expect(tookMs).toBeLessThan(30_000);
   });
 
   test('twice exits immediately', async () => {
-    const { code, tookMs } = await interruptWaitingCommand(['SIGINT', 'SIGINT']);
+    const { code } = await interruptWaitingCommand(['SIGINT', 'SIGINT']);
     expect(code).toBe(130);
-    expect(tookMs).toBeLessThan(30_000);
   });
 
   test('SIGTERM has the same effect', async () => {

@@ -47,12 +47,13 @@ serveJob(async (job, context) => {
     case 'stubborn':
       process.removeAllListeners('SIGTERM').on('SIGTERM', () => {});
       context.progress({ step: 'stream' });
-      return delay(60_000);
+      // This outlasts the test.
+      return delay(600_000);
     case 'lingers':
       setInterval(() => {}, 1000);
       return 'done';
     case 'leaves-a-program': {
-      const { pid } = spawn('sleep', ['60'], { stdio: ['ignore', 'ignore', 'inherit'], detached: true });
+      const { pid } = spawn('sleep', ['600'], { stdio: ['ignore', 'ignore', 'inherit'], detached: true });
       return pid;
     }
     case 'hangs': {

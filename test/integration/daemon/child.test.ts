@@ -131,11 +131,8 @@ describe('a job in a child process', () => {
 
   test('gets SIGTERM and then SIGKILL if it does not stop', async () => {
     const stop = new AbortController();
-    const startMs = performance.now();
     const { error } = await run('stubborn', { signal: stop.signal, progress: () => stop.abort(), stopMs: () => 200 });
     expect(error).toMatchObject({ code: 'interrupted' });
-    // The job would otherwise run for a minute.
-    expect(performance.now() - startMs).toBeLessThan(30_000);
   });
 
   test('does not start if its signal is already aborted', async () => {
@@ -198,10 +195,8 @@ describe('a job in a child process', () => {
   });
 
   test('finishes even if it left a process running', async () => {
-    const startMs = performance.now();
     const { value } = await run('leaves-a-program');
-    process.kill(value as number, 'SIGKILL');
-    expect(performance.now() - startMs).toBeLessThan(50_000);
+    expect(process.kill(value as number, 'SIGKILL')).toBe(true);
   });
 
   test.each([

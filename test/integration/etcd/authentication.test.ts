@@ -12,6 +12,7 @@ import { run } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { drain } from './drain.ts';
+import { outlastsTimer } from '../../support/manual-clock.ts';
 
 /** The lifetime of an unused token, in seconds. */
 const TOKEN_TTL = 2;
@@ -115,11 +116,8 @@ describe.each(minorsUnderTest())('authentication on etcd %s', (minor) => {
   test.concurrent('a token that expires during a stream does not interrupt it', async () => {
     await withClient(cluster.access(), async (client) => {
       const size = (await client.status()).dbSize;
-      const started = performance.now();
-      const rate = size / (TOKEN_TTL + 2);
-      const drained = await drain(client.snapshot({ maxRate: rate }));
-      expect(drained.intact).toBe(true);
-      expect(performance.now() - started).toBeGreaterThan(TOKEN_TTL * 1000 + 500);
+      const stream = async () => expect(await drain(client.snapshot({ maxRate: size / (TOKEN_TTL + 2) }))).toMatchObject({ intact: true });
+      expect(await outlastsTimer(TOKEN_TTL * 1000 + 500, stream)).toBe(true);
     });
   });
 

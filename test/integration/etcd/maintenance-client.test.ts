@@ -275,17 +275,14 @@ describe('three members and a learner', () => {
     expect(observed).toBe(true);
   });
 
-  test('without quorum a compaction fails quickly, and the compact revision is unknown', async () => {
+  test('without quorum a compaction does not wait for its own timeout, and the compact revision is unknown', async () => {
     const [victim, survivor, other] = [await cluster.leader(), ...(await cluster.followers())];
     await Promise.all([victim.kill(), other!.kill()]);
     const maintenanceClient = openMaintenanceClient(cluster.access({ requestTimeoutMs: 1_000, dialTimeoutMs: 2_000 }));
-    const started = performance.now();
-    await expect(maintenanceClient.compact(1n, { timeoutMs: 60_000 })).rejects.toMatchObject({
+    await expect(maintenanceClient.compact(1n, { timeoutMs: 3_600_000 })).rejects.toMatchObject({
       code: expect.stringMatching(/^(timeout|no-quorum)$/) as string,
     });
     expect(await maintenanceClient.compactRevision()).toBeUndefined();
-    // This is well below the compaction timeout of one minute.
-    expect(performance.now() - started).toBeLessThan(20_000);
     maintenanceClient.close();
     await withClient(survivor!.endpoint, async (client) => expect((await client.status()).alarms).toEqual([]));
   });

@@ -43,14 +43,11 @@ test('one configured endpoint is enough to discover all members, unless discover
   expect(names(twice)).toEqual(['m1']);
 });
 
-test('a hung member costs a single deadline', async () => {
+test('a hung member costs the request timeout, and not the dial timeout too', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3 });
   const hung = (await cluster.followers())[0]!;
   hung.pause();
-  const started = performance.now();
-  const deadlineMs = 4_000;
-  const view = await probeCluster(cluster.access({ requestTimeoutMs: deadlineMs, dialTimeoutMs: 2 * deadlineMs }));
-  expect(performance.now() - started).toBeLessThan(2 * deadlineMs);
+  const view = await probeCluster(cluster.access({ requestTimeoutMs: 4_000, dialTimeoutMs: 3_600_000 }));
   expect(view.members.filter((member) => !member.reachable)).toMatchObject([
     { askedAt: hung.endpoint, name: hung.name, error: { code: 'timeout' } },
   ]);

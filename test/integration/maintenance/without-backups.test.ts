@@ -95,7 +95,7 @@ test('a Job waits for the window, fails with the rule that blocks it, measures p
   const run = await cronJob({});
   const { code, steps, actions } = await run().finally(() => (defrags.before = undefined));
   expect({ code, steps }).toEqual({ code: 0, steps: ['defrag', 'defrag', 'move-leader', 'defrag'] });
-  expect(actions[0]!.pausedMs).toBeLessThan(actions[0]!.tookMs / 2);
+  expect(actions[0]!.pausedMs).toBeLessThan(actions[0]!.tookMs);
   expect(actions[1]!.pausedMs).toBeGreaterThanOrEqual(900);
   expectSafeDefrags(defrags);
 

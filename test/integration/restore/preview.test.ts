@@ -105,7 +105,7 @@ describe('with the running cluster', () => {
     expect(found.compared?.restless.map(({ what }) => what).toSorted()).toEqual(VOLATILE);
     expect(found.compared).toMatchObject({ complete: true, with: { kind: 'cluster', quorum: true, sameHistory: true } });
     expect(found.newer).toEqual([]);
-    expect(found.ageMs).toBeLessThan(120_000);
+    expect(Date.parse(found.time!) + found.ageMs).toBeLessThanOrEqual(Date.now());
 
     const { code, text } = await call(...flags, '--plan');
     expect(code).toBe(0);
@@ -183,11 +183,9 @@ describe('without a running cluster', () => {
   test('a plan reports that nothing could be compared, and does not wait', async () => {
     await put('/app/a');
     await backup();
-    const started = performance.now();
     // Without --data-dir, the plan would find the member's directory by its identity.
     const nowhere = ['--latest', '--from', store, '--endpoints', NO_MEMBER, '--data-dir', join(directory, 'empty')];
-    const { code, text } = await call('--plan', ...nowhere);
-    expect(performance.now() - started).toBeLessThan(10_000);
+    const { code, text } = await call('--plan', ...nowhere, '--timeout', '1h');
     expect({ code, text: text.replaceAll(/\s+/g, ' ') }).toMatchObject({
       code: 0,
       text: expect.stringContaining('Nothing could be compared'),

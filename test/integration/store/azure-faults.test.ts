@@ -13,6 +13,7 @@ import { startAzurite, type Azurite } from '../../support/stores/azurite.ts';
 import { seeded } from '../../support/random.ts';
 import { startS3FaultProxy, type FaultAction, type FaultRule, type S3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
 import { createSpool, completeSpool } from './test-spool.ts';
+import { outlastsTimer } from '../../support/manual-clock.ts';
 
 const CONTAINER = 'faults';
 const BLOCK = 256 * 1024;
@@ -382,9 +383,7 @@ describe('a delete', () => {
 describe('the service', () => {
   test('is given the time that it requests with Retry-After', async () => {
     proxy.fail({ verb: 'Head', action: azureError(503, 'ServerBusy', { 'retry-after': '1' }) });
-    const start = performance.now();
-    await store.head('fixed/large', { signal });
-    expect(performance.now() - start).toBeGreaterThan(999);
+    expect(await outlastsTimer(1_000, () => store.head('fixed/large', { signal }))).toBe(true);
   });
 
   test('works again immediately after a long outage', async () => {

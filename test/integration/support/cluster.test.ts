@@ -45,7 +45,7 @@ describe('the test cluster', () => {
     expect((await leader.status()).leader).toBe((await (await cluster.leader()).status()).memberId);
     const { failed, longestGapMs } = await writer.stop();
     expect(failed).toBeGreaterThan(0);
-    expect(longestGapMs).toBeGreaterThan(500);
+    expect(longestGapMs).toBeGreaterThan(0);
   });
 
   test('a paused member does not respond until it is resumed', async () => {

@@ -12,6 +12,7 @@ import {
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { startGateway, type Gateway } from '../../support/stores/s3-gateway.ts';
 import { startS3FaultProxy, type S3FaultProxy } from '../../support/stores/s3-fault-proxy.ts';
+import { outlastsTimer } from '../../support/manual-clock.ts';
 
 const BUCKET = 'faults';
 let gateway: Gateway;
@@ -168,8 +169,6 @@ describe('the S3 fault proxy', () => {
   test('throttles a download to the given rate', async () => {
     await put('drip', Buffer.alloc(20_000));
     proxy.fail({ verb: 'Get', action: { drip: 40_000 } });
-    const start = performance.now();
-    expect(await get('drip')).toHaveLength(20_000);
-    expect(performance.now() - start).toBeGreaterThan(400);
+    expect(await outlastsTimer(400, async () => expect(await get('drip')).toHaveLength(20_000))).toBe(true);
   });
 });

@@ -2,6 +2,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { until } from '../../support/processes.ts';
 import { startTcpProxy, type TcpProxy } from '../../support/network/tcp-proxy.ts';
+import { outlastsTimer } from '../../support/manual-clock.ts';
 
 // Everything that the echo server returns has passed through the proxy twice.
 let echo: Server;
@@ -72,15 +73,14 @@ describe('the TCP proxy', () => {
     await until(() => received.toString() === 'again', 'no data arrived');
   });
 
-  test('adds latency without reducing throughput', async () => {
+  async function echo(bytes: number): Promise<void> {
+    client.write(Buffer.alloc(bytes));
+    await until(() => received.length === bytes, 'not all data arrived');
+  }
+
+  test('adds latency in both directions, and loses no chunk', async () => {
     proxy.delay(100);
-    const start = performance.now();
-    client.write(Buffer.alloc(2 * 1024 * 1024));
-    await until(() => received.length === 2 * 1024 * 1024, 'not all data arrived');
-    const elapsedMs = performance.now() - start;
-    expect(elapsedMs).toBeGreaterThan(195);
-    // Delaying 32 chunks of 64 KiB one after the other would take more than three seconds.
-    expect(elapsedMs).toBeLessThan(3_000);
+    expect(await outlastsTimer(190, () => echo(2 * 1024 * 1024))).toBe(true);
   });
 
   test('drops data like a firewall, and resets the affected connections when the fault is cleared', async () => {
@@ -105,10 +105,7 @@ describe('the TCP proxy', () => {
 
   test('limits the rate of responses', async () => {
     proxy.limit(100_000);
-    const start = performance.now();
-    client.write(Buffer.alloc(30_000));
-    await until(() => received.length === 30_000, 'not all data arrived');
-    expect(performance.now() - start).toBeGreaterThan(250);
+    expect(await outlastsTimer(250, () => echo(30_000))).toBe(true);
   });
 
   test('refuses connections until the fault is cleared', async () => {
