@@ -20,7 +20,8 @@ export async function runCli(args: readonly string[], environment: CliEnvironmen
       environment.output.err(text);
     },
   };
-  const code = await runUnchecked(args, { ...environment, env: { STATE_DIRECTORY: stateDirectory(), ...environment.env }, output });
+  const env = 'STATE_DIRECTORY' in environment.env ? environment.env : { STATE_DIRECTORY: stateDirectory(), ...environment.env };
+  const code = await runUnchecked(args, { ...environment, env, output });
   collectSuggestions(args, stdout.join('\n'), stderr.join('\n'));
   await checkPrintedFlags(args, stdout.join('\n'), stderr.join('\n'));
   return code;

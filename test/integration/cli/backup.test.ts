@@ -9,7 +9,7 @@ import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { expireLease, LOCK } from '../../support/etcd/leases.ts';
 import { until } from '../../support/processes.ts';
 import { type RunningWarden, runWarden, startWarden, WARDEN } from '../../support/run-warden.ts';
-import { guardProcess, removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { guardProcess, removeDirectory, temporaryDirectory, stateDirectory } from '../../support/watchdog.ts';
 import { manualClock } from '../../support/manual-clock.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 
@@ -161,7 +161,7 @@ describe('progress output and interruption of a backup', () => {
   test('in a terminal, one line shows the progress, and Ctrl-C clears that line before the message is printed', async () => {
     const commandLine = [process.execPath, WARDEN, ...backupArgs('--max-rate', '1MiB')].map((word) => `'${word}'`).join(' ');
     const child = spawn('script', ['-qec', `stty cols 60; exec ${commandLine}`, '/dev/null'], {
-      env: { PATH: process.env['PATH'], HOME: directory, TERM: 'xterm' },
+      env: { PATH: process.env['PATH'], HOME: directory, STATE_DIRECTORY: stateDirectory(), TERM: 'xterm' },
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     guardProcess(child);

@@ -13,7 +13,7 @@ import { commandFlags } from '../../../src/cli/help/flags.ts';
 import { startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { type CliResult, runInProcess } from '../../support/run-in-process.ts';
 import { runWarden, WARDEN } from '../../support/run-warden.ts';
-import { guardProcess, temporaryDirectory } from '../../support/watchdog.ts';
+import { guardProcess, temporaryDirectory, stateDirectory } from '../../support/watchdog.ts';
 
 const NO_DIRECTORIES = [
   'backup@nas:/srv/etcd',
@@ -200,7 +200,10 @@ test.each([
   symlinkSync(`/proc/self/fd/${descriptor}`, 'link');
   const file = openSync('redirected', 'w');
   const stdio = [0, 1, 2, 3].map((each) => (each === descriptor ? file : 'ignore'));
-  const child = spawn(process.execPath, [WARDEN, 'export', snapshot, path, '--force', '--from', store], { stdio, env: {} });
+  const child = spawn(process.execPath, [WARDEN, 'export', snapshot, path, '--force', '--from', store], {
+    stdio,
+    env: { STATE_DIRECTORY: stateDirectory() },
+  });
   guardProcess(child);
   closeSync(file);
   expect(await once(child, 'exit')).toEqual([0, null]);

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seedBackup } from '../../support/backups/backups.ts';
 import { runWarden, startWarden, WARDEN } from '../../support/run-warden.ts';
 import { seedDirectory } from '../../support/backups/seeded-directory.ts';
-import { guardProcess, removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { guardProcess, removeDirectory, temporaryDirectory, stateDirectory } from '../../support/watchdog.ts';
 
 let directory: string;
 let store: string;
@@ -32,7 +32,7 @@ async function shell(
   env: Readonly<Record<string, string>> = {},
 ): Promise<{ code: number | null; stdout: string; stderr: string }> {
   const child = spawn('/bin/bash', ['-c', `warden() { ${quote(process.execPath)} ${quote(WARDEN)} "$@"; }; ${line}`], {
-    env: { PATH: process.env['PATH'], HOME: directory, TZ: 'UTC', ...env },
+    env: { PATH: process.env['PATH'], HOME: directory, STATE_DIRECTORY: stateDirectory(), TZ: 'UTC', ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   guardProcess(child);

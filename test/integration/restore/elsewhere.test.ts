@@ -11,7 +11,7 @@ import { bitnamiManifest } from '../../support/kubernetes/statefulsets.ts';
 import { run } from '../../support/processes.ts';
 import { runWarden, WARDEN } from '../../support/run-warden.ts';
 import { type Gateway, startGateway } from '../../support/stores/s3-gateway.ts';
-import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+import { removeDirectory, temporaryDirectory, stateDirectory } from '../../support/watchdog.ts';
 import type { PlanJson } from '../../support/command-forms.ts';
 
 const directory = temporaryDirectory('elsewhere');
@@ -49,7 +49,12 @@ async function plan(args: readonly string[], more: Record<string, string> = {}):
 
 function paste(line: string): Promise<string> {
   writeFileSync(join(directory, 'etcd-warden'), `#!/bin/sh\nexec '${process.execPath}' '${WARDEN}' "$@"\n`, { mode: 0o755 });
-  const bare = { PATH: `${directory}:${process.env['PATH']}`, HOME: directory, AWS_EC2_METADATA_DISABLED: 'true' };
+  const bare = {
+    PATH: `${directory}:${process.env['PATH']}`,
+    HOME: directory,
+    STATE_DIRECTORY: stateDirectory(),
+    AWS_EC2_METADATA_DISABLED: 'true',
+  };
   return run('sh', ['-c', line.replaceAll(KEYS_DIR, keys)], { env: bare });
 }
 

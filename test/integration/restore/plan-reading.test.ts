@@ -8,7 +8,7 @@ import { command } from '../../../src/util/quote.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { runWarden, WARDEN, type WardenResult } from '../../support/run-warden.ts';
 import { startGateway } from '../../support/stores/s3-gateway.ts';
-import { temporaryDirectory } from '../../support/watchdog.ts';
+import { temporaryDirectory, stateDirectory } from '../../support/watchdog.ts';
 import type { PlanJson } from '../../support/command-forms.ts';
 
 let cluster: Cluster;
@@ -26,6 +26,7 @@ afterAll(() => cluster?.stop());
 function attempt(line: string): Promise<WardenResult> {
   const env = {
     PATH: `${directory}:${process.env['PATH']}`,
+    STATE_DIRECTORY: stateDirectory(),
     AWS_EC2_METADATA_DISABLED: 'true',
     AWS_SHARED_CREDENTIALS_FILE: at('credentials'),
   };

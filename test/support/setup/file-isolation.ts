@@ -1,5 +1,8 @@
 /** Runs before each integration test file, and afterwards removes its processes and temporary directories. */
 import { afterAll } from 'vitest';
-import { cleanUp } from '../watchdog.ts';
+import { cleanUp, stateDirectory } from '../watchdog.ts';
+
+// Without it, a command that inherits the environment would use the host's state directory.
+process.env['STATE_DIRECTORY'] = stateDirectory();
 
 afterAll(() => cleanUp());
