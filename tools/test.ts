@@ -21,8 +21,8 @@ const SETUP = join(ROOT, 'tools/setup.cjs');
 const NODE_COMPILE_CACHE = join(ROOT, '.tmp/compiled');
 /** If more files than this fail, a temporary overload of the host is not the cause, so none is retried. */
 const MAX_RETRIED_FILES = 6;
-/** Only these tests start real servers and are retried. Elsewhere a retry would hide a race. */
-const RETRYABLE_DIRECTORIES = /^test\/(integration|nodes)\//;
+/** Only these tests depend on the timing of real servers. Elsewhere a retry would hide a race. The year soak has its own clock. */
+const RETRYABLE_FILES = /^test\/(?:integration|nodes)\/(?!daemon\/year-soak)/;
 
 /** What is known about a check on this tree. */
 interface Standing {
@@ -101,7 +101,7 @@ async function runCheck(check: Check): Promise<void> {
 
 function mayRetry({ retry, retrySetup }: Check, failed: readonly FileResult[]): boolean {
   if (retry !== true || failed.length === 0 || failed.length > MAX_RETRIED_FILES) return false;
-  return failed.every(({ file, hasFailedOutsideTests }) => RETRYABLE_DIRECTORIES.test(file) && (!hasFailedOutsideTests || retrySetup));
+  return failed.every(({ file, hasFailedOutsideTests }) => RETRYABLE_FILES.test(file) && (!hasFailedOutsideTests || retrySetup));
 }
 
 /** @throws if the check has no test file, which must not count as a success */

@@ -24,7 +24,7 @@ const MAX_GROWTH = 1.5;
 const NEGLIGIBLE: Readonly<Record<string, number>> = { downloads: 4, 'keys in etcd': 4, 'bytes of state': 16_384, 'bytes in etcd': 4_096 };
 /** While a backup is the newest, it may get a deferred proof, a verification and a drill. */
 const CHECKS_OF_NEWEST = 3;
-/** After days without a run, the missed verification and drill can start before the next backup is stored. */
+/** After skipped days, a verification, a drill and a backup are all due. The first two may come first, and check the old backup again. */
 const CATCH_UP_CHECKS = 2;
 /** An older backup is verified again after half of the default `verify.every`. */
 const CHECK_INTERVAL_MS = 15 * DAY_MS;
