@@ -8,6 +8,7 @@ import { WardenError } from '../errors.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
 import { type BoltWriter, type BucketWriter, createBoltWriter } from '../boltdb/write/writer.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';
+import { parseKeyValue } from '../mvcc/key-value.ts';
 import { writeLeases } from '../mvcc/leases.ts';
 import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
@@ -60,11 +61,11 @@ export async function buildDatabaseAt(options: BuildOptions): Promise<number> {
   }
 }
 
-/** @returns the granted TTL of each lease that the changes refer to; 0n if the lease had expired */
+/** @returns the granted TTL of each lease that the base may lack; 0n if the lease had expired */
 async function writeRecords(writer: BoltWriter, options: BuildOptions): Promise<ReadonlyMap<bigint, bigint>> {
   const { blocks, signal, onRecords, onDamageAfterTarget } = options;
   const bucket = writer.bucket('key');
-  const baseCount = await copyBaseRecords(bucket, options);
+  const { count: baseCount, leases } = await copyBaseRecords(bucket, options);
 
   const replay = new ChangeLogReplay(bucket, options);
   for await (const block of untilDamage(blocks, () => replay.hasReachedTarget, onDamageAfterTarget)) {
@@ -75,17 +76,26 @@ async function writeRecords(writer: BoltWriter, options: BuildOptions): Promise<
   replay.requireAllRevisions();
 
   await bucket.end();
-  return replay.leases;
+  return new Map([...leases.map((id) => [id, 0n] as const), ...replay.leases]);
 }
 
-/** Copies the records of the backup, up to the target revision. @returns how many it has read */
-async function copyBaseRecords(bucket: BucketWriter, { base, from, to, signal, onRecords }: BuildOptions): Promise<number> {
+interface BaseRecords {
+  /** How many were read. */
+  readonly count: number;
+  /** For a target within the base: the leases of its keys, which may have ended before the backup. */
+  readonly leases: readonly bigint[];
+}
+
+/** Copies the records of the backup, up to the target revision. */
+async function copyBaseRecords(bucket: BucketWriter, { base, from, to, signal, onRecords }: BuildOptions): Promise<BaseRecords> {
   const isTargetInBase = to < from;
   const source = await openRecords(base, signal);
+  const leaseByKey = new Map<string, bigint>();
   let count = 0;
   for await (const batch of source.records({ signal })) {
     for (const { key, value } of batch) {
       if (isTargetInBase && mainOf(key) > to) continue;
+      if (isTargetInBase) noteLease(leaseByKey, value);
       // One view covers both, because in every page the value directly follows its key (boltdb/strict.ts).
       const record = Buffer.from(key.buffer, key.byteOffset, key.length + value.length);
       const flushing = bucket.add(record, 0, key.length, value.length);
@@ -94,7 +104,14 @@ async function copyBaseRecords(bucket: BucketWriter, { base, from, to, signal, o
     count += batch.length;
     onRecords?.(count);
   }
-  return count;
+  return { count, leases: [...leaseByKey.values()] };
+}
+
+/** A deletion has no lease. */
+function noteLease(leaseByKey: Map<string, bigint>, record: Buffer): void {
+  const { key, lease } = parseKeyValue(record);
+  if (lease === 0n) leaseByKey.delete(key.toString('latin1'));
+  else leaseByKey.set(key.toString('latin1'), lease);
 }
 
 /**

@@ -1,15 +1,17 @@
 // @programs etcd-3.6
 /** A restore drops exactly the keys that it names: the leader keys of Patroni, and those of the operator's prefixes. */
 import { createHash } from 'node:crypto';
-import { cpSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
+import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { displayKey } from '../../../src/inspect/display/text.ts';
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
+import { readLeaseIds } from '../../../src/mvcc/leases.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import { program } from '../../../tools/programs.ts';
-import { boltFile } from '../../support/database/bolt-file.ts';
+import { boltFile, inMemory } from '../../support/database/bolt-file.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { encode } from '../../support/etcd/protobuf.ts';
 import { follow, type PrintedPlan, shellWith } from '../../support/restore/follow-plan.ts';
@@ -172,4 +174,19 @@ test('a real etcd lacks the leader keys of a backup, but the data of a member an
   } finally {
     await cluster.stop();
   }
+});
+
+test('an export of an older revision has a short lease for a lock that was released since', async () => {
+  await using cluster = await startCluster({ minor: '3.6' });
+  const home = mkdtempSync(join(directory, 'lock-'));
+  const lease = (await cluster.etcdctl(['lease', 'grant', '900'])).split(' ')[1]!;
+  await cluster.etcdctl(['put', '--lease', lease, '/lock', 'held']);
+  const revision = String(await cluster.revision());
+  await cluster.etcdctl(['lease', 'revoke', lease]);
+  expect(await runInProcess(['backup', '--endpoints', cluster.endpoints[0]!, '--to', `${home}/store`])).toMatchObject({ code: 0 });
+  const exported = await runInProcess(['export', 'latest', `${home}/old.db`, '--revision', revision, '--from', `${home}/store`]);
+  expect(exported.code, exported.stderr).toBe(0);
+  const { signal } = new AbortController();
+  const db = await openBolt(inMemory(readFileSync(`${home}/old.db`).subarray(0, -32)), signal);
+  expect(await Array.fromAsync(readLeaseIds(db, signal))).toContain(BigInt(`0x${lease}`));
 });
