@@ -133,7 +133,7 @@ describe('going back in time on healthy hosts', () => {
     await victim.etcd.etcdctl(a, 'put', 'later', 'x');
     expect(await recover(a, ['--undo'], { ...options, code: 14 })).toMatch(/on m2 .* then on m3 .* last on this host/);
     const withoutFlag = (host: Host, ...args: string[]) => warden(host, ['recover', '--yes', '--undo', ...args], options);
-    const wayBack = expect.stringContaining(`recover --from-data-dir ${DATA}.before-restore-`) as string;
+    const wayBack = expect.stringContaining(`recover --from-data-dir ${DATA}.replaced-`) as string;
     expect(await withoutFlag(b)).toMatchObject({ code: 14, output: wayBack });
     await recover(b, ['--undo'], options);
     expect(await withoutFlag(c)).toMatchObject({ code: 3, output: expect.stringContaining('stays stopped') as string });
@@ -155,6 +155,20 @@ describe('going back in time on healthy hosts', () => {
     const [output] = await Promise.all([recovered, ...[b, c].map((host) => recover(host, ['--join', a.address]))]);
     expect(/RECOVERED: cluster (\w+)/.exec(output)?.[1]).not.toBeOneOf([undefined, firstId]);
     expect(await victim.read(b, 'key')).toBe('accident');
+  });
+
+  test('the way back that a refused undo names restores the old data at a higher revision', async () => {
+    await put(a, 'later');
+    const revisionOf = async (host: SystemdHost) =>
+      Number(/"Revision" : (\d+)/.exec(await victim.etcd.etcdctl(host, 'get', 'key', '-w', 'fields'))![1]);
+    const seen = await revisionOf(a);
+    const { output } = await warden(b, ['recover', '--yes', '--undo']);
+    const [, wayBack] = /to go back with a bump, run `etcd-warden recover ([^`]+)`/.exec(output)!;
+    const recovered = recover(b, wayBack!.split(' '));
+    await untilWaiting(b);
+    await Promise.all([recovered, ...[a, c].map((host) => recover(host, ['--join', b.address]))]);
+    expect(await victim.read(c, 'key')).toBe('accident');
+    expect(await revisionOf(c)).toBeGreaterThan(seen);
   });
 });
 
