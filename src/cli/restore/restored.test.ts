@@ -108,7 +108,8 @@ describe('the result of a restore', () => {
            etcd --name=m1 --data-dir=/srv/restored --listen-peer-urls=http://10.0.0.1:2380 --listen-client-urls=http://10.0.0.1:2379 --advertise-client-urls=http://10.0.0.1:2379 --initial-advertise-peer-urls=http://10.0.0.1:2380 --initial-cluster=m1=http://10.0.0.1:2380 --initial-cluster-token=restore-7ecf56801fee7befe775a37e --initial-cluster-state=existing
          note: change whatever starts etcd too, or it returns to /var/lib/etcd
       2. Check it:
-           etcd-warden restore --check --endpoints http://10.0.0.1:2379 --record /srv/restored.restore.json"
+           etcd-warden restore --check --endpoints http://10.0.0.1:2379 --record /srv/restored.restore.json
+      3. Restart the clients that watch or cache keys, but not a running Patroni"
     `);
   });
 

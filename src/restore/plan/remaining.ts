@@ -159,7 +159,7 @@ function restartClients({ input, planned }: Remaining): Step[] {
   return [
     { title: 'Find volumes and nodes newer than this data: Kubernetes has lost them', commands: [] },
     {
-      title: "Restart the clients that cache keys: each node's kubelet, then controllers",
+      title: "Restart the clients with caches: each node's kubelet, then controllers",
       commands: [RESTART_KUBELET, sequence(restartControllers('kubectl'))],
     },
     ...(hasPatroni ? [clients] : []),
