@@ -1,6 +1,7 @@
 /** Without `--cluster`, a backup is stored as `default`, where the configured host of the same etcd does not look. */
 import { listOtherNames, readNamedBackups } from '../catalog/other-names.ts';
 import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { hex } from '../etcd/ids.ts';
 import type { ClusterView } from '../etcd/types.ts';
@@ -36,11 +37,12 @@ export async function checkForOtherNames(
  */
 export async function findEncryptedUnderOtherName(
   stores: readonly Store[],
-  cluster: string,
+  { name: cluster, encryption }: ClusterConfig,
   view: ClusterView,
   { config, signal }: JobContext,
 ): Promise<Manifest | undefined> {
-  if (!isUnnamed(cluster, config)) return undefined;
+  // With a name of its own and the address of a load balancer, the etcd of the default file looks like a second one.
+  if (!isUnnamed(cluster, config) && encryption.hostFile !== 'same-store') return undefined;
   const searchStore = async (store: Store, limited: AbortSignal): Promise<Manifest | undefined> => {
     for (const name of await listOtherNames([store], cluster, config, limited)) {
       const newest = (await readNamedBackups(store, name, limited))?.newest;

@@ -1,3 +1,4 @@
+import { hostFileNoteOf } from '../config/load/default-file.ts';
 import { clusterText } from '../util/names.ts';
 import { closest } from '../util/suggestions.ts';
 import { WardenError } from '../errors.ts';
@@ -100,7 +101,7 @@ function requireSigned(catalog: Catalog, reference: string): void {
   const id = isIdPrefix(reference) ? unsignedBackups(catalog).find((each) => each.startsWith(reference)) : undefined;
   if (id === undefined) return;
   throw new WardenError('not-signed', `${id} is not signed by a key in signing.trusted`, {
-    hint: `if you know that this backup is yours, accept it for one command, as in \`${command('etcd-warden', 'restore', id, '--accept-unsigned', '--plan')}\`, or permanently with \`${command('etcd-warden', 'sign', id)}\``,
+    hint: `if you know that this backup is yours, accept it for one command, as in \`${command('etcd-warden', 'restore', id, '--accept-unsigned', '--plan')}\`, or permanently with \`${command('etcd-warden', 'sign', id)}\`${hostFileNoteOf(catalog.trust)}`,
   });
 }
 
@@ -141,8 +142,9 @@ function requireFound(found: Backup | undefined, catalog: Catalog, period: strin
  */
 export function nothingFound(catalog: Catalog, message: string, hint?: string): WardenError {
   const isComplete = catalog.unreachable.length === 0;
+  const note = unsignedBackups(catalog).length > 0 ? hostFileNoteOf(catalog.trust) : '';
   return new WardenError('nothing-found', absenceText(catalog, message), {
-    hint: (isComplete ? hint : undefined) ?? notFoundHint(catalog),
+    hint: ((isComplete ? hint : undefined) ?? notFoundHint(catalog)) + note,
   });
 }
 

@@ -85,7 +85,9 @@ export async function readTrustedCatalog(
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
   const minObjects = isRecurring ? 0 : MIN_CACHED_OBJECTS;
   const caching = options.cache === undefined ? { cache: catalogCache(config, minObjects), reread } : {};
-  const listed = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust: trustOf(settings, except) });
+  const unread = { keys: new Set<string>(), except: except?.filter(isIdPrefix) ?? [], hostFile: 'unread' } as const;
+  const trust = trustOf(settings, except) ?? (settings?.signing.hostFile === 'unread' ? unread : undefined);
+  const listed = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust });
   // The identity of a host that only watches says nothing about how the cluster stores its backups.
   const isWatched = config.file !== undefined && !Object.hasOwn(config.clusters, cluster);
   const plainDataBan = plainDataBanOf(isWatched ? undefined : settings, listed.backups);

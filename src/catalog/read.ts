@@ -8,7 +8,7 @@ import { assembleCatalog } from './assemble.ts';
 import { announcementsIn } from './generations/announcements.ts';
 import { decodeFact, factsOfKind } from './generations/facts.ts';
 import { scanStore, type ScanOptions, type StoreScan } from './scan.ts';
-import { signedObjects, trustedScans } from './signing/trust.ts';
+import { effectiveTrustOf, signedObjects, trustedScans } from './signing/trust.ts';
 import type { Catalog, Trust } from './types.ts';
 
 export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
@@ -35,7 +35,7 @@ export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
 export async function readCatalog(
   stores: readonly Store[],
   cluster: string,
-  { signal, cache, reread, trust, timeoutMs = Infinity, awaitsRecovery = false, listed }: ReadOptions,
+  { signal, cache, reread, trust: given, timeoutMs = Infinity, awaitsRecovery = false, listed }: ReadOptions,
 ): Promise<Catalog> {
   const startedMs = performance.now();
   let lastResponseMs = startedMs;
@@ -50,6 +50,7 @@ export async function readCatalog(
       if (result instanceof Error) unreachable.push({ store: store.name, error: result });
       else if (result !== undefined) scans.push(result);
     }
+    const trust = effectiveTrustOf(given, scans);
     if (trust === undefined) return assembleCatalog(cluster, scans, unreachable);
     const signed = signedObjects(scans, cluster, trust);
     const everyFact = scans.flatMap(({ acceptances }) => acceptances.map(decodeFact));
@@ -62,7 +63,7 @@ export async function readCatalog(
   }
 
   const shared = stores.length > 1 ? new Map<string, object>() : undefined;
-  const scanning = { cache, reread, onResponse, shared, signatures: trust !== undefined };
+  const scanning = { cache, reread, onResponse, shared, signatures: given !== undefined };
   const scan = (store: Store, reading: AbortSignal): Promise<StoreScan> =>
     scanStore(store, cluster, { ...scanning, signal: reading, listed: listed?.get(store) });
   const results = await queryStores<StoreScan>(stores, signal, awaitsRecovery ? withRecovery(scan) : scan, (sinceMs, soFar) =>

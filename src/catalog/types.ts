@@ -146,6 +146,8 @@ export interface Trust {
   readonly keys: ReadonlySet<string>;
   /** Backups whose ID starts with one of these prefixes need no signature. */
   readonly except: readonly string[];
+  /** The keys are `inherited` from the default file. If a mistake in it leaves them `unread`, any signer of a backup counts. */
+  readonly hostFile?: 'inherited' | 'unread' | undefined;
 }
 
 /** When a store removes objects by its own rules. */

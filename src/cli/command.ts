@@ -89,8 +89,6 @@ interface InvocationWith<Options> {
   readonly loaded: LoadedConfig;
   /** Loads the configuration with its stores, for a command that works without them. Returns undefined if that fails. */
   readonly loadWithStores?: () => LoadedConfig | undefined;
-  /** Warns if only the default file, which flags have put aside, would check the signatures of this cluster. */
-  readonly warnOfUncheckedSignatures?: (cluster: string) => void;
   readonly context: JobContext;
   readonly output: Output;
   readonly json: boolean;

@@ -115,7 +115,7 @@ describe('the commands', () => {
 
   test('that accept flags together with a configuration file are named in the configuration reference', () => {
     const accepting = commandsWhere((traits) => hasTask(traits, 'maintain'));
-    const [, names = ''] = /^\| `--no-coordinate`.*? \| (.*)/m.exec(docsMarkdown()) ?? [];
+    const [, names = ''] = /^\* in (.*): `--no-coordinate`/m.exec(docsMarkdown()) ?? [];
     expect([...names.matchAll(/`([^`]+)`/g)].map(([, name]) => name!).toSorted()).toEqual(accepting.toSorted());
     for (const name of accepting) expect(optionsOf(name).map(({ flags }) => flags)).toContain('--no-coordinate');
   });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { runInProcess } from '../../test/support/run-in-process.ts';
 import { definition as init } from './commands/daemon/init.ts';
-import { emptyValueWarningsOf } from './lifecycle/empty-values.ts';
+import { checkEmptyValues } from './lifecycle/empty-values.ts';
 import { checkUnquotedTimes } from './unquoted-time.ts';
 
 test.each([
@@ -26,15 +26,26 @@ test('a key may look like a clock time, and a time zone that stands alone gets a
   expect(checkUnquotedTimes(['2027-01-02T10:30', '+08:00'])).toEqual([expect.stringContaining('not the time zone')]);
 });
 
-test.each([
-  ['--recipients', 'that no key is given'],
-  ['--signing-trusted', 'that signatures are not checked'],
-])('`config print` warns of an empty %s', async (flag, meaning) => {
-  const stderr = expect.stringContaining(`warning: ${flag} is empty, which means ${meaning}`);
-  expect(await runInProcess(['config', 'print', '--to', '/srv/backups', flag, ''])).toMatchObject({ code: 0, stderr });
+test.each<readonly [string, string, number]>([
+  ['config print', '--recipients', 14],
+  ['restore --latest', '--signing-trusted', 14],
+  ['backup', '--signing-trusted', 14],
+  ['restore --latest', '--identity-file', 2],
+  ['backup', '--signing-key-file', 2],
+  ...['--compaction', '--keep-history', '--emergency-keep', '--emergency-keep-revisions'].map((flag) => ['run --once', flag, 2] as const),
+])('`%s` refuses an empty %s', async (line, flag, code) => {
+  const result = await runInProcess([...line.split(' '), '--to', '/srv/backups', flag, '']);
+  expect(result).toMatchObject({ code, stderr: expect.stringContaining(flag) });
+});
+
+test('--no-config ignores the file of the environment, and excludes --config', async () => {
+  const env = { ETCD_WARDEN_CONFIG: '/missing.yaml' };
+  expect((await runInProcess(['config', 'print', '--no-config', '--json'], { env })).json()).toMatchObject({ file: null });
+  const both = await runInProcess(['config', 'print', '--no-config', '--config', '/missing.yaml']);
+  expect(both).toMatchObject({ code: 2, stderr: expect.stringContaining('only one of --config and --no-config') });
 });
 
 test('init says that an empty --backup-files stores no host files', () => {
-  const warnings = emptyValueWarningsOf({ definition: { ...init, name: 'init' }, options: { backupFiles: [''] } });
-  expect(warnings).toEqual([expect.stringContaining('no host files are stored')]);
+  const warnings = checkEmptyValues({ definition: { ...init, name: 'init' }, options: { backupFiles: [''] } });
+  expect(warnings).toEqual([expect.stringContaining('stores no host files')]);
 });

@@ -19,7 +19,7 @@ type ValueOf<One extends Flag> = One extends readonly [string, string, 'repeatab
       : boolean;
 
 /** The flags of every command that code reads directly. The others take effect through the configuration. */
-type CommonOptions = Partial<Record<'json' | 'quiet' | 'includeDeleted', boolean> & Record<'config' | 'cacert', string>>;
+type CommonOptions = Partial<Record<'json' | 'quiet' | 'noConfig' | 'includeDeleted', boolean> & Record<'config' | 'cacert', string>>;
 
 /** The values as commander parses them: `--data-dir <path>` is the string `dataDir`, and `--no-wait` makes `wait` false. */
 export type ParsedFlags<Own extends Flags> = Readonly<

@@ -1,7 +1,9 @@
 /** Selects the clusters, stores and backups that a command uses. */
 import { settingsOf } from '../catalog/signing/settings.ts';
 import type { Catalog } from '../catalog/types.ts';
+import { hostFileNoteOf } from '../config/load/default-file.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
+import { count } from '../util/plural.ts';
 import { closest, didYouMean } from '../util/suggestions.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
@@ -82,7 +84,6 @@ export async function withCatalog(
     // Inspecting a backup that the user names explicitly is harmless.
     const except = signed ? exemptedBackup(invocation) : invocation.arguments;
     const { stores, cluster } = backupSource;
-    if (signed && except.length === 0) invocation.warnOfUncheckedSignatures?.(cluster);
     const options = { except, timeoutMs: quick ? SLOW_STORE_TIMEOUT_MS : undefined };
     const load = (): Promise<Catalog> => loadCatalog(stores, cluster, invocation.context, options);
     const searchesHidden = hidden && stores.some(({ versions }) => versions !== undefined);
@@ -90,10 +91,18 @@ export async function withCatalog(
       ? await (await import('./hidden-backups.ts')).withHiddenWarnings(invocation, backupSource, load)
       : await load();
     if (notesUnreachable) for (const each of catalog.unreachable) printNote(invocation.output, unlistedText(each));
+    await noteInheritedTrust(invocation, catalog);
     if (catalog.backups.length === 0) await (await import('./foreign-snapshots.ts')).noteForeignSnapshots(invocation, stores);
     return work({ ...backupSource, catalog });
   }
   return withBackups(invocation, loadAndWork, { reusesListing });
+}
+
+/** Nothing on the command line shows why these backups do not count. */
+export async function noteInheritedTrust({ output }: Pick<Invocation, 'output'>, catalog: Catalog): Promise<void> {
+  if (catalog.trust?.hostFile === undefined) return;
+  const { length } = (await import('../catalog/find.ts')).unsignedBackups(catalog);
+  if (length > 0) printNote(output, `ignoring ${count(length, 'backup')} without a trusted signature${hostFileNoteOf(catalog.trust)}`);
 }
 
 /**

@@ -41,6 +41,8 @@ export interface Config extends ReturnType<typeof buildDaemon> {
   /** Set with `storePrefix`: the stores as they are configured. */
   readonly rootStores?: Config['stores'];
   readonly clusters: Readonly<Record<string, ClusterConfig>>;
+  /** Set if a call with flags reads a store without `--cluster`: what it inherits depends on the name in that store. */
+  readonly settingsFor?: (cluster: string) => ClusterConfig;
   /** With `watch`, the settings for all clusters that are known only from the stores. They have no endpoints. */
   readonly watched?: ClusterConfig | undefined;
   readonly stores: Readonly<Record<string, StoreConfig>>;

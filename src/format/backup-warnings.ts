@@ -22,6 +22,7 @@ export const BACKUP_WARNINGS = {
 
   // Host files. Only a path that the user listed counts, and the keys that a preset stands for.
   'file-not-stored': { isShortfall: true },
+  'files-flag-empty': { isShortfall: true },
   'files-missing': { isShortfall: true },
   'files-incomplete': { isShortfall: true },
   'files-of-other-cluster': { isShortfall: false },

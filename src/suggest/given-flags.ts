@@ -33,7 +33,7 @@ export function givenFlags(
     const value = options[key];
     if (names?.includes(name) === false || value === undefined) return [];
     if (name.endsWith('-proxy') && hasPassword(value)) return [];
-    if (typeof value === 'boolean') return value === flags.startsWith('--no-') ? [] : [flags];
+    if (typeof value === 'boolean') return value === (flags === `--${name}`) ? [flags] : [];
     return (Array.isArray(value) ? value : [value]).flatMap((each) => [`--${name}`, absolute(flags, String(each))]);
   });
   return withQueryPlaceholders(args);
@@ -54,7 +54,6 @@ function isHostFilePath(item: string): boolean {
   return item.includes('/');
 }
 
-/** An empty item turns the check of signatures off. */
 function isKeyFilePath(item: string): boolean {
   return item !== '' && !item.startsWith('credential:') && !isKeyText(item);
 }

@@ -261,6 +261,8 @@ export function backupResult(part: Partial<BackupResult> = {}): BackupResult {
     durationMs: 0,
     member: 'm1',
     role: 'leader',
+    encrypted: false,
+    signed: false,
     stores: [{ store: 'local', outcome: 'stored' }],
     warnings: [],
     ...part,

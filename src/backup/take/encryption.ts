@@ -26,7 +26,7 @@ export async function passGate(run: BackupRun, catalog: Catalog, view: ClusterVi
 
 /** A host that lacks the configuration file, or cannot read it, does not know the name of the cluster either. */
 async function refuseBesideEncrypted({ cluster, destinations, context }: BackupRun, view: ClusterView): Promise<void> {
-  const encrypted = await findEncryptedUnderOtherName(destinations.responsive, cluster.name, view, context);
+  const encrypted = await findEncryptedUnderOtherName(destinations.responsive, cluster, view, context);
   if (encrypted === undefined) return;
   throw refused(
     `there is no key to encrypt for, but the backup ${encrypted.id} of this etcd is encrypted, under the cluster name ${encrypted.cluster}`,

@@ -25,6 +25,8 @@ export interface BackupResult extends Omit<BackupVerdict, 'warnings'> {
   readonly durationMs: number;
   readonly member: string;
   readonly role: string;
+  readonly encrypted: boolean;
+  readonly signed: boolean;
   readonly stores: readonly StoreResult[];
   readonly warnings: Manifest['warnings'];
   readonly keyCount?: number;
@@ -166,6 +168,8 @@ function baseResultOf(manifest: Manifest, stores: readonly StoreResult[], durati
     durationMs: Math.round(durationMs),
     member: (member?.name || member?.endpoint) ?? '',
     role: member?.role ?? '',
+    encrypted: stored.encryption !== 'none',
+    signed: manifest.signature !== undefined,
     stores,
     warnings,
     ...(suspect === undefined ? {} : { suspect }),
@@ -185,6 +189,8 @@ export function skippedResult(cluster: string, warnings: BackupResult['warnings'
     durationMs: 0,
     member: '',
     role: '',
+    encrypted: false,
+    signed: false,
     stores: [],
   };
   return { outcome: 'skipped', cluster, ...none, warnings };

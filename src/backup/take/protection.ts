@@ -2,6 +2,7 @@
 import { unshiftAll } from '../../util/arrays.ts';
 import { lapsesOf } from '../../catalog/safeguards.ts';
 import { loadSigner, trustOf } from '../../catalog/signing/settings.ts';
+import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import { asError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
 import type { Manifest } from '../../format/types.ts';
@@ -25,7 +26,7 @@ function warnIfUntrusted({ cluster, warn }: SnapshotRun, { publicKey }: Signer):
   if (trust === undefined || trust.keys.has(publicKey)) return;
   warn(
     'signer-untrusted',
-    `restores ignore this backup, because its signing key is not trusted: add this line to signing.trusted: ${publicKey}`,
+    `restores ignore this backup, because its signing key is not trusted: add this line to signing.trusted: ${publicKey}${hostFileNoteOf(trust)}`,
   );
 }
 
@@ -36,10 +37,12 @@ export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefine
     // Put these warnings first: the next backup inherits them, and a manifest keeps only the first warnings.
     unshiftAll(run.warnings, lapses);
     for (const { code, message } of lapses) context.logger.warn({ code }, message);
+    if (cluster.backup.hasEmptyFilesFlag === true && lapses.some(({ code }) => code === 'host-files-stopped'))
+      run.warn('files-flag-empty', 'a value of --backup-files is empty, and earlier backups had more host files: give it its paths again');
   }
   if (cluster.signing.key === undefined && trustOf(cluster) !== undefined)
     run.warn(
       'not-signed',
-      'the backup is not signed, so restores ignore it: signing.trusted only verifies, so set signing.key (--signing-key-file) too',
+      `the backup is not signed, so restores ignore it: signing.trusted only verifies, so set signing.key (--signing-key-file) too${hostFileNoteOf(cluster.signing)}`,
     );
 }

@@ -107,10 +107,12 @@ export async function publishBackup(run: SnapshotRun, backup: UnpublishedBackup,
   const facts = factsOfBackup(run.catalog, snapshot.assignment, manifest).map((fact) => ({ ...fact, time }));
   const [stores] = await Promise.all([publishOnStores(run, backup, facts, space), files?.storeSeparately()]);
 
-  const result = resultOf(manifest, snapshot, stores, performance.now() - run.startedMs, files?.result());
-  const { id, revision, outcome, storedBytes, durationMs } = result;
+  // The manifest is signed as it is stored.
+  const signed = backup.signer !== undefined;
+  const result = { ...resultOf(manifest, snapshot, stores, performance.now() - run.startedMs, files?.result()), signed };
+  const { id, revision, outcome, storedBytes, durationMs, encrypted } = result;
   const provedBy = manifest.proof?.members;
-  run.context.logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy }, LOG_MESSAGES.backupPublished);
+  run.context.logger.info({ id, revision, outcome, storedBytes, durationMs, provedBy, encrypted, signed }, LOG_MESSAGES.backupPublished);
   return { result, facts };
 }
 

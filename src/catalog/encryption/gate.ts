@@ -3,11 +3,13 @@
  * each plain object. Recipients never come from a store, because its writer could choose them.
  */
 import { loadIdentities } from '../../archive/age/identity.ts';
+import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, type WardenError } from '../../errors.ts';
 import { readableShareError } from '../../store/local/network-share.ts';
 import type { Store } from '../../store/types.ts';
 import { catalogCache, loadCatalog, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../load.ts';
+import { isEncrypted } from '../safeguards.ts';
 import type { Catalog, PlainDataBan } from '../types.ts';
 import { deriveRecipients, findIdentitiesOfNewest } from './identities.ts';
 import { type EncryptionSettings, hasConfiguredKey, plainDataBanOf } from './plain-data.ts';
@@ -42,7 +44,10 @@ export async function openGate(request: GateRequest, { config, signal }: GateCon
   const isUndecided = catalog.backups.length === 0 && !acceptsPlainData;
   const unlisted = isUndecided ? catalog.unreachable.map(({ store }) => store) : [];
   const recipients = await chooseRecipients(request, ban, signal);
-  return gateOf({ cluster, settings, recipients, ban, unlisted }, config);
+  const mayHaveKey = settings?.encryption.hostFile === 'unread' && !acceptsPlainData;
+  const plainCopies = catalog.backups.flatMap((backup) => (isEncrypted(backup) ? [] : backup.copies));
+  const onlyStores = mayHaveKey ? new Set(plainCopies.flatMap(({ store, manifest }) => (manifest === 'present' ? store : []))) : undefined;
+  return gateOf({ cluster, settings, recipients, ban, unlisted, onlyStores }, config);
 }
 
 /** Like {@link openGate}, for a writer that has no catalog. With a configured key, it needs no listing. */
@@ -78,10 +83,12 @@ interface Decision extends Pick<GateRequest, 'settings'>, Pick<Gate, 'recipients
   readonly ban: PlainDataBan | undefined;
   /** The stores that must be listed before they get plain data. */
   readonly unlisted: readonly string[];
+  /** If a key may be hidden by a mistake in the default file, only the stores that have plain backups get more. */
+  readonly onlyStores: ReadonlySet<string> | undefined;
 }
 
 /** A recorder keeps its gate for hours, so the gate holds no catalog. */
-function gateOf({ cluster, settings, recipients, ban, unlisted }: Decision, config: GateContext['config']): Gate {
+function gateOf({ cluster, settings, recipients, ban, unlisted, onlyStores }: Decision, config: GateContext['config']): Gate {
   const refusal = ban && plainDataError(ban);
   const admitted = new Set<string>();
   return {
@@ -90,6 +97,11 @@ function gateOf({ cluster, settings, recipients, ban, unlisted }: Decision, conf
     async admitPlainData(store, signal) {
       if (refusal !== undefined) throw refusal;
       if (admitted.has(store.name)) return;
+      if (onlyStores?.has(store.name) === false)
+        throw refused(
+          `there is no key to encrypt for, and ${store.location} has no unencrypted backups of this cluster`,
+          `give --recipients a key${hostFileNoteOf(settings?.encryption)}`,
+        );
       if (unlisted.includes(store.name)) {
         const { backups } = await loadCatalog([store], cluster, { config, signal });
         const lateBan = plainDataBanOf(settings, backups);

@@ -1,6 +1,7 @@
 /** Resolves the signing settings for all code that writes to or reads from stores. */
 import { randomBytes } from 'node:crypto';
 import { parsePrivateKey } from '../../config/formats/signing-keys.ts';
+import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, usageError, WardenError } from '../../errors.ts';
@@ -13,11 +14,11 @@ import type { Trust } from '../types.ts';
 
 /** Without a configuration file, flags and environment variables apply to a cluster of any name. */
 export function settingsOf(
-  { clusters, watched, file }: Pick<Config, 'clusters' | 'watched' | 'file'>,
+  { clusters, watched, file, settingsFor }: Pick<Config, 'clusters' | 'watched' | 'file' | 'settingsFor'>,
   cluster: string,
 ): ClusterConfig | undefined {
   if (Object.hasOwn(clusters, cluster)) return clusters[cluster];
-  return file === undefined ? Object.values(clusters)[0] : watched && { ...watched, name: cluster };
+  return file === undefined ? (settingsFor?.(cluster) ?? Object.values(clusters)[0]) : watched && { ...watched, name: cluster };
 }
 
 /**
@@ -35,7 +36,7 @@ export function loadSigner(settings: Pick<ClusterConfig, 'signing'> | undefined)
  */
 export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
   const keys = settings?.signing.trusted ?? [];
-  return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(isIdPrefix) };
+  return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(isIdPrefix), hostFile: settings?.signing.hostFile };
 }
 
 /** Like {@link loadSigner}, but for objects that are also useful without a signature. */
@@ -61,10 +62,11 @@ export function factContext({ config, now, signal, logger }: Omit<JobContext, 'p
  */
 export function signedFactContext(context: JobContext, cluster: string): FactContext {
   const facts = factContext(context, cluster);
-  if (facts.signer !== undefined || trustOf(settingsOf(context.config, cluster)) === undefined) return facts;
+  const trust = trustOf(settingsOf(context.config, cluster));
+  if (facts.signer !== undefined || trust === undefined) return facts;
   throw refused(
     'this command needs signing.key: an unsigned record would be ignored',
-    'run the command on the host that takes the backups, or set signing.keyFile',
+    `run the command on the host that takes the backups, or set signing.keyFile${hostFileNoteOf(trust)}`,
   );
 }
 
@@ -80,7 +82,7 @@ export function loadTrustedSigner(settings: Pick<ClusterConfig, 'signing'> | und
   if (trust?.keys.has(signer.publicKey) === false)
     throw refused(
       'signing.trusted does not contain the public key of signing.key, so the signature would not be trusted',
-      `add this line to signing.trusted: ${signer.publicKey}`,
+      `add this line to signing.trusted: ${signer.publicKey}${hostFileNoteOf(trust)}`,
     );
   return signer;
 }

@@ -26,6 +26,17 @@ export function signedObjects(scans: readonly StoreScan[], cluster: string, trus
   return new Set([...signed, ...older.flatMap(({ objects }) => objects)]);
 }
 
+/** If the trusted keys are unknown, those that have signed a backup take their place. Without such a backup, nothing is checked. */
+export function effectiveTrustOf(trust: Trust | undefined, scans: readonly StoreScan[]): Trust | undefined {
+  if (trust?.hostFile !== 'unread') return trust;
+  const signers = scans.flatMap(({ manifests, checks, cacheable }) => {
+    const lists = checks.filter(({ check }) => check?.objects !== undefined);
+    const objects = [...lists, ...Array.from(manifests.values(), ({ info }) => info)];
+    return objects.flatMap(({ key }) => cacheable.get(key)?.signer || []);
+  });
+  return signers.length === 0 ? undefined : { ...trust, keys: new Set(signers) };
+}
+
 function isSigned({ cacheable }: StoreScan, key: string, { keys }: Trust): boolean {
   const signer = cacheable.get(key)?.signer;
   return signer !== undefined && keys.has(signer);

@@ -2,6 +2,7 @@
 import { createSweeper } from '../../archive/free-memory.ts';
 import { decodeStream } from '../../archive/decode.ts';
 import type { Trust } from '../../catalog/types.ts';
+import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { Store } from '../../store/types.ts';
@@ -105,7 +106,7 @@ async function readTrustedDigest(store: SegmentCopy, segment: StoredSegment, tru
   const digest = known.get(name) ?? (await readSignedDigest(store, segment, trust.keys, options));
   if (digest === undefined)
     throw new WardenError('not-signed', `${segment.key} on ${store.name} is not signed by any key in signing.trusted`, {
-      hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, name the backup, as in \`${command('etcd-warden', 'restore', 'ID', '--revision', String(segment.last), '--accept-unsigned', '--plan')}\``,
+      hint: `use a point in time before revision ${segment.first}, or a backup; if you trust these changes, name the backup, as in \`${command('etcd-warden', 'restore', 'ID', '--revision', String(segment.last), '--accept-unsigned', '--plan')}\`${hostFileNoteOf(trust)}`,
     });
   known.set(name, digest);
   return digest;

@@ -70,11 +70,14 @@ function shownFlags({ name, shows = [], ...definition }: NamedCommand): string[]
     shows.includes('to') ? STORE_FLAGS : required.includes('stores') ? ['from', ...STORE_FLAGS] : [],
     mayConnect ? ETCD_FLAGS : [],
     hasTask(traits, 'maintain') ? ['coordinate'] : [],
-    ['config', 'cluster', 'json', 'quiet'],
+    ['config', 'no-config', 'cluster', 'json', 'quiet'],
   ].flat();
 }
 
 function optionOf(flags: string): Option {
   const short = SHORT_FLAGS.get(flags.split(' ')[0]!.slice(2));
-  return new Option(short === undefined ? flags : `${short}, ${flags}`);
+  const option = new Option(short === undefined ? flags : `${short}, ${flags}`);
+  // Commander would set `config` to false, where all code expects a path.
+  if (flags === '--no-config') option.negate = false;
+  return option;
 }

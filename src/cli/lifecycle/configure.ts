@@ -1,8 +1,8 @@
 /** Loads the configuration of a command, and falls back to the etcd of this host. */
-import { type Call, hasTask, leadsToBackup, requirementsOf, traitsOf } from '../../config/command-traits.ts';
+import { type Call, hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
-import { findHostFile, withHostIdentity, withSecondNameWarning } from '../../config/load/host-config.ts';
+import { isDefaultFilePutAside } from '../../config/load/choose-file.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
 import { asError } from '../../errors.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
@@ -11,10 +11,9 @@ import { printNote } from '../output/terminal.ts';
 import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 import { checkOutputPaths } from './output-paths.ts';
-import { loadNamedStores } from '../../config/load/host-store-names.ts';
-import { findUncheckedSignatureWarning, withHostProtection, withHostTrust } from '../../installed/lost-protection.ts';
+import { loadProtectedConfig } from '../../installed/inherit-protection.ts';
 import { choosePreference } from '../../installed/preferred-access.ts';
-import { emptyValueWarningsOf } from './empty-values.ts';
+import { checkEmptyValues } from './empty-values.ts';
 
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
@@ -24,53 +23,36 @@ export interface CommandConfig {
   readonly options: Options;
   /** Loads the configuration again with its stores, so that a command that works without them can look for a recovery. */
   readonly loadWithStores: () => LoadedConfig | undefined;
-  readonly findSignatureWarning: (cluster: string) => string | undefined;
 }
 
 /**
- * Flags override environment variables, which override the file. With a file, most cluster and store flags are errors,
- * and their environment variables are ignored. An etcd of this host is detected only if no connection is configured.
+ * An etcd of this host is detected only if no connection is configured.
  * @throws ConfigError
  */
 export async function loadCommandConfig(given: CommandRequest): Promise<CommandConfig> {
   const preference = await choosePreference(loadInputOf(given));
   const request = { ...given, options: { ...given.options, ...preference.overrides } };
   const input = loadInputOf(request);
-  const named = loadNamedStores(input);
-  const configured = named.loaded ?? loadConfig(input);
-  const local = await detectEtcd(request, configured);
-  const connected = local.found === undefined ? configured : loadConfig({ ...input, local: local.found.connection });
-  const { name } = request.definition;
-  const takesBackups = request.isDaemon || name === 'backup';
-  const restoresAndBacksUp = hasTask(traitsOf(name), 'restore') && leadsToBackup(name, callOf(request));
-  const readsBackups = traitsOf(name).stores === 'from';
-  const use = { areRecipientsForNewBackup: restoresAndBacksUp, isToASource: readsBackups };
-  const onHost = takesBackups ? withSecondNameWarning(connected, input) : withHostIdentity(connected, input, use);
-  const storesBackups = traitsOf(name).writesBackups === true || name === 'copy';
-  const inherited = storesBackups ? await withHostProtection(name, onHost, input) : onHost;
-  const trusting = readsBackups ? withHostTrust(inherited, input) : inherited;
-  const loaded = await followService(trusting, input, request);
-  // A reload and the suggested commands must use the file too, whatever their directory and environment.
-  const options = named.loaded === undefined ? request.options : { ...request.options, config: DEFAULT_FILE };
+  const emptyValueWarnings = checkEmptyValues(request);
+  let local: LocalEtcd = {};
+  const configured = await loadProtectedConfig({ ...callOf(request), name: request.definition.name }, input, async (draft) => {
+    local = await detectEtcd(request, draft);
+    return local.found?.connection;
+  });
+  const loaded = await followService(configured, request);
+  const options = withConfigFlag(request, loaded.config.file);
   return {
     loaded,
-    flagWarnings: [
-      ...preference.warnings,
-      ...named.warnings,
-      ...ignoredFlagWarningsOf(request),
-      ...emptyValueWarningsOf(request),
-      ...checkOutputPaths(request),
-    ],
+    flagWarnings: [...preference.warnings, ...ignoredFlagWarningsOf(request), ...emptyValueWarnings, ...checkOutputPaths(request)],
     local,
-    options: withConfigFlag(options, loaded.config.file),
+    options,
     loadWithStores: () => loadWithStores({ ...request, options }, loaded),
-    findSignatureWarning: (cluster) => findUncheckedSignatureWarning(name, loaded, cluster, input),
   };
 }
 
 /** Gives a command of root the environment of the service. Commands that report on health also say what the service has not received. */
-async function followService(loaded: LoadedConfig, input: LoadInput, { definition, env }: CommandRequest): Promise<LoadedConfig> {
-  const file = findHostFile(loaded, input);
+async function followService(loaded: LoadedConfig, { definition, env }: CommandRequest): Promise<LoadedConfig> {
+  const file = loaded.hasHostStore === true ? DEFAULT_FILE : loaded.config.file;
   if (file === undefined) return loaded;
   const { borrowServiceEnvironment } = await import('../../installed/borrow-environment.ts');
   await borrowServiceEnvironment(file, loaded, env);
@@ -119,10 +101,10 @@ export function callOf({ args, options }: Pick<CommandRequest, 'args' | 'options
   return { args, flags: new Set(givenKeys.map((key) => `--${flagOf(key)}`)) };
 }
 
-/** Makes suggested commands name the file. Another shell may lack the environment variable that selected it. */
-function withConfigFlag(options: Options, file: string | undefined): Options {
-  if (file === undefined || file === DEFAULT_FILE) return options;
-  return { config: file, ...options };
+/** Makes suggested commands name the file. Another shell may lack the environment variable that selected it, or export other endpoints. */
+function withConfigFlag({ options, env }: CommandRequest, file: string | undefined): Options {
+  const isImplied = file === DEFAULT_FILE && !isDefaultFilePutAside(options, env);
+  return file === undefined || isImplied ? options : { ...options, config: options['config'] ?? file };
 }
 
 function loadWithStores({ definition, options, env, output }: CommandRequest, { local }: LoadedConfig): LoadedConfig | undefined {

@@ -47,7 +47,6 @@ function invocationOf(request: CommandRequest, config: CommandConfig, reporter: 
     options: config.options,
     loaded: config.loaded,
     loadWithStores: config.loadWithStores,
-    warnOfUncheckedSignatures: (cluster) => reporter.warn(config.findSignatureWarning(cluster)),
     output: reporter.commandOutput(),
     json: request.json,
     commands: COMMANDS,

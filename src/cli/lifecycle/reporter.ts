@@ -1,5 +1,6 @@
 /** Reports the progress and the outcome of a command: on the terminal, as JSON, or in the daemon's log. */
-import { requirementsOf } from '../../config/command-traits.ts';
+import { hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { Suggestions } from '../../suggest/current-flags.ts';
 import { asError, ERRORS } from '../../errors.ts';
@@ -73,6 +74,8 @@ export class Reporter {
     const { output, isDaemon, argWarnings = [] } = this.#request;
     const { loaded, flagWarnings, local } = this.#config;
     for (const warning of [...argWarnings, ...loaded.warnings, ...flagWarnings]) this.warn(warning);
+    const inherited = inheritedNoteOf(loaded);
+    if (isDaemon && inherited !== undefined) this.logger.info({}, inherited);
     if (local.found === undefined) return;
     if (isDaemon) this.logger.info({}, local.found.note);
     else printNote(output, local.found.note);
@@ -102,7 +105,7 @@ export class Reporter {
     if (json && document !== undefined) output.out(jsonText(document));
     if (json || text === undefined) this.#noteCreatedStores();
     else output.out(this.render([this.#target, text, [...this.#created]]));
-    if (exitCode !== 0) this.#explainUnusedLocalEtcd();
+    if (exitCode !== 0) this.#explainSources();
     return exitCode;
   }
 
@@ -119,7 +122,7 @@ export class Reporter {
       this.printFailure(failure);
     }
     if (failure.exitCode !== ERRORS.usage.exit) this.#noteTarget();
-    if (failure.exitCode !== 0) this.#explainUnusedLocalEtcd();
+    if (failure.exitCode !== 0) this.#explainSources();
     return failure.exitCode;
   }
 
@@ -174,11 +177,20 @@ export class Reporter {
     for (const line of this.#created) printNote(this.#request.output, line);
   }
 
-  #explainUnusedLocalEtcd(): void {
-    const { obstacle } = this.#config.local;
-    if (obstacle === undefined || this.#request.isDaemon) return;
-    for (const line of obstacle.split('\n')) printNote(this.#request.output, line);
+  /** After a failure, names the etcd of this host that was not used, and inherited limits of compaction. */
+  #explainSources(): void {
+    const { definition, output, isDaemon } = this.#request;
+    const { local, loaded } = this.#config;
+    if (isDaemon) return;
+    const limits = hasTask(traitsOf(definition.name), 'maintain') ? inheritedNoteOf(loaded, 'history') : undefined;
+    for (const line of [local.obstacle, limits].flatMap((text) => text?.split('\n') ?? [])) printNote(output, line);
   }
+}
+
+function inheritedNoteOf({ config, entries }: LoadedConfig, protects?: 'history'): string | undefined {
+  const added = entries.filter(({ option, isAdded }) => isAdded === true && option.protects === (protects ?? option.protects));
+  if (config.file !== undefined || added.length === 0) return undefined;
+  return `inherited from ${DEFAULT_FILE}, which --no-config ignores: ${added.map(({ option }) => option.path).join(', ')}`;
 }
 
 /** Commands other than `run` log only if `--log-level` is given, because their output is sufficient. */

@@ -57,13 +57,16 @@ export async function readPortableSource(
     ...(identity === undefined ? [] : [{ credential: 'age-identity', flag: '--identity-file', secret: identity }]),
   ];
   const trusted = hasSignatures ? (settings?.signing.trusted ?? []) : [];
+  // This host has verified a signature that the copy lacks. The file of another host would ask for it.
+  const isVerifiedHere = !hasSignatures && cluster !== undefined && (settings?.signing.trusted ?? []).length > 0;
   return {
     flags: [
       ...storeFlags(stores).map((flag) => (flag === '--to' ? '--from' : flag)),
       ...optionalFlag('--cluster', cluster),
       ...trusted.flatMap((key) => ['--signing-trusted', key]),
+      ...(options.noConfig === true ? ['--no-config'] : []),
       ...(options.includeDeleted === true && stores.length > 0 ? ['--include-deleted'] : []),
-      ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
+      ...(options.acceptUnsigned === true || isVerifiedHere ? ['--accept-unsigned'] : []),
     ],
     stores,
     secrets: secrets.filter((each) => each === secrets.find(({ flag }) => flag === each.flag)),

@@ -59,7 +59,7 @@ export function buildCluster(
     section.warn(`changes.${ineffective}`, 'has no effect without changes.keep, which enables the change log');
   if (values.tls.insecureSkipVerify)
     section.warn('tls.insecureSkipVerify', 'certificates are not verified, so an attacker on the network can read everything');
-  if ((values.backup.files ?? []).length > 0 && (values.encryption.recipients ?? []).length === 0)
+  if ((values.backup.files ?? []).length > 0 && (values.encryption.recipients ?? []).length === 0 && !context.mayInherit)
     section.problem('backup.files', 'encryption.recipients as well', {
       suggestion: 'these files contain private keys, so they are never stored unencrypted; generate a key with `age-keygen`',
     });
@@ -95,6 +95,8 @@ export function buildCluster(
       isAgeKnown,
       /** Only a daemon follows the default schedule. One that the user has set also describes a timer. */
       ...(section.entry('backup.schedule').origin.kind !== 'default' && { isScheduleGiven: true }),
+      /** A value of `--backup-files` is empty. */
+      ...(section.hasEmptyFlag('backup.files') && { hasEmptyFilesFlag: true }),
       /** The stores of the cluster that `--from` or `--to` leaves out. */
       ...(skipped.length > 0 && { skippedStores: skipped }),
     },

@@ -1,8 +1,5 @@
 /** Builds the encryption settings, with what their origin says about the operator's intent. */
-import { envNameOfFlag } from '../options/option.ts';
 import type { Secret } from '../values.ts';
-import type { Environment } from './given-values.ts';
-import type { GivenValue } from './schema.ts';
 import type { Section } from './section.ts';
 
 export interface EncryptionConfig {
@@ -10,10 +7,17 @@ export interface EncryptionConfig {
   readonly identity: Secret | undefined;
   /**
    * * `named`: the file or a flag names the identity.
-   * * `found`: it is a credential or an environment variable, or the ignored default file has it for this store.
-   * * `borrowed`: the ignored default file has it for other stores, so it may not fit these backups.
+   * * `found`: it is a credential or an environment variable, or the default file has it for this store.
+   * * `borrowed`: it may not fit these backups. The default file has it for other stores, or it is a variable beside a file.
    */
   readonly identityOrigin?: 'named' | 'found' | 'borrowed';
+  /**
+   * What the default file says about the data of a call with flags.
+   * * `inherited`: the key comes from it.
+   * * `unread`: a mistake in it may hide a key.
+   * * `same-store`: it uses this store, but seemingly for another etcd.
+   */
+  readonly hostFile?: 'inherited' | 'unread' | 'same-store' | undefined;
   /** A value of `--recipients` is empty, which usually means that a shell variable is not set. */
   readonly hasEmptyRecipientsFlag?: true;
 }
@@ -21,25 +25,12 @@ export interface EncryptionConfig {
 export function buildEncryption(section: Section, { recipients, identity }: EncryptionConfig): EncryptionConfig {
   const originOf = (option: string): string => section.entry(`encryption.${option}`).origin.kind;
   const isNamed = ['identity', 'identityFile'].some((option) => ['file', 'flag'].includes(originOf(option)));
-  const givenRecipients = [section.entry('encryption.recipients').given].flat();
-  const hasEmptyRecipientsFlag = originOf('recipients') === 'flag' && givenRecipients.some(isEmptyList);
+  const isBesideFile = !section.context.fileless && ['identity', 'identityFile'].some((option) => originOf(option) === 'environment');
+  const hasEmptyRecipientsFlag = section.hasEmptyFlag('encryption.recipients');
   return {
     recipients,
     identity,
-    ...(identity !== undefined && { identityOrigin: isNamed ? 'named' : 'found' }),
+    ...(identity !== undefined && { identityOrigin: isNamed ? 'named' : isBesideFile ? 'borrowed' : 'found' }),
     ...(hasEmptyRecipientsFlag && { hasEmptyRecipientsFlag }),
   };
-}
-
-export const RECIPIENTS_VARIABLE = envNameOfFlag('recipients');
-
-/** Other environment variables are ignored beside a file. This one applies where the file has no recipients, or data would leak. */
-export function addRecipientsVariable(given: Map<string, GivenValue>, env: Environment): void {
-  const value = env[RECIPIENTS_VARIABLE];
-  if (isEmptyList(value) || !isEmptyList(given.get('encryption.recipients')?.value)) return;
-  given.set('encryption.recipients', { value: value!, origin: { kind: 'environment', name: RECIPIENTS_VARIABLE } });
-}
-
-function isEmptyList(value: GivenValue['value'] | undefined): boolean {
-  return /^[\s,]*$/.test(String(value ?? ''));
 }

@@ -1,5 +1,6 @@
 /** Builds the part of a cluster's configuration for compaction, defragmentation and the NOSPACE alarm. */
 import type { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import { DEFAULT_KEEP } from '../options/maintenance.ts';
 import { maskText } from './problems.ts';
 import type { Section } from './section.ts';
 import type { Values } from '../values.ts';
@@ -14,8 +15,12 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
     const value = JSON.stringify(maskText(maskQuery(metricsUrl)));
     section.problem('maintenance.metricsUrl', 'a URL such as http://{host}:2381/metrics', { value });
   }
+  // If it is set, `keep` overrides the retention of etcd. Added protection must not do that, so it applies beside the default.
+  const minKeep = section.entry('maintenance.keep').isAdded === true ? maintenance.keep : undefined;
+  const isLonger = minKeep !== undefined && 'ms' in minKeep && minKeep.ms > DEFAULT_KEEP.ms;
   return {
     ...others,
+    ...(minKeep !== undefined && { minKeep, keep: isLonger ? minKeep : DEFAULT_KEEP }),
     emergencyKeep: { revisions: emergencyKeepRevisions, ms: emergencyKeepMs },
     /** These options give way to NOSPACE, or to etcd's own retention, unless they are set. Undefined if the user has not set the option. */
     setBy: {
@@ -23,7 +28,7 @@ export function buildMaintenance(section: Section, { maintenance, tls }: Values<
       emergencyKeep: setBy(section, 'emergencyKeep', 'emergencyKeepRevisions'),
       allowSingleMember: setBy(section, 'allowSingleMember'),
       settle: setBy(section, 'settle'),
-      keep: setBy(section, 'keep'),
+      keep: minKeep === undefined ? setBy(section, 'keep') : undefined,
     },
     metrics: {
       /** `{host}` stands for the host of each member. If undefined, the member's client URL is used. */

@@ -8,12 +8,19 @@ import { parsePrivateKey, parsePublicKeys, UnusableKey } from '../formats/signin
 import type { Values } from '../values.ts';
 import { orUndefined } from '../../util/fallback.ts';
 
-type Signing = Values<typeof SIGNING_OPTIONS>['signing'];
+type Signing = Values<typeof SIGNING_OPTIONS>['signing'] & {
+  /** For a call with flags: the trusted keys are `inherited` from the default file, or a mistake in it may leave them `unread`. */
+  readonly hostFile?: 'inherited' | 'unread' | undefined;
+};
 
 export function buildSigning(section: Section, { key, trusted: listed }: Signing): Signing {
-  const trusted = trustedKeys(section, listed);
+  const { fileless, uses } = section.context;
+  const isInherited = (path: string): boolean => fileless && section.entry(path).isAdded === true;
+  // What is wrong with the default file must not stop a call with flags.
+  const trusted = isInherited('signing.trusted') ? listed : trustedKeys(section, listed);
+  const isOwn = !['signing.trusted', 'signing.key', 'signing.keyFile'].some(isInherited);
   // A host that only restores may have the same configuration file, but not the key.
-  if (section.context.uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
+  if (isOwn && uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
     // An unusable key has already been reported.
     const own = orUndefined(() => publicLineOf(key.read()));
     if (own !== undefined && !trusted.includes(own))

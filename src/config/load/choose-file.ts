@@ -28,9 +28,10 @@ interface LoadContext {
 /** Uses `--config`, else `ETCD_WARDEN_CONFIG`, else {@link DEFAULT_FILE} if it exists and no flag specifies a cluster or store. */
 export function chooseFile({ flags, env, cwd, files, problems, warnings }: LoadContext): ChosenFile | undefined {
   const named = namedFile(flags, env);
+  if (named !== undefined && flags['noConfig'] === true)
+    problems.push({ path: '--config', origin: named.origin, expected: 'only one of --config and --no-config' });
   if (named === undefined) {
-    const direct = ['endpoints', 'to', 'from'].some((flag) => flags[flag] !== undefined);
-    const found = direct ? undefined : files.stat(DEFAULT_FILE);
+    const found = flags['noConfig'] === true || isDefaultFilePutAside(flags, env) ? undefined : files.stat(DEFAULT_FILE);
     if (found === undefined) return undefined;
     // The file may not exist, and the environment may have all settings.
     if (found.kind === 'unknown') {
@@ -63,8 +64,15 @@ export function chooseFile({ flags, env, cwd, files, problems, warnings }: LoadC
   }
 }
 
-export function namedFile(flags: Flags, env: Environment): { path: string; origin: Origin } | undefined {
+/** Whether flags say where, so that the default file gives only protection. */
+export function isDefaultFilePutAside(flags: Flags, env: Environment): boolean {
+  const saysWhere = ['endpoints', 'to', 'from'].some((flag) => flags[flag] !== undefined);
+  return saysWhere && flags['noConfig'] !== true && namedFile(flags, env) === undefined;
+}
+
+function namedFile(flags: Flags, env: Environment): { path: string; origin: Origin } | undefined {
   if (typeof flags['config'] === 'string') return { path: flags['config'], origin: { kind: 'flag', name: 'config' } };
+  if (flags['noConfig'] === true) return undefined;
   const name = envNameOfFlag('config');
   const variable = env[name];
   return variable === undefined || variable === '' ? undefined : { path: variable, origin: { kind: 'environment', name } };

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { printConfig, printedConfig } from '../print.ts';
-import { protectionValuesOf } from '../protection.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { FileAccess } from './file-access.ts';
-import { findHostCluster } from './host-config.ts';
+import { readHostFile } from './host-file.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from './load.ts';
 import { ConfigError } from './problems.ts';
 
@@ -64,9 +63,8 @@ describe('a cluster', () => {
 
   test('passes inherited protection to a command whose flags ignore the file', () => {
     const text = fileWith(`encryption: {recipients: [${RECIPIENT}]}, signing: {keyFile: /key}`);
-    const input = { ...inputOf(text), flags: { to: ['/backups'], cluster: 'b' } };
-    const protection = protectionValuesOf(findHostCluster(loadConfig(input), input)!);
-    expect(protection).toMatchObject({ recipients: [RECIPIENT], 'signing-key-file': ['/key'] });
+    const { protection } = readHostFile(inputOf(text).files!, {}, [])!.clusters[1]!;
+    expect([...protection.keys()]).toEqual(['encryption.recipients', 'signing.keyFile']);
   });
 });
 

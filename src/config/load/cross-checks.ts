@@ -1,6 +1,5 @@
 /** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
 import { azureEndpoint, isGoogleEndpoint } from '../formats/store-address.ts';
-import { RECIPIENTS_VARIABLE } from './build-encryption.ts';
 import type { ChosenFile } from './choose-file.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { FileAccess } from './file-access.ts';
@@ -91,10 +90,8 @@ export function checkWithFile(
     ['to', 'from'].map(envNameOfFlag).filter((name) => (env[name] ?? '') !== ''),
   );
   const selected = Object.values(clusters).filter(({ name }) => cluster === undefined || name === cluster.name);
-  const usesRecipientsVariable = loading.entries.some(
-    (entry) => entry.origin.kind === 'environment' && entry.origin.name === RECIPIENTS_VARIABLE,
-  );
-  for (const name of ignored.filter((each) => each !== RECIPIENTS_VARIABLE || !usesRecipientsVariable))
+  const applied = new Set(loading.entries.flatMap((entry) => (entry.origin.kind === 'environment' ? entry.origin.name : [])));
+  for (const name of ignored.filter((each) => !applied.has(each)))
     if (!repeatsFile(name, env, selected)) warnings.push(`${name} is ignored because there is a configuration file`);
 }
 

@@ -61,6 +61,17 @@ export const realFiles: FileAccess = {
   },
 };
 
+/** Remembers what a pipe has delivered, for a caller that loads a configuration several times. */
+export function rereadable(files: FileAccess): FileAccess {
+  const piped = new Map<string, string>();
+  const read = (path: string): string => {
+    const text = piped.get(path) ?? files.read(path);
+    if (files.stat(path)?.kind === 'stream') piped.set(path, text);
+    return text;
+  };
+  return { ...files, read };
+}
+
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file',
   ENOTDIR: 'there is no such file',

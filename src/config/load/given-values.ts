@@ -40,6 +40,10 @@ export function givenNames(options: readonly Option[], env: Environment, flags: 
   };
 }
 
+export function isEmptyList(value: unknown): boolean {
+  return /^[\s,]*$/.test(String((value as RawValue | undefined) ?? ''));
+}
+
 /** Templates leave them at the end of a list. Any other empty item may be a shell variable that is not set. */
 const TRAILING_COMMAS = /(?<=[^\s,]),[\s,]*$/;
 

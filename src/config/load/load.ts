@@ -2,9 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import { dirname, isAbsolute, join } from 'node:path';
 import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
+import { withKeepVariables, withProtection, withProtectionVariables } from './added-protection.ts';
 import { buildCluster } from './build-cluster.ts';
 import { buildDaemon } from './build-daemon.ts';
-import { addRecipientsVariable } from './build-encryption.ts';
 import { buildStore } from './build-store.ts';
 import { chooseFile, type ChosenFile } from './choose-file.ts';
 import { blameClusterDefaults, CLUSTER_DEFAULTS, INHERITABLE_OPTIONS } from './cluster-defaults.ts';
@@ -59,6 +59,10 @@ export interface LoadInput {
   readonly uses?: readonly Use[];
   /** Default: all. */
   readonly clusterScope?: ClusterScope;
+  /** The protection that the default file gives a call without a file. */
+  readonly inherited?: Given;
+  /** The call is loaded again with `inherited`, so it may lack recipients. */
+  readonly mayInherit?: boolean;
   /** The etcd of this host, which replaces the default endpoint. Only for a configuration without `hasConnection`. */
   readonly local?:
     | { readonly endpoints: readonly string[]; readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string }
@@ -83,6 +87,8 @@ export interface LoadedConfig {
   /** Whether a file, a flag or the environment sets endpoints, TLS or a user. */
   readonly hasConnection: boolean;
   readonly local?: LoadInput['local'];
+  /** Flags name a store that the default file has for this cluster. */
+  readonly hasHostStore?: boolean;
   readonly selected: {
     /** The value of `--cluster`. */
     readonly cluster: string | undefined;
@@ -96,7 +102,7 @@ export interface LoadedConfig {
 const MAINTENANCE_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) => path.startsWith('maintenance.') || path === 'coordinate');
 
 /** Flags that concern only one run. They override the file for every cluster, and change nothing about where data or credentials go. */
-export const ONE_RUN_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) =>
+const ONE_RUN_FLAGS: readonly Option[] = OPTIONS.cluster.filter(({ path }) =>
   ['encryption.identityFile', 'kubernetes.encryptionConfig', 'proof.enabled', 'drill.folder', 'drill.sharedDisk'].includes(path),
 );
 
@@ -120,6 +126,8 @@ interface LoadContext {
   readonly clusterWarnings: Map<string, string[]>;
   readonly entries: Entry[];
   readonly local: LoadInput['local'];
+  readonly inherited: Given;
+  readonly mayInherit: boolean;
 }
 
 interface ConfigFile extends ChosenFile {
@@ -146,22 +154,11 @@ interface ClusterSelection {
 export function loadConfig(input: LoadInput = {}): LoadedConfig {
   const loading = createContext(input);
   const file = readConfigFile(loading);
-  const content = file?.content;
-  const daemon = loadDaemon(loading, content);
   // Stop at an unreadable file: further errors would only result from it.
   if (file !== undefined && !isReadable(file)) throw configErrorOf(loading, file);
 
-  const selection = selectStores(loading, content);
-  const cluster = selectCluster(loading, daemon.watch);
-  const config: Config = {
-    file: file?.path,
-    clusters: loadClusters(loading, content, cluster?.name, selection),
-    watched: daemon.watch ? loadWatched(loading, content, Object.keys(selection.stores)) : undefined,
-    stores: selection.stores,
-    ...daemon,
-    ...(loading.flags['includeDeleted'] === true && { includeDeleted: true }),
-  };
-
+  const content = file?.content;
+  const { config, selection, cluster } = buildConfig(loading, file);
   crossCheck(loading, file, config, cluster);
   const newStoreWarnings = checkStoreSlips(loading, input.createsStores === true ? destinationsOf(selection) : []);
   const used = usedClustersOf(config, input.clusterScope ?? 'all', cluster?.name);
@@ -178,6 +175,30 @@ export function loadConfig(input: LoadInput = {}): LoadedConfig {
     ...(input.local !== undefined && { local: input.local }),
     selected: { cluster: cluster?.name, from: selection.from, to: selection.to },
   };
+}
+
+/** An invalid value is undefined. There is no configuration if the file is no YAML. */
+export function loadDespiteErrors(input: LoadInput): { config?: Config; entries: Entry[]; problems: ConfigProblem[] } {
+  const loading = createContext(input);
+  const file = readConfigFile(loading);
+  const built = file !== undefined && isReadable(file) ? buildConfig(loading, file) : undefined;
+  return { ...(built && { config: built.config }), entries: loading.entries, problems: loading.problems };
+}
+
+function buildConfig(loading: LoadContext, file: ConfigFile | undefined) {
+  const content = file?.content;
+  const daemon = loadDaemon(loading, content);
+  const selection = selectStores(loading, content);
+  const cluster = selectCluster(loading, daemon.watch);
+  const config: Config = {
+    file: file?.path,
+    clusters: loadClusters(loading, content, cluster?.name, selection),
+    watched: daemon.watch ? loadWatched(loading, content, Object.keys(selection.stores)) : undefined,
+    stores: selection.stores,
+    ...daemon,
+    ...(loading.flags['includeDeleted'] === true && { includeDeleted: true }),
+  };
+  return { config, selection, cluster };
 }
 
 /**
@@ -246,6 +267,8 @@ function createContext(input: LoadInput): LoadContext {
     clusterWarnings: new Map(),
     entries: [],
     local: input.local,
+    inherited: input.inherited ?? new Map(),
+    mayInherit: input.mayInherit === true,
   };
 }
 
@@ -340,9 +363,13 @@ function loadDaemon(loading: LoadContext, content: FileContent | undefined): Ret
 /** Loads the settings for all clusters that are known only from the stores. */
 function loadWatched(loading: LoadContext, content: FileContent | undefined, stores: readonly string[]): ClusterConfig {
   const file = watchedGiven(content?.daemon.given ?? new Map());
-  const given = mergeGiven(ONE_RUN_FLAGS, { file, env: {}, flags: loading.flags });
+  const own = mergeGiven(ONE_RUN_FLAGS, { file, env: {}, flags: loading.flags });
+  const given = content === undefined ? own : withProtectionVariables(own, loading.env);
   const section = openSection(loading, 'cluster', 'watched', given, { use: 'stores', fileless: false, stores, prefix: WATCHED });
-  return { ...buildCluster('watched', section), endpoints: [] };
+  const watched = { ...buildCluster('watched', section), endpoints: [] };
+  const added = [...section.entries.values()].filter(({ isAdded, option }) => isAdded === true && option.protects === 'data');
+  pushAll(loading.entries, added);
+  return watched;
 }
 
 const TEMPORARY_STATE_DIR = '/tmp/etcd-warden';
@@ -391,7 +418,8 @@ function destinationsOf({ to, stores }: StoreSelection): readonly string[] {
 function loadStores(loading: LoadContext, content: FileContent | undefined): Record<string, StoreConfig> {
   const stores: Record<string, StoreConfig> = {};
   for (const [name, { scope, given }] of content?.stores ?? []) {
-    if (scope !== undefined && scope !== 'daemon' && scope !== 'cluster') stores[name] = loadStore(loading, name, scope, given, false);
+    if (scope === undefined || scope === 'daemon' || scope === 'cluster') continue;
+    stores[name] = loadStore(loading, name, scope, withKeepVariables(given, loading.env), false);
   }
   return stores;
 }
@@ -435,14 +463,13 @@ function loadClusters(
   const sections = content?.clusters ?? new Map([[selectedName ?? UNNAMED_CLUSTER, filelessCluster(loading)]]);
   const defaultStores = defaultStoresOf(selection, content);
   for (const [name, section] of sections) {
-    const given = new Map(section.given);
+    const given = fileless ? withProtection(section.given, loading.inherited) : withProtectionVariables(section.given, loading.env);
     if (selection.override !== undefined) given.set('backup.stores', selection.override);
     const isSelected = name === selectedName || sections.size === 1;
     if (!fileless) {
       // Without --cluster, the stores decide later whose backups a command reads.
       const overrides = mergeGiven(isSelected ? loading.overridableOptions : ONE_RUN_FLAGS, { env: {}, flags: loading.flags });
       for (const [path, value] of overrides) given.set(path, value);
-      addRecipientsVariable(given, loading.env);
     }
     if (sections.size > 1) loading.clusterWarnings.set(name, []);
     const opened = openSection(contextOfCluster(loading, name), 'cluster', name, given, { use: 'etcd', fileless, stores: defaultStores });
@@ -517,7 +544,7 @@ function openSection(
     prefix = name === undefined ? '' : `${scope === 'cluster' ? 'clusters' : 'stores'}.${name}.`,
   }: { readonly use: Use; readonly fileless: boolean; readonly stores: readonly string[]; readonly prefix?: string },
 ): Section {
-  const { env, files, problems, warnings, now, uses, followsSchedule } = loading;
+  const { env, files, problems, warnings, now, uses, followsSchedule, mayInherit } = loading;
   const context = (origin: Origin): FormatContext => formatContextOf(loading, origin);
   return new Section(resolveSection(OPTIONS[scope], prefix, given, context, problems), {
     env,
@@ -528,6 +555,7 @@ function openSection(
     check: uses.includes(use),
     uses,
     followsSchedule,
+    mayInherit,
     now,
     stores,
     forceTls: fileless && etcdctlForcesTls(env, loading.flags),

@@ -30,7 +30,8 @@ export function preferFlags(path: string, reason: string): Preference {
 export function readPreference(input: LoadInput): Preference {
   const { flags = {}, env = process.env, files = realFiles } = input;
   const path = env[PREFER_CONFIG] ?? '';
-  if (path === '' || flags['config'] !== undefined || files.stat(path) === undefined) return { overrides: {}, warnings: [] };
+  const choosesFile = flags['config'] !== undefined || flags['noConfig'] === true;
+  if (path === '' || choosesFile || files.stat(path) === undefined) return { overrides: {}, warnings: [] };
   const keepFlags = (reason: string): Preference => preferFlags(path, reason);
 
   const replaced = [...flagOptions('store').map(({ key }) => key), 'identityFile', 'signingTrusted'];

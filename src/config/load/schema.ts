@@ -7,6 +7,7 @@ import convict from 'convict';
 import { withoutLineBreaks } from '../../util/line-breaks.ts';
 import { BadValue, FORMATS, type FormatContext } from '../formats/value-formats.ts';
 import type { FormatName, Option, Origin, RawValue } from '../options/option.ts';
+import type { Secret } from '../values.ts';
 import { showValue, type ConfigProblem } from './problems.ts';
 
 export interface GivenValue {
@@ -14,13 +15,17 @@ export interface GivenValue {
   readonly origin: Origin;
   /** The file says `off`, so the option counts as unset. */
   readonly isOff?: true;
+  /** It is protection from a second source. See added-protection.ts. */
+  readonly isAdded?: true | undefined;
+  /** The secret that this value names, if the default file has resolved it. */
+  readonly secret?: Secret | undefined;
 }
 
 /** The given values by option path. */
 export type Given = ReadonlyMap<string, GivenValue>;
 
 /** An option of a section with its final value. */
-export interface Entry {
+export interface Entry extends Pick<GivenValue, 'isOff' | 'isAdded' | 'secret'> {
   readonly option: Option;
   /** Full path, such as `clusters.prod.backup.maxAge`. */
   readonly path: string;
@@ -31,8 +36,6 @@ export interface Entry {
   readonly origin: Origin;
   /** Set if the user may have meant a different value. It names the option and both readings. */
   readonly ambiguity?: string;
-  /** As in {@link GivenValue}. */
-  readonly isOff?: true;
 }
 
 /** An option in convict's schema. `report` is not part of convict, but survives its deep copy. */
@@ -71,8 +74,8 @@ export function resolveSection(
     const from = given.get(option.path);
     const origin: Origin = from?.origin ?? { kind: 'default' };
     const path = prefix + option.path;
-    const isOff = withOff.get(option.path)?.isOff;
-    entries.set(option.path, { option, path, value: undefined, given: from?.value, origin, ...(isOff && { isOff }) });
+    const entry: Entry = { ...withOff.get(option.path), option, path, value: undefined, given: from?.value, origin };
+    entries.set(option.path, entry);
     if (option.required === true && from === undefined) {
       problems.push({ path, origin, expected: FORMATS[option.format].expected, suggestion: 'this option is required' });
     }
@@ -86,14 +89,7 @@ export function resolveSection(
       sensitive: option.format === 'secret',
       report: (value) => {
         try {
-          entries.set(option.path, {
-            option,
-            path,
-            value: FORMATS[option.format].check(value, option, context(origin)),
-            given: from?.value,
-            origin,
-            ...ambiguous,
-          });
+          entries.set(option.path, { ...entry, value: FORMATS[option.format].check(value, option, context(origin)), ...ambiguous });
         } catch (error) {
           if (!(error instanceof BadValue)) {
             unexpected.push(error);

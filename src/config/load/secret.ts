@@ -59,6 +59,8 @@ class DeniedSecret extends WardenError {
 }
 
 export function resolveSecret(request: SecretRequest, context: SecretContext): Secret | undefined {
+  const inherited = request.entries.get(request.path)!.secret ?? request.entries.get(`${request.path}File`)!.secret;
+  if (inherited !== undefined) return inherited;
   const found = find(request, context);
   if (found === undefined) return undefined;
   const { entry } = found;
@@ -110,7 +112,11 @@ function checked(secret: Secret, { validate, trimSpaces = false }: Omit<SecretSo
 function find(request: SecretRequest, context: SecretContext): { secret: Secret; entry: Entry } | undefined {
   const direct = request.entries.get(request.path)!;
   const byFile = request.entries.get(`${request.path}File`)!;
-  const [text, path] = [textOf(direct), textOf(byFile)];
+  const name = request.credentials.find((candidate) => credentialFile(candidate, context) !== undefined);
+  // An environment variable beside a file must not replace the key that the service has.
+  const givesWay = name !== undefined && (direct.isAdded ?? byFile.isAdded) === true;
+  if (givesWay) request.entries.set(byFile.option.path, { ...byFile, value: undefined, origin: { kind: 'default' } });
+  const [text, path] = givesWay ? [] : [textOf(direct), textOf(byFile)];
   if (text !== undefined && path !== undefined && rank(direct.origin) === rank(byFile.origin)) {
     const expected = `only one of ${direct.option.path} and ${byFile.option.path}`;
     context.problems.push({ path: direct.path, origin: byFile.origin, expected });
@@ -126,7 +132,6 @@ function find(request: SecretRequest, context: SecretContext): { secret: Secret;
     const secret = reference(text, direct, context);
     return secret === undefined ? undefined : { secret, entry: direct };
   }
-  const name = request.credentials.find((candidate) => credentialFile(candidate, context) !== undefined);
   if (name === undefined) return undefined;
   const entry: Entry = { ...direct, value: `credential:${name}`, origin: { kind: 'credential', name } };
   request.entries.set(request.path, entry);

@@ -1,5 +1,6 @@
 /** One section of the configuration (the top level, a cluster or a store) while it is validated and converted. */
 import type { FormatName, Option, Use } from '../options/option.ts';
+import { isEmptyList } from './given-values.ts';
 import { HIDDEN_PATH_NOTE, mayBePastedSecret } from './pasted-secret.ts';
 import { type ConfigProblem, unreadable } from './problems.ts';
 import { setNested, type Entry } from './schema.ts';
@@ -20,6 +21,8 @@ export interface BuildContext extends SecretContext {
   readonly forceTls: boolean;
   readonly fileless: boolean;
   readonly followsSchedule: boolean;
+  /** The default file may still add recipients. */
+  readonly mayInherit: boolean;
   readonly uses: readonly Use[];
 }
 
@@ -82,6 +85,12 @@ export class Section {
     this.context.warnings.push(`${this.entry(path).path}: ${text}`);
   }
 
+  /** An empty value of a flag usually comes from a shell variable that is not set. */
+  hasEmptyFlag(path: string): boolean {
+    const { origin, given } = this.entry(path);
+    return origin.kind === 'flag' && [given].flat().some(isEmptyList);
+  }
+
   /** Reports an option that is set although `allowed` is false. */
   allowOnlyIf(allowed: boolean, path: string, expected: string): void {
     if (!allowed && this.get(path) !== undefined) this.problem(path, expected);
@@ -96,7 +105,7 @@ export class Section {
   #checkFile(path: string): void {
     const { check, files } = this.context;
     const file = this.get(path);
-    if (!check || typeof file !== 'string') return;
+    if (!check || typeof file !== 'string' || this.entry(path).secret !== undefined) return;
     const found = files.stat(file);
     const value = JSON.stringify(file);
     const report = (details: Pick<ConfigProblem, ProblemDetail>): void =>

@@ -1,43 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { Flags } from './given-values.ts';
-import { loadNamedStores } from './host-store-names.ts';
 import { loadConfig, type LoadInput } from './load.ts';
 
 const CONFIG = 'clusters: {main: {endpoints: [a:1]}, other: {endpoints: [b:1]}}\nstores: {offsite: {type: local, path: /nas}}';
 
-function inputOf(flags: Flags, { text = CONFIG, directory = '', env = {} } = {}): LoadInput {
-  const kinds = new Map<string, 'file' | 'directory'>([
-    [DEFAULT_FILE, 'file'],
-    [directory, 'directory'],
-  ]);
-  const files = { read: () => text, stat: (path: string) => (kinds.has(path) ? { kind: kinds.get(path)!, mode: 0o600 } : undefined) };
+function inputOf(flags: Flags, { text = CONFIG, env = {} } = {}): LoadInput {
+  const files = { read: () => text, stat: (path: string) => (path === DEFAULT_FILE ? { kind: 'file' as const, mode: 0o600 } : undefined) };
   return { flags, env, files, cwd: '/cwd', uses: [], createsStores: true, prunes: true, now: new Date('2027-03-01T12:00Z') };
 }
 
 const warningsOf = (input: LoadInput): string => loadConfig(input).warnings.join('\n');
-
-describe('a bare word', () => {
-  test('names a store of the default file, also beside a flag for one run', () => {
-    const { loaded, warnings } = loadNamedStores(inputOf({ to: ['offsite'], proof: false }, { env: { ETCDCTL_API: '3' } }));
-    expect([loaded?.config.file, loaded?.selected.to, warnings]).toEqual([DEFAULT_FILE, ['offsite'], []]);
-  });
-
-  test.each([
-    [{}, { directory: '/cwd/offsite' }, './offsite exists'],
-    [{ keepLast: '3' }, {}, '--keep-last'],
-    [{}, { env: { ETCDCTL_ENDPOINTS: 'c:1' } }, 'ETCDCTL_ENDPOINTS'],
-    [{}, { text: `${CONFIG}\nunknown: 1` }, 'does not load'],
-    [{}, { text: '{' }, 'is invalid'],
-    [{ to: 'Offsite' }, {}, 'did you mean the store offsite'],
-  ])('stays a directory, with a warning, beside %o and %o', (flags, host, reason) => {
-    expect(loadNamedStores(inputOf({ to: 'offsite', ...flags }, host))).toEqual({ warnings: [expect.stringContaining(reason)] });
-  });
-
-  test.each(['./offsite', 'backups'])('%s is a directory without a warning', (to) => {
-    expect(loadNamedStores(inputOf({ to }))).toEqual({ warnings: [] });
-  });
-});
 
 describe('a new store', () => {
   test.each([

@@ -29,8 +29,8 @@ export function readStoreChoices(
   problems: ConfigProblem[],
 ): { readonly from: readonly StoreChoice[]; readonly to: readonly StoreChoice[] } {
   const read = (flag: 'from' | 'to'): StoreChoice[] =>
-    given(flag, flags, configured === undefined ? env : {}).flatMap(
-      ({ text, origin }) => readChoice(withoutLineBreaks(text), origin, cwd, configured, problems) ?? [],
+    givenStoresOf(flag, flags, configured === undefined ? env : {}).flatMap(
+      ({ text, origin }) => readChoice(text, origin, cwd, configured, problems) ?? [],
     );
   const from = read('from');
   const to = read('to');
@@ -47,14 +47,13 @@ export function readStoreChoices(
   return { from: both, to: both };
 }
 
-function given(flag: 'from' | 'to', flags: Flags, env: Environment): { text: string; origin: Origin }[] {
+export function givenStoresOf(flag: 'from' | 'to', flags: Flags, env: Environment): { text: string; origin: Origin }[] {
   const value = flags[flag];
   const origin: Origin = { kind: 'flag', name: flag };
-  if (typeof value === 'string') return [{ text: value, origin }];
-  if (Array.isArray(value)) return value.filter((text) => typeof text === 'string').map((text) => ({ text, origin }));
+  if (value !== undefined) return [value].flat().map((text) => ({ text: withoutLineBreaks(text as string), origin }));
   const name = envNameOfFlag(flag);
   const text = env[name];
-  return text === undefined || text === '' ? [] : [{ text, origin: { kind: 'environment', name } }];
+  return text === undefined || text === '' ? [] : [{ text: withoutLineBreaks(text), origin: { kind: 'environment', name } }];
 }
 
 function readChoice(

@@ -23,34 +23,32 @@ Start with the example \`config/etcd-warden.yaml\`. Then check it:
 
 ## Configuration file and precedence
 
-etcd-warden reads \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. It ignores the default file if you pass \`--endpoints\`, \`--to\` or \`--from\`, unless you [name one of its stores](#store-names). Every \`--from\` may still use its age identity, and the address of such a store also its [trusted keys](signing.md#unsigned-backups). A command that stores the data of its cluster takes the recipients and the signing key from it, unless flags give others. A command warns if it restores that data from another store without checking signatures. \`backup\`, \`run\`, \`import\` and \`export\` recognize that cluster by its stores, its endpoints, or a name other than \`default\` and \`main\`. Without a file, flags and environment variables describe one cluster and one store:
+**Either the file or the flags say where. Protection follows the data.**
 
-    etcd-warden backup --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert client.pem --key client-key.pem --to /var/backups/etcd
-    etcd-warden list --from s3://etcd-backups/production
+The file is \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-warden/config.yaml\`. \`--endpoints\`, \`--to\` and \`--from\` put that default file aside, and \`--no-config\` ignores it entirely. *Protection* is the recipients, the identity, the signing key, the trusted keys and the limits of compaction. *Where* is everything else about clusters and stores.
 
-Flags override environment variables, environment variables override the file, and the file overrides defaults. The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on.
+| | with a file | with the default file put aside |
+|---|---|---|
+| where | the file. [Most flags](#flags-beside-a-file) are errors, and environment variables are ignored with a warning | flags, then environment variables, then detection |
+| protection | the file. An environment variable can only add to it | flags, then the file's [matching cluster](backups-reference.md#inherited-protection). A second etcd inherits nothing |
+| keep rules | the file, plus those of environment variables. A cluster without rules keeps everything | flags, then environment variables |
+| top level | flags, then environment variables, then the file | flags, then environment variables |
 
-With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
+\`config print\` with the same flags shows the source of each value.
 
-With a file, \`--cluster NAME\` selects one of its clusters; without that flag, [some commands](clusters.md) cover all. Beside a file, cluster and store flags are errors, and their environment variables are ignored with a warning. Only \`ETCD_WARDEN_RECIPIENTS\` applies, to each cluster without recipients. These flags override the file:
+### Flags beside a file
 
-| flags | commands |
-|---|---|
-| \`--identity-file\`, \`--encryption-config\`, \`--no-proof\`, \`--drill-folder\`, \`--drill-shared-disk\` | all, because they concern only one run |
-| \`--no-coordinate\` and the \`maintenance\` flags | \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\` |
-| \`--endpoints\` | \`backup --config FILE\`, to back up old members that return after a recovery |
+\`--cluster NAME\` selects a cluster; without it, [some commands](clusters.md) cover all. These flags override the file:
+
+* in all commands: \`--identity-file\`, \`--encryption-config\`, \`--no-proof\`, \`--drill-folder\` and \`--drill-shared-disk\`
+* in \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\`: \`--no-coordinate\` and the \`maintenance\` flags
+* in \`backup --config FILE\`: \`--endpoints\`, to back up old members that return after a recovery
 
 ### Store names
 
 \`--to\` and \`--from\` select the store: a configured name, a path, \`s3://BUCKET/PREFIX\`, \`gs://BUCKET/PREFIX\` or \`azure://CONTAINER/PREFIX\`. For \`copy\`, \`--from\` is the source and \`--to\` the destination; elsewhere they mean the same.
 
-A single word that names a store of the default file selects that file. It means a directory instead, with a warning, if:
-
-* a directory of that name exists;
-* an environment variable, or a flag other than those for one run, sets a cluster option, as \`ETCDCTL_ENDPOINTS\` does; or
-* the file does not load.
-
-Without a file, any other word is a directory. \`./NAME\` always is.
+The name of a store of the default file always means that store, and selects that file. If the call conflicts with the file, as with \`--keep-last\` or another etcd in \`ETCDCTL_ENDPOINTS\`, it is refused. Any other word is a directory, unless a file is named. \`./NAME\` always is.
 
 ## etcdctl flags and environment variables
 
@@ -91,7 +89,11 @@ Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them.
 
 \`\${NAME}\` is not expanded, and causes a warning. For a secret, write \`env:NAME\`. For other values, render the file first, for example with \`envsubst\`.
 
-An empty \`--recipients\` is [refused](backups-reference.md#unencrypted-data). An empty \`--signing-trusted\` or \`--backup-files\` turns that protection off, with a warning. Quote a time that contains a space: a clock time as the argument after a date is refused.
+The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on. An empty one is unset. An empty flag is refused for each protection. An empty \`--backup-files\` is a [shortfall](backups-reference.md#shortfalls) if it drops host files.
+
+With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
+
+Quote a time that contains a space: a clock time as the argument after a date is refused.
 
 Line breaks around a value are ignored, also in the environment variables for proxies, CAs, AWS, Azure and Google, except in \`AZURE_*PASSWORD\`.
 
@@ -225,7 +227,8 @@ function rowsOf(options: readonly Option[]): Row[] {
 
 function rowText({ option, flags }: Row): string {
   const example = option.example === undefined ? '' : ` Example: \`${option.example}\``;
-  return `| \`${option.path}\` | ${valueText(option)} | ${describeDefault(option)} | ${flags.join(', ')} | ${option.doc}${example} |`;
+  const mark = typeof option.protects === 'string' ? '[Protection](#configuration-file-and-precedence). ' : '';
+  return `| \`${option.path}\` | ${valueText(option)} | ${describeDefault(option)} | ${flags.join(', ')} | ${mark}${option.doc}${example} |`;
 }
 
 function valueText(option: Option): string {

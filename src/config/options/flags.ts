@@ -25,6 +25,7 @@ export interface FlagOption {
 /** Flags that select the configuration, the cluster and the store. */
 const CALL_FLAGS: readonly { name: string; argument?: string; description: string; repeatable?: true }[] = [
   { name: 'config', argument: 'path', description: 'configuration file (default: /etc/etcd-warden/config.yaml if it exists)' },
+  { name: 'no-config', description: 'ignore /etc/etcd-warden/config.yaml, also its keys and its limits of compaction' },
   {
     name: 'cluster',
     argument: 'name',

@@ -1,5 +1,8 @@
 /** Cluster options for compaction, defragmentation and the NOSPACE alarm. */
+import { formatDuration, HOUR_MS } from '../../util/units.ts';
 import type { ClusterOption } from './option.ts';
+
+export const DEFAULT_KEEP = { ms: HOUR_MS };
 
 export const MAINTENANCE_OPTIONS = [
   {
@@ -52,7 +55,7 @@ export const MAINTENANCE_OPTIONS = [
     path: 'maintenance.keep',
     format: 'history',
     protects: 'history',
-    default: '1h',
+    default: formatDuration(DEFAULT_KEEP.ms),
     meansMoreIfSet: true,
     doc: 'History that a regular compaction keeps: a number of revisions, or a duration. The default gives way to the retention that etcd is set to.',
     example: '10000',

@@ -14,6 +14,13 @@ export type CompactTarget =
 
 type KeepView = Pick<ClusterState, 'nowMs' | 'revision' | 'compactRevision' | 'marks' | 'recorded' | 'alarms'>;
 
+/** Keeps the history of both limits. */
+export function compactWithin(keep: Keep, minKeep: Keep | undefined, state: KeepView): CompactTarget {
+  const [target, limit] = [compactTo(keep, state), compactTo(minKeep ?? keep, state)];
+  if (target.rule !== undefined) return target;
+  return limit.rule !== undefined || limit.revision < target.revision ? limit : target;
+}
+
 export function compactTo(keep: Keep, state: KeepView): CompactTarget {
   const found = 'revisions' in keep ? state.revision - BigInt(Math.max(1, Math.ceil(keep.revisions))) : revisionBefore(keep.ms, state);
   if (found === undefined) {

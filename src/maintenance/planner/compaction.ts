@@ -6,7 +6,7 @@ import { compactionWaitOf, compacting } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { newestRevisionWarnings } from './gates-versions.ts';
 import { sameRevision, backedUp } from './gates-degraded.ts';
-import { compactTo, emergencyTargetOf, keepText } from './compaction-target.ts';
+import { compactWithin, emergencyTargetOf, keepText } from './compaction-target.ts';
 import { compactorOf, kubernetesText, MIN_REVISIONS } from './compactor.ts';
 import { emergencyKeepText } from './limit-texts.ts';
 import { isTooFullInRecovery } from './thresholds.ts';
@@ -21,7 +21,7 @@ export function routineCompaction(view: View): Decision {
   if (isCompacted(view)) return afterCompaction(view, gates);
   const { refusal: left, keep = policy.keep } = compactorOf(view);
   if (left !== undefined) return { checks: [...gates, left], reasons: [left], complete: true };
-  const target = compactTo(keep, state);
+  const target = compactWithin(keep, policy.minKeep, state);
   const settled = (check: RuleCheck): Decision => ({ checks: [...gates, check], reasons: [check], complete: true });
   const option = policy.binding.keep ? `; maintenance.keep is ${'ms' in keep ? formatDurationShort(keep.ms) : keep.revisions}` : '';
   if (target.rule !== undefined) return settled(refusedCheck(target.rule, `${target.message}${option}`, { hint: target.hint }));
@@ -35,7 +35,8 @@ export function routineCompaction(view: View): Decision {
   return compact(target.revision, `${gain} revisions are older than ${keepText(keep)}`, gates, { routine: true });
 }
 
-export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decision {
+export function requestedCompaction(requested: Keep | undefined, yes: boolean, view: View): Decision {
+  const { keep, minKeep } = requested === undefined ? view.policy : { keep: requested, minKeep: undefined };
   const gates = gatesFor('compaction', view);
   if (isCompacted(view)) return afterCompaction(view, gates);
   const message = kubernetesText(view.state);
@@ -47,7 +48,7 @@ export function requestedCompaction(keep: Keep, yes: boolean, view: View): Decis
             ? checkOf('kubernetes-compacts', 'overridden', `${message}; --yes allows this`)
             : refusedCheck('kubernetes-compacts', message, { hint: 'use `--yes` to compact anyway' }),
         ];
-  const target = compactTo(keep, view.state);
+  const target = compactWithin(keep, minKeep, view.state);
   if (target.rule !== undefined) {
     const check = refusedCheck(target.rule, target.message, { hint: target.hint });
     // If nothing is older, the request is fulfilled: a nightly cron job must not fail.

@@ -68,7 +68,7 @@ function decide(view: View): Decision {
   const { request, noSpace } = view;
   switch (request.kind) {
     case 'compact':
-      return requestedCompaction(request.keep ?? view.policy.keep, request.yes, view);
+      return requestedCompaction(request.keep, request.yes, view);
     case 'disarm':
       return planOrphanDisarm(view) ?? (noSpace.length > 0 ? planDisarm(view) : noActiveAlarm(view));
     case 'routine':

@@ -18,6 +18,7 @@ import {
 } from '../../../test/support/maintenance/planner.ts';
 import { EMPTY_PAST, memberState, NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { loadConfig } from '../../config/load/load.ts';
+import { compactWithin } from './compaction-target.ts';
 import { isBloatedLearner } from './learners.ts';
 import { plan } from './plan.ts';
 import { recoveryAdviceOf } from './recovery-commands.ts';
@@ -200,4 +201,11 @@ describe('for generated settings', () => {
     expect(stopped).not.toEqual([]);
     for (const result of stopped) expect(messagesOf(result)).toMatch(named);
   });
+});
+
+test('an added limit only ever keeps more history', () => {
+  const state = { ...clusterOf(1), revision: 50_000n, compactRevision: 0n };
+  const targetWith = (minKeep: Policy['minKeep']): bigint | undefined => compactWithin({ revisions: 1000 }, minKeep, state).revision;
+  expect([undefined, { revisions: 10 }, { revisions: 20_000 }].map(targetWith)).toEqual([49_000n, 49_000n, 30_000n]);
+  expect(targetWith({ ms: 1000 * HOUR_MS })).toBeUndefined();
 });

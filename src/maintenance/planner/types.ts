@@ -321,6 +321,7 @@ type ConfiguredPolicy = Pick<
   MaintenanceConfig,
   | 'compaction'
   | 'keep'
+  | 'minKeep'
   | 'emergencyKeep'
   | 'quotaShare'
   | 'freeShare'

@@ -1,17 +1,19 @@
 // @programs etcd-3.6
 /** Crosses every writer with every way of asking for encryption, and looks for a known value in what it has stored. */
+import { generateKeyPairSync } from 'node:crypto';
 import { cpSync, createReadStream, existsSync, mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { loadIdentities } from '../../../src/archive/age/identity.ts';
 import { decodeBytes } from '../../../src/archive/decode.ts';
-import { runBackup } from '../../../src/backup/backup.ts';
+import { type BackupResult, runBackup } from '../../../src/backup/backup.ts';
 import { indexNewest } from '../../../src/backup/key-index.ts';
 import { copyMissing } from '../../../src/backup/transfer/copy.ts';
 import { ImportBatch } from '../../../src/backup/transfer/import-batch.ts';
 import { importSnapshot } from '../../../src/backup/transfer/import.ts';
 import { copyAsRequested } from '../../../src/backup/transfer/requested-copy.ts';
+import { findBackup } from '../../../src/catalog/find.ts';
 import { readTrustedCatalog } from '../../../src/catalog/load.ts';
 import { joinChanges } from '../../../src/changes/join/join-job.ts';
 import { changesDirectory } from '../../../src/changes/local-directory.ts';
@@ -19,11 +21,11 @@ import { deliverChanges } from '../../../src/changes/recorder/deliver.ts';
 import { encodeHeader, encodeRecord, encodeTime } from '../../../src/changes/segments/frames.ts';
 import { DEFAULT_FILE } from '../../../src/config/load/default-file.ts';
 import { type FileAccess, realFiles } from '../../../src/config/load/file-access.ts';
-import { loadConfig } from '../../../src/config/load/load.ts';
 import type { ClusterConfig } from '../../../src/config/types.ts';
 import type { JobContext } from '../../../src/context.ts';
 import { errorDetails } from '../../../src/errors.ts';
-import { withHostProtection } from '../../../src/installed/lost-protection.ts';
+import { isShortfall } from '../../../src/format/backup-warnings.ts';
+import { loadProtectedConfig } from '../../../src/installed/inherit-protection.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';
 import type { RecoverContext } from '../../../src/recover/context.ts';
 import { backUpSuccessor, type BuiltCluster } from '../../../src/recover/succession.ts';
@@ -56,6 +58,9 @@ interface Way {
   readonly file?: Readonly<Record<string, unknown>>;
   /** The file is the default one, and flags put it aside. */
   readonly isFileIgnored?: true;
+  /** Changes the text of the file. */
+  readonly edit?: (text: string) => string;
+  readonly command?: 'run' | 'restore';
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env?: Readonly<Record<string, string>>;
   readonly followsEncryptedBackup?: true;
@@ -67,10 +72,11 @@ interface Host {
   readonly stores: readonly Store[];
 }
 
-async function openHost(home: string, names: readonly string[], { file, isFileIgnored, flags, env }: Way): Promise<Host> {
+async function openHost(home: string, names: readonly string[], way: Way): Promise<Host> {
+  const { file, isFileIgnored, flags, env, edit = String, command = 'run' } = way;
   const stores = Object.fromEntries(names.map((name) => [name, { type: 'local', path: join(home, name) }]));
   const main = { endpoints: etcd.endpoints, changes: { keep: '7d' }, ...file };
-  const text = JSON.stringify({ stores, clusters: { main } });
+  const text = edit(JSON.stringify({ stores, clusters: { main } }));
   const files: FileAccess = {
     read: (path) => (path === DEFAULT_FILE ? text : realFiles.read(path)),
     stat: (path) => (path === DEFAULT_FILE ? file && { kind: 'file', mode: 0o600 } : realFiles.stat(path)),
@@ -78,8 +84,8 @@ async function openHost(home: string, names: readonly string[], { file, isFileIg
   const described = { cluster: 'main', endpoints: etcd.endpoints, to: names.map((name) => join(home, name)), changesKeep: '7d' };
   const usesFile = file !== undefined && isFileIgnored !== true;
   const input = { flags: { stateDir: join(home, 'state'), ...(!usesFile && described), ...flags }, env: env ?? {}, files };
-  const { config } = await withHostProtection('run', loadConfig(input), input);
-  const cluster = config.clusters['main']!;
+  const { config } = await loadProtectedConfig({ name: command, args: [], flags: new Set() }, input);
+  const cluster = Object.values(config.clusters)[0]!;
   const context = { config, signal, logger: silentLogger, progress: () => {}, now: () => new Date() };
   return { context, cluster, stores: await openStores(config, cluster.backup.stores, silentLogger) };
 }
@@ -89,8 +95,8 @@ function later(context: JobContext): JobContext {
   return { ...context, now: () => new Date(Date.now() + 12 * HOUR_MS) };
 }
 
-async function backUp({ context }: Host): Promise<void> {
-  await runBackup({ cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' }, context);
+function backUp({ context, cluster }: Host): Promise<BackupResult> {
+  return runBackup({ cluster: cluster.name, acceptCluster: false, onNewGeneration: 'refuse' }, context);
 }
 
 /** Leaves enough local segments for a join, as a recorder does that has lost its leadership, and uploads them. */
@@ -209,6 +215,7 @@ test.each<[string, Way]>([
   ['--recipients', { flags: { recipients: [RECIPIENT], backupFiles: [hostFile] } }],
   ['the environment variable beside a file', { file: { backup: { files: [hostFile] } }, env: { ETCD_WARDEN_RECIPIENTS: RECIPIENT } }],
   ['recipients in the file that flags put aside', { file: ENCRYPTING, isFileIgnored: true }],
+  ['recipients in a file with a typo', { file: { ...ENCRYPTING, retention: { keepDayly: 7 } }, isFileIgnored: true }],
   ['an identity in the file', { file: { encryption: { identityFile } } }],
   ['an identity in the file that flags put aside', { file: { encryption: { identityFile } }, isFileIgnored: true }],
   ['--identity-file', { flags: { identityFile } }],
@@ -235,6 +242,46 @@ test.each<[string, Way]>([
 ])('with %s, a cluster that was never encrypted gets plain data from every writer', async (name, way) => {
   writeFileSync(join(directory, 'age-identity'), IDENTITY, { mode: 0o600 });
   expect(await runWriters(name, way)).toEqual({ plain: Object.keys(WRITERS), encrypted: [] });
+});
+
+const NO_YAML: Way = { file: {}, isFileIgnored: true, edit: (text) => text.slice(1) };
+const NAMES_FILE = { hint: expect.stringMatching(/config\.yaml.*--no-config/) };
+
+test('beside a file that is no YAML, only a store with plain backups gets plain data', async () => {
+  const home = join(directory, 'no-yaml');
+  await expect(backUp(await openHost(home, ['disk'], NO_YAML))).rejects.toMatchObject({ code: 'refused', ...NAMES_FILE });
+  await backUp(await openHost(home, ['disk'], {}));
+  const { stores } = await backUp(await openHost(home, ['disk', 'usb'], NO_YAML));
+  expect(stores).toMatchObject([{ outcome: 'stored' }, { outcome: 'failed', error: { code: 'refused' } }]);
+});
+
+test('beside a file that is no YAML, an unsigned backup is refused only in a store with signed ones', async () => {
+  const home = join(directory, 'no-yaml-signed');
+  const keyFile = join(directory, 'signing-key');
+  writeFileSync(keyFile, generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  const { stores, context } = await openHost(home, ['disk'], { ...NO_YAML, command: 'restore' });
+  const find = async (id: string): Promise<string> => findBackup(await readTrustedCatalog(stores, 'main', context), id).id;
+  const unsigned = await backUp(await openHost(home, ['disk'], {}));
+  expect(await find('latest')).toBe(unsigned.id);
+  const signed = await backUp(await openHost(home, ['disk'], { file: { signing: { keyFile } }, isFileIgnored: true }));
+  expect([unsigned.signed, signed.signed, await find('latest')]).toEqual([false, true, signed.id]);
+  await expect(find(unsigned.id)).rejects.toMatchObject({ code: 'not-signed', ...NAMES_FILE });
+});
+
+test("another address and another name do not bring plain data of the file's etcd into its store", async () => {
+  const home = join(directory, 'balancer');
+  expect(await backUp(await openHost(home, ['disk'], { file: ENCRYPTING }))).toMatchObject({ encrypted: true });
+  const way: Way = { file: { ...ENCRYPTING, endpoints: ['192.0.2.1:2379'] }, isFileIgnored: true, flags: { cluster: 'nightly' } };
+  await expect(backUp(await openHost(home, ['disk'], way))).rejects.toThrow('of this etcd is encrypted, under the cluster name main');
+});
+
+test('an empty --backup-files is a shortfall once it drops host files', async () => {
+  const shortfallsWith = async (path: string): Promise<string[]> => {
+    const flags = { recipients: [RECIPIENT], backupFiles: [path] };
+    const { warnings } = await backUp(await openHost(join(directory, 'empty-files'), ['disk'], { flags }));
+    return warnings.filter(isShortfall).map(({ code }) => code);
+  };
+  expect([await shortfallsWith(''), await shortfallsWith(hostFile), await shortfallsWith('')]).toEqual([[], [], ['files-flag-empty']]);
 });
 
 test('a refused backup does not stop a recovery, which names the way on', async () => {

@@ -2,6 +2,8 @@ import type { BackupResult } from '../../../backup/backup.ts';
 import type { PruneResult } from '../../../backup/cleanup/prune.ts';
 import { acceptingNoQuorum, exitCodeOfBackup, isSuccess, runShortcomingsOf } from '../../../backup/shortcomings.ts';
 import type { BackupAndPruning } from '../../../backup/without-daemon.ts';
+import { DEFAULT_FILE } from '../../../config/load/default-file.ts';
+import type { LoadedConfig } from '../../../config/load/load.ts';
 import type { ClusterConfig } from '../../../config/types.ts';
 import type { LossAccount } from '../../../restore/loss/account/types.ts';
 import { clusterText, memberText } from '../../../util/names.ts';
@@ -168,19 +170,21 @@ function backupCommandResult(
   result: BackupResult & { readonly loss: LossAccount | undefined },
   prune: PruneResult | Error | undefined,
   metricsError: Error | undefined,
-  { options }: BackupInvocation,
+  { options, loaded }: BackupInvocation,
 ): CommandResult {
   const shortcomings = runShortcomingsOf(result, prune);
+  const inherited = inheritedKeysOf(result, loaded);
   return {
     exitCode: exitCodeOfBackup(result, prune, metricsError),
     json: {
       ...result,
+      inherited,
       shortfalls: result.warnings.filter(isShortfall),
       prune: prune instanceof Error ? { error: errorDetails(prune) } : prune,
       metricsError: metricsError && errorDetails(metricsError),
     },
     text: [
-      backupText(result),
+      backupText(result, inherited),
       prune instanceof Error ? `  PRUNE FAILED: ${prune.message}` : prune && ['', pruneText(prune)],
       options.prune === true && prune === undefined && '  not pruned, because the new backup is not on every store',
     ],
@@ -188,7 +192,18 @@ function backupCommandResult(
   };
 }
 
-export function backupText(result: BackupResult): Text {
+/** The file from which a call with flags has each key. */
+type InheritedKeys = Readonly<Partial<Record<'encryption' | 'signing', string>>>;
+
+function inheritedKeysOf({ cluster, signed }: BackupResult, { config, entries }: LoadedConfig): InheritedKeys {
+  const isKeyInherited = entries.some(({ option, secret }) => option.path.startsWith('signing.key') && secret !== undefined);
+  return {
+    ...(config.clusters[cluster]?.encryption.hostFile === 'inherited' && { encryption: DEFAULT_FILE }),
+    ...(signed && isKeyInherited && { signing: DEFAULT_FILE }),
+  };
+}
+
+export function backupText(result: BackupResult, inherited: InheritedKeys = {}): Text {
   const { id, cluster, outcome, revision, member, role, plainBytes, storedBytes, durationMs, newGeneration, suspect, kubernetes, takenBy } =
     result;
   // Missing keys are reported as warnings.
@@ -203,6 +218,7 @@ export function backupText(result: BackupResult): Text {
           `${store}: ${stored === 'stored' ? 'stored and confirmed' : `FAILED: ${error?.message}`}`,
           error?.hint !== undefined && `  ${hintLine(error.hint)}`,
         ]),
+        `${keyText('encrypted', result.encrypted, inherited.encryption)}, ${keyText('signed', result.signed, inherited.signing)}`,
         result.files !== undefined &&
           `${count(result.files.count, 'file or directory', 'files and directories')} from this host stored with the backup`,
         keys.length > 0 && `API server keys: ${describeNeeds({ ...kubernetes, keys }).join('; ')}`,
@@ -220,6 +236,11 @@ export function backupText(result: BackupResult): Text {
       2,
     ),
   ];
+}
+
+function keyText(protection: string, isApplied: boolean, file: string | undefined): string {
+  if (!isApplied) return `not ${protection}`;
+  return file === undefined ? protection : `${protection} (key from ${file})`;
 }
 
 function outcomeText(result: BackupResult): string {

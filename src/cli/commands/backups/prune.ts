@@ -9,7 +9,7 @@ import { ETCD_FLAGS, RETENTION_FLAGS, COVERS_ALL_CLUSTERS } from '../../flags.ts
 import { withWarnings } from '../../output/json.ts';
 import { type Column, table } from '../../output/table.ts';
 import type { Text } from '../../output/text.ts';
-import { withBackups } from '../../selection.ts';
+import { noteInheritedTrust, withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
@@ -47,6 +47,7 @@ export const definition = defineCommand({
       const { findUnmanagedData } = await import('../../../doctor/backups/unmanaged.ts');
       const dryRun = invocation.options.dryRun === true;
       const catalog = await readTrustedCatalog(stores, cluster, invocation.context);
+      await noteInheritedTrust(invocation, catalog);
       const result = await pruneCluster(stores, cluster, settings.retention, { dryRun, catalog }, invocation.context);
       if (!dryRun && result.skipped.length === 0)
         await (await import('../../../runs/tidy.ts')).tidyRecord(stores, cluster, invocation.context);

@@ -27,6 +27,8 @@ export const definition = defineCommand({
   choices: ['check', 'print', 'docs'],
   options: FLAGS,
   createsStores: (_, { connect }) => connect === true,
+  // What a call with flags inherits depends on its etcd.
+  findsLocalEtcd: ([action]) => action === 'print',
   ignoresConfig: ([action]) => action === 'docs',
   async run(invocation) {
     const { arguments: args, loaded, options } = invocation;

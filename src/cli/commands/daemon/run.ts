@@ -71,12 +71,11 @@ export const definition = defineCommand({
     if (options.once === true) return runOnce(invocation);
     if (options.metricsFile !== undefined || options.terminationMessage !== undefined)
       throw usageError('--metrics-file and --termination-message need --once', 'the daemon serves its metrics at /metrics');
-    const [{ loadConfig }, { runDaemon }, { version }, { sparseRetentionNotesOf }, { withHostProtection }] = await Promise.all([
-      import('../../../config/load/load.ts'),
+    const [{ runDaemon }, { version }, { sparseRetentionNotesOf }, { loadProtectedConfig }] = await Promise.all([
       import('../../../daemon/daemon.ts'),
       import('../../../version.ts'),
       import('../../../backup/sparse-retention.ts'),
-      import('../../../installed/lost-protection.ts'),
+      import('../../../installed/inherit-protection.ts'),
     ]);
     const { logger, signal } = context;
     // Otherwise Node prints its warnings as plain text between the JSON lines of the log.
@@ -92,7 +91,7 @@ export const definition = defineCommand({
     let { fileDigest } = loaded;
     const reload = async (): Promise<typeof loaded.config> => {
       const input = { flags: options, env: process.env, local: loaded.local, followsSchedule: true, createsStores: true };
-      const reloaded = await withHostProtection('run', loadConfig(input), input);
+      const reloaded = await loadProtectedConfig({ name: 'run', args: [], flags: new Set() }, input);
       fileDigest = reloaded.fileDigest;
       for (const warning of reloaded.warnings) logger.warn({}, warning);
       explainRetention(reloaded.config);
