@@ -558,7 +558,7 @@ test('while a call is being retried, the store reports the fault', async () => {
     return true;
   };
   await store.check(0, { signal });
-  expect([...reasons, store.retryReason?.()]).toEqual([undefined, 'later', undefined]);
+  expect([...reasons, store.retryReason?.()]).toEqual(['no response', 'later', undefined]);
 });
 
 test('errors contain no secrets', async () => {
