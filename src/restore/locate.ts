@@ -10,13 +10,13 @@ import { type DetectedPlatform, detectPlatform, type MemberSetup, type PlatformQ
 import { type Platform, PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { DiskLocation } from './candidates/types.ts';
 import { isPlan, type PlannedTarget, type RestorePurpose } from './prepare/purpose.ts';
-import { DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from './build/targets.ts';
+import { DEFAULT_NAME, DEFAULT_PEER_URL, type MemberOptions, patternOf, PLACEHOLDER, resolveTargets } from './build/targets.ts';
 import type { BuildTarget, NewCluster } from './build/types.ts';
 import { findContainerNotes, findUnprovedDoubt } from './own-etcd/doubt.ts';
 
 export interface LocationOptions {
   readonly purpose: RestorePurpose;
-  readonly members: Pick<MemberOptions, 'initialCluster' | 'advertised'>;
+  readonly members: MemberOptions;
   /** May contain `{member}`. Undefined means the default of etcdutl or of the platform. */
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
@@ -103,7 +103,10 @@ function directoriesOf(name: string, options: LocationOptions, platform: Detecte
 
   if (dataDir === undefined) {
     const ofEtcd = known ?? fallbackOf(platform, options.foundIn);
-    if (ofEtcd === undefined || !usesEtcdDirectories(options, platform)) return { dataDir: `${PLACEHOLDER}.etcd`, walDir };
+    // An etcd without flags reads default.etcd, whatever name the member has kept.
+    const isUnnamed = !isPlan(options.purpose) && options.members.initialCluster === undefined && options.members.members.length === 0;
+    if (ofEtcd === undefined || !usesEtcdDirectories(options, platform))
+      return { dataDir: `${isUnnamed ? DEFAULT_NAME : PLACEHOLDER}.etcd`, walDir };
     return { dataDir: ofEtcd.dataDir, walDir: walDir ?? ofEtcd.walDir };
   }
   // A plan for etcd's own directory must replace its WAL too, or etcd would start the restored database with the old log.

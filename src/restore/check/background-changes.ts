@@ -37,13 +37,15 @@ export interface BackgroundChanges {
 /** @returns undefined if a client has written since the restore, or if that cannot be determined */
 export async function readBackgroundChanges(
   { revision }: RestoreRecord,
-  { status }: ObservedMember,
+  { status: { endpoint } }: ObservedMember,
   { access, keyPrefix, signal }: { readonly access: ClusterAccess; readonly keyPrefix?: string; readonly signal: AbortSignal },
 ): Promise<BackgroundChanges | undefined> {
   const restored = BigInt(revision);
   const deadline = abortAfter(EXPIRATION_CHECK_TIMEOUT_MS, signal);
   const range = new LiveRange(access);
   try {
+    // The daemon may have written since the probe.
+    const status = await withMember(access, endpoint, (client) => client.status(deadline));
     if (!(await mayBeWithoutClients(restored, status, access, deadline))) return undefined;
     const isOwnKey = keyPrefix === undefined ? () => false : ownKeys(keyPrefix);
     const changes = await readChanges(restored + 1n, status, { access, isOwnKey }, deadline);

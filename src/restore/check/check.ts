@@ -4,16 +4,24 @@
  * and stops at the first difference that waiting cannot resolve.
  */
 import { asError, WardenError } from '../../errors.ts';
-import { compareHashes, type HashedMember, hasOnlyTransientErrors } from '../../etcd/hashkv/hash-comparison.ts';
+import {
+  compareHashes,
+  evaluateHashes,
+  type HashComparison,
+  type HashedMember,
+  hashedMember,
+  hasOnlyTransientErrors,
+} from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
 import { fetchMemberHash } from '../../etcd/hashkv/member-hash.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { bugAffecting } from '../../etcd/known-bugs.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
+import { compareBigints } from '../../util/values.ts';
 import type { RestoreContext } from '../build/types.ts';
 import { type BackgroundChanges, readBackgroundChanges } from './background-changes.ts';
-import { type ComparedMember, compareHash } from './hash.ts';
+import { type ComparedMember, compareHash, type FetchMemberHash } from './hash.ts';
 import { probeRestoredCluster, requireWorkingTls, type RestoredClusterProbe, type ObservedMember } from './probe.ts';
 import { compareMembers, type Comparison, nameOf } from './members.ts';
 import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts';
@@ -66,15 +74,12 @@ interface CheckState {
   readonly hashed: readonly (HashedMember & Partial<Pick<ComparedMember, 'verdict'>>)[];
 }
 
-/** Hashes the leader last, because no lease is renewed while the leader computes its hash. */
 async function checkHashes(options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
-  const { compareRecord, access, hashTimeoutMs: timeoutMs } = options;
-  const fetchHash = ({ status }: ObservedMember, revision: bigint) =>
-    fetchMemberHash(access, status, { label: nameOf(compareRecord, hex(status.memberId)), revision, timeoutMs }, options);
-  const leaderRank = ([, { status }]: readonly [string, ObservedMember]): number => Number(status.role === 'leader');
+  const { compareRecord } = options;
+  const fetchHash = hashFetcherOf(options);
   const hashed: ComparedMember[] = [];
   try {
-    for (const [id, observed] of [...state.comparison.present].toSorted((a, b) => leaderRank(a) - leaderRank(b))) {
+    for (const [id, observed] of leaderLast(state.comparison)) {
       const member = await compareHash(compareRecord, nameOf(compareRecord, id), observed, fetchHash);
       hashed.push(member);
       // Compaction applies to all members, so the rest cannot be compared with the record either.
@@ -91,7 +96,45 @@ async function checkHashes(options: CheckOptions, state: CheckState): Promise<Re
   const differing = hashed.filter(({ verdict }) => verdict === 'different');
   if (differing.length > 0) return evaluateMismatches(differing, { ...state, hashed });
   const past = hashed.find(({ verdict }) => verdict === 'past')?.reason;
-  return past === undefined ? checkResult('restored', [], { ...state, hashed }) : compareWithEachOther(past, options, state);
+  if (past !== undefined) return compareWithEachOther(past, options, state);
+  const hasWrites = hashed.some(({ currentRevision = 0n }) => currentRevision > BigInt(compareRecord.revision));
+  if (!hasWrites || hashed.length === 1) return checkResult('restored', [], { ...state, hashed });
+
+  // A member from an earlier run of the same restore has the restored data too, but other writes after it.
+  const { verdict, message, members } = await compareCurrentData(options, state);
+  if (verdict === 'agree') return checkResult('restored', [], { ...state, hashed });
+  const why = `all members have the restored data, so the writes after it were compared: ${message}`;
+  return checkResult(verdict === 'differ' ? 'differs' : unclearOutcomeOf(members), [why], { ...state, hashed: members });
+}
+
+function hashFetcherOf(options: CheckOptions): FetchMemberHash {
+  const { compareRecord, access, hashTimeoutMs: timeoutMs } = options;
+  return ({ status }, revision) =>
+    fetchMemberHash(access, status, { label: nameOf(compareRecord, hex(status.memberId)), revision, timeoutMs }, options);
+}
+
+/** Members with different writes may never reach the same revision. They are then compared at the lowest one. */
+async function compareCurrentData(options: CheckOptions, { record, probe, comparison }: CheckState): Promise<HashComparison> {
+  const newest = await compareHashes(probe, { access: options.access, context: options, timeoutMs: options.hashTimeoutMs });
+  if (newest.verdict !== 'unclear' || comparison.present.size === 1) return newest;
+  const [revision = 0n] = Array.from(comparison.present.values(), ({ status }) => status.revision).toSorted(compareBigints);
+  const members: HashedMember[] = [];
+  for (const [id, observed] of leaderLast(comparison)) {
+    const hash = await hashFetcherOf(options)(observed, revision).catch(() => undefined);
+    if (hash !== undefined) members.push(hashedMember(hash.memberId, nameOf(record, id), hash));
+  }
+  options.signal.throwIfAborted();
+  const { verdict, message } = evaluateHashes(revision, members, probe.members);
+  return verdict === 'differ' ? { verdict, message, revision, members } : newest;
+}
+
+/** No lease is renewed while the leader computes its hash. */
+function leaderLast({ present }: Comparison): (readonly [id: string, ObservedMember])[] {
+  return [...present].toSorted(([, a], [, b]) => Number(a.status.role === 'leader') - Number(b.status.role === 'leader'));
+}
+
+function unclearOutcomeOf(members: readonly HashedMember[]): RestoredOutcome {
+  return hasOnlyTransientErrors(members) ? 'inconclusive' : 'waiting';
 }
 
 /** Some etcd releases compute incorrect hashes. On those releases a mismatch proves nothing. */
@@ -106,7 +149,7 @@ function evaluateMismatches(differing: readonly ComparedMember[], state: CheckSt
 
 /** @param past why the members can no longer be compared with the restore record */
 async function compareWithEachOther(past: string, options: CheckOptions, state: CheckState): Promise<RestoredCheck> {
-  const { compareRecord, access, hashTimeoutMs: timeoutMs } = options;
+  const { compareRecord } = options;
   const [first] = state.comparison.present.values();
   const since = first && (await readBackgroundChanges(compareRecord, first, options));
   if (since !== undefined && since.keyCount !== compareRecord.keyCount)
@@ -115,14 +158,14 @@ async function compareWithEachOther(past: string, options: CheckOptions, state: 
       [`there are ${since.keyCount} keys at revision ${compareRecord.revision}, but ${compareRecord.keyCount} were restored`],
       state,
     );
-  const { verdict, message, members } = await compareHashes(state.probe, { access, context: options, timeoutMs });
+  const { verdict, message, members } = await compareCurrentData(options, state);
   const compared = { ...state, hashed: members };
   if (since !== undefined && (verdict === 'agree' || members.length === 1)) {
     const why = `${changesText(since)}. After such a change this etcd release cannot hash the restored revision, so the key count was compared instead`;
     return checkResult('restored', [members.length === 1 ? why : `${why}; ${message}`], compared);
   }
-  const outcome = { agree: 'agreed', differ: 'differs', unclear: hasOnlyTransientErrors(members) ? 'inconclusive' : 'waiting' } as const;
-  const hasWrites = [...state.comparison.present.values()].some(({ status }) => status.revision > BigInt(compareRecord.revision));
+  const outcome = { agree: 'agreed', differ: 'differs', unclear: unclearOutcomeOf(members) } as const;
+  const hasWrites = members.some(({ currentRevision = 0n }) => currentRevision > BigInt(compareRecord.revision));
   const cause = hasWrites ? 'clients have written since the restore' : 'the history was compacted since the restore';
   const why = `${cause}, so the members were only compared with each other: ${past}`;
   return checkResult(outcome[verdict], [why, message], compared);

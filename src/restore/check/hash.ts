@@ -42,7 +42,7 @@ export async function compareHash(
     if (!(error instanceof WardenError) || error.code !== 'revision-compacted') throw error;
     const reason =
       record.revision === record.compactRevision
-        ? `${memberText(name)} is at revision ${status.revision}, and etcd ${status.version} no longer hashes the compacted revision ${revision}`
+        ? `${memberText(name)} has later writes, and etcd ${status.version} then no longer hashes the compacted revision ${revision}`
         : `${memberText(name)} has compacted the restored revision ${revision}`;
     return { id: status.memberId, member: name, error: undefined, verdict: 'past', reason };
   }

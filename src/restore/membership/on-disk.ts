@@ -71,6 +71,7 @@ async function readData(paths: DataPaths, signal: AbortSignal) {
   return {
     clusterId: identity && hex(identity.clusterId),
     memberId: identity?.memberId,
+    own: members.find(({ id }) => id === identity?.memberId),
     members,
     revision: database?.revision,
     hasRun: identity === undefined ? hasPublished : !(await isWalAsRestored(walDirectoryOf(paths))),

@@ -5,6 +5,8 @@ export interface MemberList {
   /** In hexadecimal. Undefined if the WAL cannot be read. */
   readonly clusterId: string | undefined;
   readonly members: readonly MemberAddresses[];
+  /** For a data directory: the member that has written it. */
+  readonly own?: MemberAddresses | undefined;
 }
 
 export interface RunningCluster extends MemberList {

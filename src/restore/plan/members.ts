@@ -81,9 +81,9 @@ function clientUrlsOf(input: PlanInput, { member, clientUrls }: PlanTarget): rea
 
 /**
  * By convention, the client port is one below the peer port. Members on the same host must not get the same client
- * port, or another member's peer port.
+ * port, or another member's peer port. A host that has served clients with TLS keeps it.
  */
-function guessedClientUrls({ cluster }: PlanInput, wanted: string): readonly string[] {
+function guessedClientUrls({ cluster, oldMembers = [] }: PlanInput, wanted: string): readonly string[] {
   const peers = cluster.members.flatMap(({ name, peerUrls }) => {
     const [, before, port] = /^(.*):(\d+)$/u.exec(peerUrls[0] ?? '') ?? [];
     return before === undefined ? [] : [{ name, before, host: hostOf(before), port: Number(port) }];
@@ -91,12 +91,15 @@ function guessedClientUrls({ cluster }: PlanInput, wanted: string): readonly str
   const own = peers.find(({ name }) => name === wanted);
   if (own === undefined) return [];
   const sameHost = peers.filter(({ host }) => host === own.host);
+  const oldOnHost = oldMembers.filter(({ peerUrls, clientUrls }) => [...peerUrls, ...clientUrls].map(hostOf).includes(own.host));
+  // Every host is localhost.
+  const hadTls = own.host !== 'localhost' && oldOnHost.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith('https:')));
   const taken = new Set(sameHost.map(({ port }) => port));
   for (const { name, before, port: peerPort } of sameHost) {
     let port = Math.max(1, peerPort - 1);
     while (taken.has(port)) port += 1;
     taken.add(port);
-    if (name === wanted) return [`${before}:${port}`];
+    if (name === wanted) return [`${hadTls ? before.replace(/^http:/u, 'https:') : before}:${port}`];
   }
   return [];
 }

@@ -560,6 +560,12 @@ describe('stopping and starting', () => {
     expect(stepOf(http, 'configure').title).toContain('the flags of the next step');
   });
 
+  test('a member with a new name or port keeps TLS on a host that has served clients with it', () => {
+    const old = { id: 1n, name: 'm1', peerUrls: ['http://10.0.0.1:2380'], clientUrls: ['https://10.0.0.1:2379'], isLearner: false };
+    const clientUrlsAt = (host: string) => planOf(plannedInput({ oldMembers: [old] }, `new=http://${host}:12380`)).members[0]!.clientUrls;
+    expect(['10.0.0.1', '10.0.0.2'].map(clientUrlsAt)).toEqual([['https://10.0.0.1:12379'], ['http://10.0.0.2:12379']]);
+  });
+
   test('warns if data that was served with TLS would be served without it, and names the flags that keep the URLs', () => {
     const old = { id: 1n, name: 'm1', peerUrls: ['http://localhost:2380'], clientUrls: ['https://127.0.0.1:2379'], isLearner: false };
     const input = plannedInput({ platform: 'plain', oldMembers: [old] }, 'default=http://localhost:2380');

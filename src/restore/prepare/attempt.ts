@@ -1,46 +1,123 @@
 /**
- * Chooses what sets a restore apart from an earlier one: a higher bump, and the attempt of a plan. With an attempt that
- * has already run, the restores of a plan would be refused after every member has stopped.
+ * Sets a restore apart from earlier ones. The same command always builds the same cluster ID, so that several hosts form
+ * one cluster. But if that cluster has run, a forgotten member would join with other data, and its clients have seen its
+ * revisions. The restore then needs a higher bump, another attempt or another token.
  */
 import type { JobContext } from '../../context.ts';
+import { refused, type WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
-import { evidenceOfRun } from '../earlier-restores.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { command } from '../../util/quote.ts';
+import { HOUR_MS } from '../../util/units.ts';
+import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
+import { findHigherBump, findRun, refuseEndOfHistory } from './bump-rules.ts';
 import { checkDraft, type CheckedDraft } from './checks.ts';
-import { draftRestore, type RestoreChoices, type RestoreDraft } from './draft.ts';
+import { draftRestore, identityOf, type RestoreChoices, type RestoreDraft } from './draft.ts';
 import { isPlan } from './purpose.ts';
-import type { RestoreInputs } from './types.ts';
+import { revisionReached } from './revision-reached.ts';
+import type { RestoreInputs, RestoreOptions } from './types.ts';
 
 interface Chosen {
   readonly draft: RestoreDraft;
   readonly checked: CheckedDraft;
 }
 
-/** Only a single member and a plan choose a higher bump, because all hosts must use the same one. */
-export async function draftNewRestore(choices: RestoreChoices, inputs: RestoreInputs, context: JobContext): Promise<Chosen> {
-  const { options, members } = choices;
-  const first = await draftUnusedAttempt(choices, inputs, context);
-  const { higherBump } = first.checked;
-  const mayChoose = isPlan(options.purpose) || members.initialCluster.size === 1;
-  if (higherBump === undefined || !mayChoose || first.checked.mustChooseBump) return first;
-
-  const content = { ...options.content, bump: { by: higherBump.by } };
-  const { draft, checked } = await draftUnusedAttempt({ ...choices, options: { ...options, content } }, inputs, context);
-  const note = `revisions are bumped by ${higherBump.by}, because ${higherBump.reason}`;
-  return { draft, checked: { ...checked, notes: [...checked.notes, note] } };
+interface NewAttempt {
+  readonly options: RestoreOptions;
+  /** Why the given options do not work. */
+  readonly reason: string;
 }
 
-/** A restore keeps its attempt, because all hosts must use the same one. So does a plan with a token or a later `--attempt`. */
-async function draftUnusedAttempt(choices: RestoreChoices, inputs: RestoreInputs, context: JobContext): Promise<Chosen> {
-  const { options } = choices;
-  const mayChoose = isPlan(options.purpose) && options.token === undefined && options.attempt === 1;
-  for (let { attempt } = options; ; attempt++) {
-    const draft = await draftRestore({ ...choices, options: { ...options, attempt } }, inputs, context);
-    const isInStores = inputs.catalog !== undefined && evidenceOfRun(inputs.catalog, hex(draft.request.cluster.clusterId)) !== undefined;
-    if (mayChoose && isInStores) continue;
-    const checked = await checkDraft(draft, inputs, context);
-    if (mayChoose && checked.running.running) continue;
-    if (attempt === options.attempt) return { draft, checked };
-    const note = `the same restore has already run, so the plan starts over with --attempt ${attempt} on every host's \`restore\``;
-    return { draft, checked: { ...checked, notes: [...checked.notes, note] } };
+/** A single member and a plan choose the new flags. One of several members refuses, because all hosts must use the same. */
+export async function draftNewRestore(choices: RestoreChoices, inputs: RestoreInputs, context: JobContext): Promise<Chosen> {
+  const draftAndCheck = async (options: RestoreOptions): Promise<Chosen> => {
+    const draft = await draftRestore({ ...choices, options }, inputs, context);
+    return { draft, checked: await checkDraft(draft, inputs, context) };
+  };
+  const { options, members } = choices;
+  const first = await draftAndCheck(options);
+  // `recover` has a random token, and chooses its bump later.
+  if (options.purpose.kind === 'recovery') return first;
+
+  const mayChoose = isPlan(options.purpose) || members.initialCluster.size === 1;
+  const next = findNewAttempt(first, mayChoose);
+  const historyRefusal = findHistoryRefusal(first.draft, next?.options ?? options);
+  if (historyRefusal !== undefined) return adding(first, { refusals: [historyRefusal] });
+  if (next === undefined) return adding(first, { notes: sameRestoreNotes(first, context.now()) });
+
+  const flags = changedFlagsOf(options, next.options);
+  if (mayChoose && next.options.token === options.token)
+    return adding(await draftAndCheck(next.options), { notes: [`the restore uses \`${command(...flags)}\`, because ${next.reason}`] });
+  const hint = `add \`${command(...flags)}\` to the \`restore\` of every host, also of those that are done`;
+  const here = inputs.rerun === undefined ? '' : `. On this host, run \`${inputs.rerun(...flags)}\``;
+  return adding(first, { refusals: [refused(next.reason, `${hint}${here}`)] });
+}
+
+function adding({ draft, checked }: Chosen, { refusals = [], notes = [] }: Partial<Pick<CheckedDraft, 'refusals' | 'notes'>>): Chosen {
+  return { draft, checked: { ...checked, refusals: [...checked.refusals, ...refusals], notes: [...checked.notes, ...notes] } };
+}
+
+/** @param mayChoose the result is used without the operator, so it keeps a bump that the operator has given */
+function findNewAttempt({ draft, checked: { known, running } }: Chosen, mayChoose: boolean): NewAttempt | undefined {
+  const { request, opened } = draft;
+  // A host that is late joins the running members with their IDs and revision, unless it has already run with them.
+  const disks = known.filter(({ kind }) => kind === 'disk');
+  const isLateHost = !mayChoose && running.running && findRun(disks, request.cluster) === undefined;
+  if (isLateHost) return undefined;
+
+  const source = revisionReached({ ...opened, request });
+  let next: NewAttempt | undefined;
+  for (;;) {
+    const options = next?.options ?? draft.options;
+    const { cluster, content } = identityOf({ ...draft, options });
+    const run = findRun(known, cluster, options.token !== undefined);
+    const isDefaultBump = content.bump === 'auto' && makesBump(draft);
+    const repeatedBump = run !== undefined && !mayChoose && typeof content.bump === 'object' ? content.bump.by : undefined;
+    const higher = isDefaultBump || repeatedBump !== undefined ? findHigherBump(known, source, cluster, repeatedBump) : undefined;
+    const bumped = higher === undefined ? options : { ...options, content: { ...options.content, bump: { by: higher.by } } };
+    if (isDefaultBump && higher !== undefined) {
+      const reason = `the default bump leads to revision ${source + DEFAULT_REVISION_BUMP}, but ${higher.reason}, so watchers could miss writes`;
+      next = { options: bumped, reason };
+    } else if (run === undefined) return next;
+    else {
+      const reason = `these flags build cluster ${hex(cluster.clusterId)} again, which has already run, as ${run.place} shows. A member of that run could join with other data`;
+      next = { options: withOtherIds(bumped), reason: next?.reason ?? reason };
+    }
   }
+}
+
+function withOtherIds(options: RestoreOptions): RestoreOptions {
+  if (options.token === undefined) return { ...options, attempt: options.attempt + 1 };
+  const [, stem = options.token, number = '1'] = /^(.*)-(\d{1,6})$/.exec(options.token) ?? [];
+  return { ...options, token: `${stem}-${Number(number) + 1}` };
+}
+
+function changedFlagsOf(given: RestoreOptions, { content: { bump }, attempt, token }: RestoreOptions): string[] {
+  return [
+    ...(typeof bump === 'object' && bump !== given.content.bump ? ['--bump-revision', String(bump.by)] : []),
+    ...(attempt === given.attempt ? [] : ['--attempt', String(attempt)]),
+    ...(token === undefined || token === given.token ? [] : ['--initial-cluster-token', token]),
+  ];
+}
+
+/** The procedure of RKE2 and k3s makes none. */
+function makesBump({ options, locations }: RestoreDraft): boolean {
+  return options.purpose.kind !== 'host-plan' || PLATFORM_TABLE[locations.platform.platform].rancher === undefined;
+}
+
+function findHistoryRefusal(draft: RestoreDraft, { content: { bump } }: RestoreOptions): WardenError | undefined {
+  const { options, request } = draft;
+  // The API server of Kubernetes compacts the history, whatever etcd-warden is set to.
+  const keepsHistory = options.keepsHistory === true && request.source.kubernetes !== true && makesBump(draft);
+  return keepsHistory ? refuseEndOfHistory(request.content, typeof bump === 'object' ? bump.by : DEFAULT_REVISION_BUMP) : undefined;
+}
+
+/** Hosts are restored one after another, so a recent record of the same restore is assumed to be from another host. */
+function sameRestoreNotes({ draft: { options, request }, checked: { known, running } }: Chosen, now: Date): string[] {
+  const isSame = known.filter(({ clusterId }) => clusterId === hex(request.cluster.clusterId));
+  const old = isSame.find((each) => each.kind === 'record' && now.getTime() - each.timeMs >= HOUR_MS);
+  if (old === undefined || running.running || request.cluster.members.length === 1) return [];
+  const isDefaultBump = request.content.bump === 'auto';
+  const flags = isDefaultBump ? ['--bump-revision', String(2n * DEFAULT_REVISION_BUMP)] : changedFlagsOf(options, withOtherIds(options));
+  return [`${old.place} has built the same cluster. If a member of it was ever started, use ${command(...flags)} on every host`];
 }

@@ -1,5 +1,5 @@
 /**
- * Decides whether the default bump is enough, and whether it may end the history. Pure.
+ * Decides whether a cluster has run, whether a bump is enough, and whether it may end the history. Pure.
  *
  * A backup at revision 100 is restored to 1 000 000 100, and clients write up to 1 000 000 150. With the default bump, a
  * second restore of that backup would start below what they have seen.
@@ -10,18 +10,31 @@ import { maxOf } from '../../util/values.ts';
 import { hasPrefixes } from '../build/database/records.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import type { Content, NewCluster } from '../build/types.ts';
+import type { DataVersion } from '../membership/on-disk.ts';
 
 export type KnownRevision = {
   /** Names the evidence in a message. */
   readonly place: string;
-  readonly revision: bigint;
-  /** In hex. Undefined if it cannot be read. */
-  readonly clusterId: string | undefined;
+  readonly revision: bigint | undefined;
+  /** In hex. */
+  readonly clusterId: string;
 } & (
-  | { readonly kind: 'data' | 'replaced' }
-  /** A restore has built this revision. Nothing says whether it was started. */
-  | { readonly kind: 'record'; readonly peerUrls: readonly string[] }
+  | { readonly kind: 'data' }
+  | ({ readonly kind: 'disk'; readonly members: number } & Pick<DataVersion, 'hasRun' | 'isRecent'>)
+  /** A restore has built this revision from `source`. Nothing says whether it was started. */
+  | { readonly kind: 'record'; readonly peerUrls: readonly string[]; readonly source: bigint; readonly timeMs: number }
 );
+
+/** Returns what shows that this cluster has run. A single member may repeat a given token, because no other member can return. */
+export function findRun(known: readonly KnownRevision[], cluster: NewCluster, isTokenGiven = false): KnownRevision | undefined {
+  const runs = known.filter((each) => each.clusterId === hex(cluster.clusterId) && showsRun(each));
+  const mayRepeat = isTokenGiven && cluster.members.length === 1;
+  return mayRepeat ? runs.find((each) => each.kind === 'disk' && each.members > 1) : runs[0];
+}
+
+function showsRun(known: KnownRevision): boolean {
+  return known.kind === 'disk' ? known.hasRun : known.kind === 'data';
+}
 
 export interface HigherBump {
   readonly by: bigint;
@@ -32,12 +45,17 @@ const HALF_BUMP = DEFAULT_REVISION_BUMP / 2n;
 
 /**
  * @param source the revision of the restored data
- * @param cluster the cluster that the default bump would create
- * @returns undefined if the default bump is enough
+ * @param cluster the cluster that the bump would create
+ * @returns undefined if the bump is enough
  */
-export function findHigherBump(known: readonly KnownRevision[], source: bigint, cluster: NewCluster): HigherBump | undefined {
-  const target = source + DEFAULT_REVISION_BUMP;
-  const evidence = evidenceAgainst(known, target, cluster);
+export function findHigherBump(
+  known: readonly KnownRevision[],
+  source: bigint,
+  cluster: NewCluster,
+  by = DEFAULT_REVISION_BUMP,
+): HigherBump | undefined {
+  const target = source + by;
+  const evidence = known.filter((each) => (each.kind === 'record' ? mayHaveRun(each, known, cluster) : showsRun(each)));
   const seen = highestOf(evidence);
   const isSingle = cluster.members.length === 1;
   // The cluster has probably written beyond the evidence. For a single member, a wide margin costs no flag.
@@ -58,28 +76,28 @@ export function bumpAbove(seen: bigint, source: bigint): bigint {
 }
 
 export function highestOf(known: readonly KnownRevision[]): bigint {
-  return known.reduce((highest, { revision }) => maxOf(highest, revision), 0n);
+  return known.reduce((highest, { revision = 0n }) => maxOf(highest, revision), 0n);
 }
 
-function evidenceAgainst(known: readonly KnownRevision[], target: bigint, { clusterId, members }: NewCluster): KnownRevision[] {
-  const isSameRestore = (each: KnownRevision): boolean => each.clusterId === hex(clusterId);
-  const isUnwritten = (each: KnownRevision): boolean => each.kind === 'replaced' && isSameRestore(each) && each.revision === target;
-  // A record of this same restore comes from another host, or from a run whose data is still untouched.
-  const isOwnRecordExplained = members.length > 1 || known.some(isUnwritten);
-  const peerUrls = new Set(members.flatMap((member) => member.peerUrls));
-  return known.filter((each) => {
-    if (each.kind !== 'record') return !isUnwritten(each);
-    if (isSameRestore(each)) return !isOwnRecordExplained;
-    // A restore at other addresses has built a clone, which has its own clients.
-    return members.length === 1 || each.peerUrls.some((url) => peerUrls.has(url));
-  });
-}
+function mayHaveRun(
+  record: KnownRevision & { kind: 'record' },
+  known: readonly KnownRevision[],
+  { clusterId, members }: NewCluster,
+): boolean {
+  const disks = known.filter((each) => each.kind === 'disk').filter(({ isRecent }) => isRecent);
+  const isUnstarted = disks.some((disk) => disk.clusterId === record.clusterId && !disk.hasRun);
+  const isSameRestore = record.clusterId === hex(clusterId);
+  // A higher bump costs a single member no flag.
+  if (members.length === 1) return !(isSameRestore && isUnstarted);
 
-export function refuseDefaultBump({ by, reason }: HigherBump, source: bigint): WardenError {
-  return refused(
-    `the default bump leads to revision ${source + DEFAULT_REVISION_BUMP}, but ${reason}, so watchers could miss writes`,
-    `add \`--bump-revision ${by}\` to the \`restore\` of every host, also of those that are done`,
+  // A record of this same restore comes from another host. A restore at other addresses has built a clone with its own clients.
+  const hasSameAddress = members.some(({ peerUrls }) => peerUrls.some((url) => record.peerUrls.includes(url)));
+  if (isSameRestore || !hasSameAddress) return false;
+  // An etcd that has started empty after the loss of its disk is below the restored revision.
+  const hasEarlierData = disks.some(
+    ({ hasRun, clusterId: id, revision = record.source }) => hasRun && id !== record.clusterId && revision >= record.source,
   );
+  return !isUnstarted && !hasEarlierData;
 }
 
 /**

@@ -1,5 +1,6 @@
-/** Checks a restore against the running members, the disks and earlier restores. Collects all refusals, to report them together. */
+/** Checks a restore against the running members and the disks. Collects all refusals, to report them together. */
 import type { JobContext } from '../../context.ts';
+import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { DEFAULT_CLUSTER_ID } from '../../platform/instances/match.ts';
@@ -7,18 +8,24 @@ import { chooseBuilder } from '../build/builder/choose.ts';
 import { isConfirmed } from '../build/confirmation.ts';
 import { checkTargets } from '../build/directory/check.ts';
 import type { BuilderChoice, BuildRequest } from '../build/types.ts';
-import { findEarlierRestore } from '../earlier-restores.ts';
 import { planTargets } from '../locate.ts';
+import { type DataVersion, readDataVersions } from '../membership/on-disk.ts';
 import { findDeviceVolumeRefusal } from '../own-etcd/device-volume.ts';
 import { checkRunningMembers, type RunningCheck } from '../running-members.ts';
-import { type BumpCheck, checkBump } from './check-bump.ts';
+import { highestOf, type KnownRevision } from './bump-rules.ts';
+import { refuseSplit } from './choose-members.ts';
 import type { RestoreDraft } from './draft.ts';
+import { readKnownRevisions } from './known-revisions.ts';
 import type { PlannedTarget } from './purpose.ts';
 import { type PurposeRules, rulesFor } from './rules.ts';
 import type { PreparedRestore, RestoreInputs } from './types.ts';
 
-export type CheckedDraft = Pick<PreparedRestore, 'builder' | 'doubt' | 'everyTarget' | 'responding' | 'running' | 'notes' | 'refusals'> &
-  Omit<BumpCheck, 'refusal'>;
+export interface CheckedDraft extends Pick<
+  PreparedRestore,
+  'builder' | 'doubt' | 'everyTarget' | 'responding' | 'running' | 'notes' | 'refusals' | 'highestRevision'
+> {
+  readonly known: readonly KnownRevision[];
+}
 
 export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, context: JobContext): Promise<CheckedDraft> {
   const { options, opened, request, minor } = draft;
@@ -26,35 +33,31 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
   const rules = rulesFor(draft, inputs.access);
 
   context.progress({ step: 'look', message: 'checking the peer URLs for running members' });
-  const [running, builder, everyTarget, directoryRefusal] = await Promise.all([
+  const [probed, builder, everyTarget, directoryRefusal] = await Promise.all([
     probeMembers(draft, rules, inputs, signal),
     predictBuilder(draft, signal),
     findEveryTarget(draft, signal),
     checkDirectories(request, rules, signal),
   ]);
-  const { refusal: bumpRefusal, ...bump } = await checkBump(draft, { catalog: inputs.catalog, running, everyTarget }, signal);
-  const isBlockedByMember = running.refusal !== undefined;
-  const earlier = findEarlierRestore(inputs.catalog ?? { backups: [], facts: [] }, {
-    clusterId: hex(request.cluster.clusterId),
-    attempt: request.attempt,
-    // One refusal for the same cluster is enough.
-    running: running.running || isBlockedByMember || bump.higherBump !== undefined,
-    // `recover` builds with a random token.
-    tokenGiven: options.token !== undefined || options.purpose.kind === 'recovery',
-    isDefaultBump: request.content.bump === 'auto',
-    now: context.now(),
-  });
-
-  const refusals = [refuseSuspect(draft), rules.platformRefusal, running.refusal, bumpRefusal, earlier.refusal, directoryRefusal];
   const targets = options.purpose.kind === 'host-plan' ? everyTarget : request.targets;
+  const localTargets = options.purpose.kind === 'host-plan' ? everyTarget.filter(({ here }) => here) : request.targets;
+  const dataDirs = localTargets.map(({ dataDir }) => dataDir);
+  const disks = await readDisks(draft, localTargets, signal);
+  const replaced = disks.find(({ dataDir }) => dataDirs.includes(dataDir));
+  const running = draft.members.origin === 'host' ? besideOldMember(probed, replaced) : probed;
+  const known = await readKnownRevisions({ catalog: inputs.catalog, dataDirs, disks, running });
+
+  const splitRefusal = refuseSplit(draft, replaced, inputs.rerun);
+  const refusals = [refuseSuspect(draft), rules.platformRefusal, splitRefusal, running.refusal, directoryRefusal];
   const volumeRefusal = await findDeviceVolumeRefusal(targets, rules.directories.isStoppedFirst === true);
   return {
-    ...bump,
+    known,
+    highestRevision: highestOf(known),
     builder,
     everyTarget,
     running,
     doubt: rules.doubt ?? volumeRefusal,
-    responding: running.found.listening === true || isBlockedByMember,
+    responding: running.found.listening === true || probed.refusal !== undefined,
     refusals: refusals.filter((refusal) => refusal !== undefined),
     notes: [
       ...(opened.chosen?.notes ?? []),
@@ -63,10 +66,25 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
       ...opened.notes,
       ...draft.leases.notes,
       ...minor.notes,
-      ...earlier.notes,
       ...running.notes,
     ],
   };
+}
+
+/** A restore into another directory also takes the place of the data that this host's etcd uses. */
+function readDisks({ options, locations }: RestoreDraft, targets: readonly DataPaths[], signal: AbortSignal): Promise<DataVersion[]> {
+  const setups = options.purpose.kind === 'pod-plan' ? [] : (locations.platform.local ?? []);
+  const ofEtcd = setups.flatMap(({ dataDir, walDir }) => (dataDir === undefined ? [] : { dataDir, walDir }));
+  return readDataVersions([...targets, ...ofEtcd.filter(({ dataDir }) => !targets.some((target) => target.dataDir === dataDir))], signal);
+}
+
+/** A new directory can be built while etcd runs. The operator has not asked for the address of that etcd. */
+function besideOldMember(probed: RunningCheck, replaced: DataVersion | undefined): RunningCheck {
+  const { refusal, ...running } = probed;
+  const runningIds = [...running.found.peers, ...running.found.endpoints].flatMap(({ clusterId }) => clusterId ?? []).map(hex);
+  const replacesItsData = runningIds.some((id) => id === replaced?.clusterId);
+  if (refusal === undefined || replacesItsData) return probed;
+  return { ...running, notes: ['etcd is still running at the addresses of the restored member: stop it before you start that member'] };
 }
 
 function probeMembers(draft: RestoreDraft, rules: PurposeRules, inputs: RestoreInputs, signal: AbortSignal): Promise<RunningCheck> {

@@ -1,6 +1,13 @@
-/** Chooses the members of the restored cluster: from the options, or for a plan from the current cluster, or else from the backup. */
-import type { ListedVoter, MemberAddresses } from '../../etcd/cluster/address-probes.ts';
+/**
+ * Chooses the members of the restored cluster. Without options, a plan takes those of the current cluster or of the backup,
+ * and a restore takes one member: that of this host, or etcd's default.
+ */
+import { refused, type WardenError } from '../../errors.ts';
+import { type ListedVoter, type MemberAddresses, resolvesToThisHost } from '../../etcd/cluster/address-probes.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
+import { isGeneric } from '../../platform/instances/match.ts';
+import { orUndefined } from '../../util/fallback.ts';
+import { command } from '../../util/quote.ts';
 import {
   DEFAULT_NAME,
   membersFromBackup,
@@ -10,16 +17,18 @@ import {
   type ResolvedMembers,
   resolveMembers,
 } from '../build/targets.ts';
-import { currentMembersOf, replacementOf } from '../membership/decide.ts';
+import { currentMembersOf, isListed, replacementOf } from '../membership/decide.ts';
 import { findOldClusters } from '../membership/find.ts';
+import type { DataVersion } from '../membership/on-disk.ts';
 import type { OldClusters, Replacement } from '../membership/types.ts';
+import { PROBE_TIMEOUT_MS } from '../running-members.ts';
 import type { OpenedSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
 import type { RestoreInputs, RestoreOptions } from './types.ts';
 
 export interface ChosenMembers extends ResolvedMembers {
-  /** `cluster`: the current members, which differ from those of the backup. */
-  readonly origin: 'options' | 'cluster' | 'backup';
+  /** `cluster`: the current members, which differ from those of the backup. `host`: the member of the backup that ran on this host. */
+  readonly origin: 'options' | 'cluster' | 'backup' | 'host';
   readonly replacement: Replacement;
   /** The old members whose client URLs are known. The first entry of a member counts. */
   readonly known: readonly MemberAddresses[];
@@ -33,16 +42,78 @@ export async function chooseMembers(
 ): Promise<ChosenMembers> {
   const { purpose, members } = options;
   if (!isPlan(purpose)) requireNamedMembers(members, opened.summary?.members ?? []);
-  const isExplicit = !isPlan(purpose) || members.initialCluster !== undefined || members.advertised !== undefined;
+  const hasAddresses = members.initialCluster !== undefined || members.advertised !== undefined;
+  const isExplicit = !isPlan(purpose) || hasAddresses;
   if (isExplicit) refuseEmptyInitialCluster(members, opened.summary?.members ?? []);
   const given = { ...resolveMembers(members), origin: 'options' } as const;
   const old = await findOldClusters({ options, opened, listed: isExplicit ? votersOf(given) : undefined }, inputs, signal);
-  const chosen = isExplicit ? given : (defaultMembersOf(options, old) ?? given);
+  const kept = isPlan(purpose) || hasAddresses ? undefined : await findKeptMember(given, old, signal);
+  const chosen = kept?.members ?? (isExplicit ? given : (defaultMembersOf(options, old) ?? given));
   const replacement = replacementOf(votersOf(chosen), old, isExplicit);
   // A single member is assumed to be on this host, unless this may be the host of an old member that is not restored.
   const mayBeOmittedHost = isPlan(purpose) && replacement.omitted.length > 0 && members.members.length === 0;
   const names = mayBeOmittedHost || replacement.original.length > 0 ? [] : chosen.names;
-  return { ...chosen, names, replacement, known: knownMembersOf(replacement, old) };
+  return { ...chosen, names, replacement, known: [...(kept === undefined ? [] : [kept.addresses]), ...knownMembersOf(replacement, old)] };
+}
+
+/** On a host of the backup's cluster, etcd's defaults would move a sole voter away from its clients, or serve the data without TLS. */
+async function findKeptMember(
+  { names: [givenName = DEFAULT_NAME] }: ResolvedMembers,
+  { source, onDisk }: OldClusters,
+  signal: AbortSignal,
+) {
+  const voters = source.members.filter(({ isLearner }) => !isLearner);
+  const usesTls = ({ peerUrls, clientUrls }: MemberAddresses): boolean =>
+    [...peerUrls, ...clientUrls].some((url) => url.startsWith('https:'));
+  const candidates = voters.length === 1 ? voters : voters.filter(usesTls);
+  const areHere = await Promise.all(candidates.map((member) => isAddressedHere(member, signal)));
+  const isOnDisk = (member: MemberAddresses): boolean => onDisk.some(({ own }) => own?.name === member.name && isListed(own, [member]));
+  const local = [...candidates.filter(isOnDisk), ...candidates.filter((_, index) => areHere[index])];
+  const own = local.find(({ name }) => name === givenName) ?? local[0];
+  if (own === undefined) return undefined;
+
+  const addresses = { ...own, name: givenName === DEFAULT_NAME ? own.name : givenName };
+  const initialCluster = previousInitialCluster([addresses]);
+  // A name that the flags cannot express must not cost the restore.
+  const members = initialCluster && orUndefined(() => resolveMembers({ initialCluster, members: [], advertised: undefined }));
+  return members ? { addresses, members: { ...members, origin: 'host' } as const } : undefined;
+}
+
+/** A member with only loopback URLs can have run on any host. */
+async function isAddressedHere({ peerUrls, clientUrls }: MemberAddresses, signal: AbortSignal): Promise<boolean> {
+  const routable = [...peerUrls, ...clientUrls].filter((url) => !isGeneric(url) && !areLocal([url]));
+  const limits = { signal, timeoutMs: PROBE_TIMEOUT_MS };
+  const areOwn = await Promise.all(routable.map((url) => resolvesToThisHost(url, limits).catch(() => false)));
+  return routable.length === 0 || areOwn.includes(true);
+}
+
+/**
+ * A runbook without --initial-cluster would turn each host of a cluster into a cluster of its own.
+ * @param replaced the data that the restore moves aside. If its database is unreadable, the members of the backup count
+ */
+export function refuseSplit(
+  { options, opened }: { readonly options: RestoreOptions; readonly opened: OpenedSource },
+  replaced: DataVersion | undefined,
+  rerun = command,
+): WardenError | undefined {
+  if (replaced === undefined || isPlan(options.purpose) || !options.replace || options.members.initialCluster !== undefined)
+    return undefined;
+  const members = replaced.members.length > 0 ? replaced.members : (opened.summary?.members ?? []);
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  if (voters.length < 2) return undefined;
+
+  const own = voters.find(({ id }) => id === replaced.memberId) ?? { ...voters[0]!, name: 'NAME', peerUrls: ['PEER-URL'] };
+  const restoring = (listed: readonly MemberAddresses[]): string =>
+    rerun('--member', own.name, '--initial-cluster', previousInitialCluster(listed) ?? 'NAME=PEER-URL,...');
+  // Only this host has the data of a member.
+  const all =
+    'member' in options.source
+      ? `follow \`${rerun('--plan')}\``
+      : `run \`${restoring(voters)}\`, and the same on each other host with its own --member`;
+  return refused(
+    `${replaced.dataDir} is from a cluster of ${voters.length} members: without --initial-cluster, each restored host would become a separate cluster`,
+    `to restore all members, ${all}. For this member alone, keep the others stopped, and run \`${restoring([own])}\``,
+  );
 }
 
 function defaultMembersOf({ members }: RestoreOptions, old: OldClusters): Omit<ChosenMembers, 'replacement' | 'known'> | undefined {

@@ -36,16 +36,10 @@ export interface RestoreDraft extends RestoreChoices, Pick<PreparedRestore, 'req
 }
 
 export async function draftRestore(choices: RestoreChoices, inputs: RestoreInputs, context: JobContext): Promise<RestoreDraft> {
-  const { options, opened, members, minor, owner, leases } = choices;
+  const { options, opened, members, minor, owner } = choices;
   const { attempt } = options;
   const { source } = opened;
-  const { initialCluster } = members;
-
-  // Derive the IDs from the data and the members, so that every host computes the same ones.
-  const bump = bumpFor(options.content, opened);
-  const content: Content = { ...options.content, bump, revision: opened.revision, leaderKeys: leases.leaderKeys };
-  const token = tokenFor(choices, { identity: source.identity, initialCluster, attempt, content, kubernetes: source.kubernetes });
-  const cluster = newCluster(initialCluster, token);
+  const { cluster, content } = identityOf(choices);
 
   const old = oldClusterOf(choices, inputs);
   const locations = await locateMembers(options, old, cluster, context.signal);
@@ -70,6 +64,17 @@ export async function draftRestore(choices: RestoreChoices, inputs: RestoreInput
     scratchDirectory: scratchDirectory(context.config),
   };
   return { ...choices, request, locations, unitNotes: unit?.notes ?? [], clusterIds: old.clusterIds, oldMembers: old.members };
+}
+
+/** Derives the IDs from the data and the members, so that every host computes the same ones. */
+export function identityOf(choices: RestoreChoices): Pick<BuildRequest, 'cluster' | 'content'> {
+  const { options, opened, members, leases } = choices;
+  const { identity, kubernetes } = opened.source;
+  const { initialCluster } = members;
+  const bump = bumpFor(options.content, opened);
+  const content: Content = { ...options.content, bump, revision: opened.revision, leaderKeys: leases.leaderKeys };
+  const token = tokenFor(choices, { identity, initialCluster, attempt: options.attempt, content, kubernetes });
+  return { cluster: newCluster(initialCluster, token), content };
 }
 
 function tokenFor({ options: { token, purpose }, opened }: RestoreChoices, parts: TokenParts): string {

@@ -1,73 +1,64 @@
-/** Gathers the revisions that clients may have seen: those of the stores, of the replaced data, and of running members. */
-import { withFile } from '../../archive/file-access.ts';
-import { openBolt } from '../../boltdb/bolt.ts';
+/** Gathers what shows the earlier clusters and their revisions: the stores, the data on this host, and running members. */
 import { restoreRecordsIn } from '../../catalog/generations/announcements.ts';
 import { factsOfKind } from '../../catalog/generations/facts.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { type DataPaths, readWalIdentity } from '../../data-dir/data-dir.ts';
-import { databaseOf } from '../../data-dir/hold-link.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import { readHead } from '../../mvcc/head.ts';
 import { readRecords } from '../../platform/attempts/records.ts';
+import { compareBigints } from '../../util/values.ts';
+import { clusterIdOf } from '../build/identity.ts';
+import type { DataVersion } from '../membership/on-disk.ts';
 import type { RunningCheck } from '../running-members.ts';
 import type { KnownRevision } from './bump-rules.ts';
 
 interface Places {
   readonly catalog: Catalog | undefined;
-  /** The directories on this host that the restore replaces. */
-  readonly replaced: readonly DataPaths[];
+  /** The directories on this host that the restore writes. Their records outlast the loss of the data. */
+  readonly dataDirs: readonly string[];
+  readonly disks: readonly DataVersion[];
   readonly running: RunningCheck;
 }
 
 /** What cannot be read shows nothing. */
-export async function readKnownRevisions({ catalog, replaced, running }: Places, signal: AbortSignal): Promise<KnownRevision[]> {
-  const onDisks = await Promise.all(replaced.map((paths) => readFromDisk(paths, signal)));
-  signal.throwIfAborted();
-  return [...(catalog === undefined ? [] : knownInStores(catalog)), ...onDisks.flat(), ...knownOfMembers(running)];
+export async function readKnownRevisions({ catalog, dataDirs, disks, running }: Places): Promise<KnownRevision[]> {
+  const records = await Promise.all(dataDirs.map((dataDir) => readRecords(dataDir).catch(() => [])));
+  return [
+    ...disks.map(knownOfDisk),
+    ...(catalog === undefined ? [] : knownInStores(catalog)),
+    ...records.flat().map(knownOfRecord),
+    ...knownOfMembers(running),
+  ];
 }
 
 function knownInStores({ backups, facts, everyRestore = facts }: Catalog): KnownRevision[] {
-  const ofBackups = backups.map(({ id, manifest }): KnownRevision => ({
-    kind: 'data',
-    place: `backup ${id}`,
-    revision: BigInt(manifest.revision),
-    clusterId: manifest.clusterId,
-  }));
-  const ofRecoveries = factsOfKind(facts, 'succession').map(({ record }): KnownRevision => ({
-    kind: 'data',
-    place: `the recovery of ${record.time}`,
-    revision: BigInt(record.revision),
-    clusterId: record.successor,
-  }));
+  const ofBackups = backups.map(({ id, manifest }) => knownData(`backup ${id}`, manifest.clusterId, BigInt(manifest.revision)));
+  const ofRecoveries = factsOfKind(facts, 'succession').flatMap(({ record: { time, predecessor, successor, revision } }) => [
+    knownData(`the recovery of ${time}`, successor, BigInt(revision)),
+    knownData(`the recovery of ${time}`, predecessor),
+  ]);
   return [...ofBackups, ...ofRecoveries, ...restoreRecordsIn(everyRestore).map(knownOfRecord)];
 }
 
-function knownOfRecord({ time, revision, clusterId, members }: RestoreRecord): KnownRevision {
-  const peerUrls = members.flatMap((member) => member.peerUrls);
-  return { kind: 'record', place: `the restore of ${time}`, revision: BigInt(revision), clusterId, peerUrls };
-}
-
 function knownOfMembers({ found, foreign }: RunningCheck): KnownRevision[] {
-  return found.endpoints
-    .filter(({ endpoint }) => !foreign.includes(endpoint))
-    .map(({ endpoint, revision = 0n, clusterId }) => ({
-      kind: 'data',
-      place: `the member at ${endpoint}`,
-      revision,
-      clusterId: hex(clusterId),
-    }));
+  const endpoints = found.endpoints.filter(({ endpoint }) => !foreign.includes(endpoint));
+  return [
+    ...endpoints.map(({ endpoint, clusterId, revision }) => knownData(`the member at ${endpoint}`, hex(clusterId), revision)),
+    ...found.peers.flatMap(({ url, clusterId }) => (clusterId === undefined ? [] : knownData(`the member at ${url}`, hex(clusterId)))),
+  ];
 }
 
-/** The records next to a data directory outlast the loss of its database. */
-async function readFromDisk(paths: DataPaths, signal: AbortSignal): Promise<KnownRevision[]> {
-  const [head, identity, records] = await Promise.all([
-    withFile(databaseOf(paths), async (file) => readHead(await openBolt(file, signal), signal)).catch(() => undefined),
-    readWalIdentity(paths).catch(() => undefined),
-    readRecords(paths.dataDir).catch(() => []),
-  ]);
-  const known = records.map(knownOfRecord);
-  if (head === undefined) return known;
-  const clusterId = identity?.kind === 'known' ? hex(identity.clusterId) : undefined;
-  return [{ kind: 'replaced', place: `the data in ${paths.dataDir}`, revision: head.revision, clusterId }, ...known];
+function knownData(place: string, clusterId: string, revision?: bigint): KnownRevision {
+  return { kind: 'data', place, clusterId, revision };
+}
+
+function knownOfRecord({ time, revision, raisedFrom = revision, clusterId, members }: RestoreRecord): KnownRevision {
+  const peerUrls = members.flatMap((member) => member.peerUrls);
+  const built = { revision: BigInt(revision), source: BigInt(raisedFrom), timeMs: Date.parse(time) };
+  return { kind: 'record', place: `the restore of ${time}`, clusterId, peerUrls, ...built };
+}
+
+function knownOfDisk({ dataDir, clusterId, members, revision, hasRun, isRecent }: DataVersion): KnownRevision {
+  // Without the WAL, the members give the cluster ID, unless they have changed.
+  const id = clusterId ?? hex(clusterIdOf(members.toSorted((a, b) => compareBigints(a.id, b.id))));
+  return { kind: 'disk', place: `the data in ${dataDir}`, clusterId: id, revision, hasRun, isRecent, members: members.length };
 }

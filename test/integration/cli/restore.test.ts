@@ -241,14 +241,14 @@ test(
 );
 
 describe('the source of a restore', () => {
-  test('without etcdutl flags, the result matches that of etcdutl: one member named default', async () => {
+  test('without etcdutl flags, the result matches that of etcdutl, but the only member of this host keeps its name', async () => {
     const result = await restore('latest', '--data-dir', join(testDirectory, 'data'));
     expect(result).toMatchObject({ code: 0 });
     expect(result.json()).toMatchObject({
       outcome: 'built',
-      members: [{ name: 'default' }],
+      members: [{ name: 'm1' }],
       source: { name: manifests().at(-1)!.id, store: 'local' },
-      warnings: [expect.stringMatching(/peer URL http:\/\/localhost:2380, .*--initial-advertise-peer-urls http:\/\/HOST:2380/)],
+      warnings: [expect.stringMatching(/peer URL http:\/\/127.0.0.1:\d+, .*--initial-advertise-peer-urls http:\/\/HOST:2380/)],
     });
     const status = await run(program('etcdutl', MINOR), [
       'snapshot',
@@ -363,7 +363,9 @@ describe('the source of a restore', () => {
     }
     for (const each of made)
       expect(each).toMatchObject({ token: made[0]!.token, clusterId: made[0]!.clusterId, hash: made[0]!.hash, announced: [] });
-    expect(made[1]!.notes).toEqual([expect.stringContaining('has no SHA-256 trailer'), expect.stringContaining('accept-cluster')]);
+    expect(made[1]!.notes).toEqual(
+      ['has no SHA-256 trailer', 'still running', 'accept-cluster'].map((part) => expect.stringContaining(part)),
+    );
     const torn = join(testDirectory, 'torn.db');
     const bytes = readFileSync(plain);
     bytes[bytes.length - 1]! ^= 1;

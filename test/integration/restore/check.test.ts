@@ -1,7 +1,8 @@
 // @programs etcd-3.4 etcd-3.5 etcd-3.6 etcd-3.7
 /** Tests the restore check against real members. etcdutl builds them, and the record holds the values that the source members reported. */
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
@@ -96,7 +97,10 @@ async function check(
   const messages: string[] = [];
   const access = cluster.access({ requestTimeoutMs, ...(endpoints === undefined ? {} : { endpoints }) });
   const progress = ({ message }: { readonly message?: string }): void => void messages.push(message ?? '');
-  return { result: await checkRestored({ compareRecord: record, access, signal, progress, timeoutMs }), messages };
+  return {
+    result: await checkRestored({ compareRecord: record, access, keyPrefix: '/etcd-warden', signal, progress, timeoutMs }),
+    messages,
+  };
 }
 
 describe('three members', () => {
@@ -293,12 +297,26 @@ test('keys that expire after the restore do not count as client writes, even if 
   await etcdutl(snapshot, sites, sites[0]!);
   const record = recordOf(snapshot, sites, { keyCount: 3 });
   await using cluster = await startRestored({ minor: '3.4', sites, token: TOKEN });
+  // The daemon returns between the probe and the hash.
+  const writeOwnKey = vi.fn().mockImplementationOnce(() => {
+    execFileSync(program('etcdctl', '3.4'), ['--endpoints', sites[0]!.client, 'put', '/etcd-warden/leader/main', 'daemon']);
+  });
+  const raced = await checkRestored({
+    compareRecord: record,
+    access: cluster.access(),
+    keyPrefix: '/etcd-warden',
+    signal,
+    progress: writeOwnKey,
+  });
+  expect([writeOwnKey.mock.calls[0], raced.outcome]).toEqual([[expect.objectContaining({ step: 'hash' })], 'restored']);
   // etcd revokes a lease in the same way when it expires.
   await cluster.etcdctl(['lease', 'revoke', lease]);
   const { result } = await check(record, cluster);
   expect(result).toMatchObject({
     outcome: 'restored',
-    reasons: [expect.stringMatching(/^only 2 keys have changed since the restore, because their leases expired/)],
+    reasons: [
+      expect.stringMatching(/^besides the keys of etcd-warden, only 2 keys have changed since the restore, because their leases expired/),
+    ],
   });
   expect((await check({ ...record, keyCount: 4 }, cluster)).result.outcome).toBe('differs');
   await cluster.etcdctl(['put', 'written', 'x']);
