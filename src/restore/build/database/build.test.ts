@@ -10,6 +10,7 @@ import { sampleManifest } from '../../../../test/support/backups/manifests.ts';
 import { seeded } from '../../../../test/support/random.ts';
 import { openBolt } from '../../../boltdb/bolt.ts';
 import { check } from '../../../boltdb/check.ts';
+import type { ProgressEvent } from '../../../context.ts';
 import { readHead } from '../../../mvcc/head.ts';
 import { readStoredMembers } from '../../../mvcc/members.ts';
 import { encodeRevision } from '../../../mvcc/revision.ts';
@@ -60,6 +61,7 @@ interface BuildOptions {
   readonly source?: Parameters<typeof snapshotSource>[1];
   readonly signal?: AbortSignal;
   readonly scratchDirectory?: string;
+  readonly progress?: (event: ProgressEvent) => void;
 }
 
 /** Builds in a separate directory, and expects a failure to leave that directory empty. */
@@ -80,7 +82,7 @@ async function build(
     scratchDirectory: options.scratchDirectory ?? join(own, 'scratch'),
   };
   try {
-    const built = await buildDatabase(request, restoreContext(signal));
+    const built = await buildDatabase(request, { ...restoreContext(signal), progress: options.progress ?? (() => undefined) });
     return { built, bytes: readFileSync(path), path };
   } catch (error) {
     expect(readdirSync(own, { recursive: true }).filter((name) => name !== 'scratch')).toEqual([]);
@@ -343,4 +345,11 @@ describe('the revision bump', () => {
     expect(() => bumped({ by: 0n })).toThrow(expect.objectContaining({ code: 'usage' }));
     expect(bumped({ by: 2n ** 63n - 6n })).toBe(2n ** 63n - 1n);
   });
+});
+
+test('the progress of a rewrite counts the bytes of the database, not its records', async () => {
+  const [file, events] = [snapshot(), [] as ProgressEvent[]];
+  await build(file, { content: { ...FULL_CONTENT, defragmented: true }, progress: (event) => void events.push(event) });
+  const last = events.findLast(({ step, bytes }) => step === 'build' && bytes !== undefined);
+  expect(last?.totalBytes).toBe(file.length - 32);
 });

@@ -79,8 +79,10 @@ async function build(
   let bumped: bigint | undefined;
   let copied: CopiedRecords;
   try {
-    const onRecords = (count: number): void =>
-      progress({ step: 'build', message: `writing ${path}`, bytes: count, totalBytes: scanned.recordCount });
+    const onRecords = (count: number): void => {
+      const bytes = Math.round((db.length * count) / Math.max(1, scanned.recordCount));
+      progress({ step: 'build', message: `writing ${path}`, bytes, totalBytes: db.length });
+    };
     copied = await copyRecords(verified, selection, writer, { read, signal, onRecords });
     const hasMatch = copied.count + copied.omittedLeaderKeys.size > 0;
     if (!hasMatch && selection.only.length > 0) throw noKeysLeftError(selection.only);
