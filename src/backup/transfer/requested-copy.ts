@@ -1,7 +1,7 @@
 /** Runs the copy that an operator has asked for: of one backup, or of all that the destinations lack. */
 import { type Gate, openGate } from '../../catalog/encryption/gate.ts';
 import { mayBeCopied, withoutBan } from '../../catalog/encryption/plain-data.ts';
-import { findBackup } from '../../catalog/find.ts';
+import { findAcceptedBackup } from '../../catalog/find.ts';
 import { loadCatalog, unlistedText } from '../../catalog/load.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
@@ -31,6 +31,8 @@ export interface CopyRequest {
   readonly unnamedSources: readonly string[];
   /** Copy plain data too, although the cluster encrypts its backups. */
   readonly acceptLessProtection?: boolean | undefined;
+  /** Formats the current command with another backup. */
+  readonly rerun?: (id: string) => string;
   readonly onWarning: (message: string) => void;
 }
 
@@ -81,7 +83,7 @@ export async function copyAsRequested(request: CopyRequest, context: JobContext)
   if (unreached[0] !== undefined && !hasCopied) throw unreached[0].error;
   for (const { store, error } of unreached)
     backups.push({
-      id: wantsMissing ? '' : findOnSources(catalog, sources, id).id,
+      id: wantsMissing ? '' : findOnSources(catalog, request, id).id,
       from: '',
       to: store,
       outcome: 'failed',
@@ -134,7 +136,7 @@ async function copyBackupsTo(
   const wanted =
     id === undefined
       ? [...catalog.backups.filter(lacksOnlyChecks), ...missingFor(to, catalog, request, context)]
-      : [findOnSources(catalog, sources, id)];
+      : [findOnSources(catalog, request, id)];
   // With --missing --to, the store is meant to have every backup, so none is removed for another.
   const keepsEveryBackup = areDestinationsNamed && id === undefined;
   const mayMakeRoom = new Set(keepsEveryBackup ? [] : pending.map((backup) => backup.id));
@@ -163,10 +165,10 @@ async function copyBackupsTo(
 }
 
 /** `latest` and times refer to backups on the source stores, not to newer backups on the destination. */
-function findOnSources(catalog: Catalog, sources: readonly Store[], id: string): Backup {
+function findOnSources(catalog: Catalog, { sources, rerun = String }: CopyRequest, id: string): Backup {
   const isExactId = catalog.backups.some((backup) => backup.id === id);
   const names = new Set(sources.map(({ name }) => name));
   const backups = catalog.backups.filter(({ copies }) => copies.some(({ store, data }) => names.has(store) && data === 'present'));
   const searched = isExactId || backups.length === 0 ? catalog : { ...catalog, backups };
-  return findBackup(searched, id);
+  return findAcceptedBackup(searched, id, rerun);
 }

@@ -256,6 +256,7 @@ test('every command that selects data by a time needs its zone, and a time after
     ['diff', 'latest', between],
     ['changes', '--since', between],
     ['export', between, file],
+    ['copy', between, '--to', join(directory, 'usb')],
     ['restore', '--at', between, '--data-dir', file],
     ['recover', '--at', between, '--plan'],
     ...['show', 'verify', 'drill', 'hold', 'release', 'delete'].map((name) => [name, between]),

@@ -52,6 +52,7 @@ test('a backup copied next to those of a different cluster is reported, and back
     ['export', 'latest', exported],
     ['export', now, exported],
     ['export', 'latest', exported, '--at', now],
+    ['copy', 'latest', '--to', join(directory, 'usb')],
     ['get', 'latest', 'k', '--raw'],
     ['get', now, 'k'],
     ['get', 'latest', 'k', '--at', now],

@@ -4,6 +4,7 @@ import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
+import { repeatCommand } from '../../rerun.ts';
 import { resolveCluster, storesHiddenByTo, withCopyStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
@@ -50,6 +51,7 @@ export const definition = defineCommand({
           areDestinationsNamed,
           unnamedSources: storesHiddenByTo(loaded),
           acceptLessProtection: options.acceptLessProtection,
+          rerun: (other) => repeatCommand({ ...invocation, arguments: [other] }),
           onWarning: (message) => printNote(output, message, 'warning'),
         },
         context,
