@@ -298,7 +298,7 @@ test('keys that expire after the restore do not count as client writes, even if 
   const record = recordOf(snapshot, sites, { keyCount: 3 });
   await using cluster = await startRestored({ minor: '3.4', sites, token: TOKEN });
   // The daemon returns between the probe and the hash.
-  const writeOwnKey = vi.fn().mockImplementationOnce(() => {
+  const writeOwnKey = vi.fn<(event: unknown) => void>().mockImplementationOnce(() => {
     execFileSync(program('etcdctl', '3.4'), ['--endpoints', sites[0]!.client, 'put', '/etcd-warden/leader/main', 'daemon']);
   });
   const raced = await checkRestored({

@@ -117,7 +117,7 @@ test("on the backup's host, a sole voter keeps its name, its URLs and TLS, also 
   const { tls } = writeCertificates(directory);
   await using old = await startCluster({ minor: '3.6', members: 1, tls });
   const { name, peer, endpoint } = old.members[0]!;
-  const access = ['--endpoints', endpoint, '--cacert', tls.caFile!];
+  const access = ['--endpoints', endpoint, '--cacert', tls.caFile];
   const store = join(directory, 'store');
   expect(await runInProcess(['backup', ...access, '--to', store])).toMatchObject({ code: 0 });
   const restored = await runInProcess(['restore', '--latest', '--data-dir', join(directory, 'new'), '--from', store, ...access, '--json']);
