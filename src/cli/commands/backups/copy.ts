@@ -4,7 +4,6 @@ import { commonExitCode } from '../../output/failure.ts';
 import { hintLine } from '../../output/hint.ts';
 import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
-import { repeatCommand } from '../../rerun.ts';
 import { resolveCluster, storesHiddenByTo, withCopyStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
@@ -38,6 +37,7 @@ export const definition = defineCommand({
         'for example: etcd-warden copy latest --from STORE --to STORE, or: etcd-warden copy --missing',
       );
     return withCopyStores(invocation, async (sources, destinations, areDestinationsNamed) => {
+      const { repeatCommand } = await import('../../rerun.ts');
       const { asCopyLine } = await import('../../../backup/transfer/copy.ts');
       const { copyAsRequested } = await import('../../../backup/transfer/requested-copy.ts');
       const { skippedPlainDataText } = await import('../../../backup/transfer/plain-copies.ts');
