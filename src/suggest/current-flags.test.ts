@@ -199,3 +199,15 @@ test('a suggestion that excludes the file never asks one server for the bucket o
   const flags = flagsWithFile(text, { config: '/w.yaml' }, 'doctor --endpoints http://10.0.0.2:2379');
   expect(flags).toBe('--cluster main --from s3://one --s3-endpoint https://a.example --s3-path-style true');
 });
+
+test('a suggestion with --endpoints gets the certificates that were found on this host', () => {
+  const local = { endpoints: ['https://127.0.0.1:2379'], caFile: '/pki/ca', certFile: '/pki/crt', keyFile: '/pki/key' };
+  const files = {
+    read: () => '',
+    stat: (path: string) => (path.startsWith('/pki/') ? ({ kind: 'file', mode: 0o600 } as const) : undefined),
+  };
+  const { config } = loadConfig({ flags: {}, env: {}, cwd: '/', files, uses: [], local });
+  const flagsFor = flagsOf({ ...FILELESS, options: {}, config });
+  expect(flagsFor(['member', 'list', '--endpoints', 'https://b:2379']).join(' ')).toBe('--cacert /pki/ca --cert /pki/crt --key /pki/key');
+  expect(flagsFor(['member', 'list'])).toEqual([]);
+});

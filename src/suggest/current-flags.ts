@@ -6,6 +6,7 @@ import { traitsOf } from '../config/command-traits.ts';
 import { actsOnFlag } from '../config/options/flag-scope.ts';
 import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
+import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { configuredFlags, type KnownConfig, settingsAsFlags } from './config-flags.ts';
 import { type FileUse, fileUseOf } from './file-use.ts';
@@ -44,9 +45,12 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     const fileUse = fileUseOf(config.file, suggestion);
     if (fileUse === 'as-flags' && selected !== undefined) return configuredFlags(config, selected, suggestion);
     const repeated = repeatedFlags({ ...current, options: withSelection(current, fileUse, suggestion) }, suggestion);
-    const needsProtection = fileUse === 'none' && suggestion.usesStores;
-    if (!needsProtection) return repeated;
-    return [...repeated, ...inheritedProtection(current, selected, suggestion)];
+    if (fileUse !== 'none') return repeated;
+    // With --endpoints, a command does not look for the certificates of this host's etcd, as the current one may have.
+    const { caFile, certFile, keyFile } = (suggestion.flags.has('--endpoints') && selected?.tls) || {};
+    const files = Object.entries({ '--cacert': caFile, '--cert': certFile, '--key': keyFile });
+    const certificates = files.flatMap(([flag, path]) => (repeated.includes(flag) ? [] : optionalFlag(flag, path)));
+    return [...repeated, ...certificates, ...(suggestion.usesStores ? inheritedProtection(current, selected, suggestion) : [])];
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
 }
