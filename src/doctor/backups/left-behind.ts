@@ -11,7 +11,10 @@ import { newestPointAfter } from '../../changes/newest-point.ts';
 import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
+import { openMaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { noQuorumWarningOf } from '../../format/no-quorum.ts';
+import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
 import { compareRunningCluster, withStoredData } from '../../restore/loss/acceptance.ts';
 import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';
 import { successionVerdictOf } from '../../backup/succession/verdict.ts';
@@ -48,15 +51,17 @@ export async function findWritesLeftBehind(
   return withStoredData({ ...backups, settings: cluster }, context, async (stored) => {
     if (effort === 'routine' && open.every((backup) => isFarPastOwn(backup, stored, view))) return [];
     const { loss } = await compareRunningCluster(stored, view, access, context.signal);
-    return open.flatMap((backup): Finding[] => {
+    const findings = open.map(async (backup): Promise<Finding[]> => {
       const lacking = loss.givenUp.find(({ name }) => name === backup.id);
       if (lacking === undefined) return [];
       // Compaction often prevents the comparison with the cluster's own backups, and with those of a cluster that it has replaced.
       const needsProof = isOwn(backup, catalog, view) || unseenBackupsOf(catalog).includes(backup);
       if (lacking.certainty === 'unknown' && needsProof) return [];
+      if (lacking.certainty === 'unknown' && (await isSafetyBackup(backup, lastRevisionOf(backup, stored), subject))) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
       return [{ code: 'writes-left-behind', subject: backup.id, measured, ...adviceFactsOf(backup, stored, view) }];
     });
+    return (await Promise.all(findings)).flat();
   });
 }
 
@@ -112,6 +117,17 @@ function adviceFactsOf(backup: Backup, { catalog, segments }: StoredData, view: 
 function isOwn({ generationId, manifest }: Backup, catalog: Catalog, view: ClusterView): boolean {
   const clusterId = hex(view.clusterId);
   return manifest.clusterId === clusterId && generationId === generationFor(catalog, clusterId)?.id;
+}
+
+/**
+ * A plan backs up a member without quorum, and then restores that member's data with a bump, which prevents the comparison.
+ * A restore of older data is compacted to a lower revision. Either way, the cluster is reported until it is accepted.
+ */
+async function isSafetyBackup({ manifest }: Backup, revision: bigint, { cluster, view, access, context }: Subject): Promise<boolean> {
+  if (noQuorumWarningOf(manifest) === undefined) return false;
+  const client = openMaintenanceClient(access, { keyPrefix: cluster.keyPrefix, clusterId: view.clusterId });
+  const compacted = await client.compactRevision(context.signal).finally(() => client.close());
+  return compacted !== undefined && compacted >= revision + DEFAULT_REVISION_BUMP;
 }
 
 function isFarPastOwn(backup: Backup, stored: StoredData, view: ClusterView): boolean {
