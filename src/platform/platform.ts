@@ -33,6 +33,8 @@ export interface MemberSetup {
   readonly container?: EtcdInstance['container'];
   /** The `quota-backend-bytes` of an etcd that no unit or manifest starts. */
   readonly quota?: string | undefined;
+  /** The TLS flags of such an etcd. */
+  readonly tlsFlags?: readonly string[];
   /** The quota of the next start, on any platform. Undefined if it is unknown. */
   readonly quotaBytes?: number | undefined;
   /** An OpenShift operator manages etcd, so its members must not be changed manually. */
@@ -246,10 +248,18 @@ function setupOf({ instance, member, by }: Match, hasDirectories: boolean): Memb
     ...(next !== undefined && { clients: { clientUrls: next.clientUrls, listenClientUrls: next.listenClientUrls } }),
     ...(instance.container !== undefined && { container: instance.container }),
     ...(instance.running !== undefined && { isRunning: true }),
-    ...(platform === 'plain' && { quota: settingOf(effective, 'quota-backend-bytes') }),
+    ...(platform === 'plain' && { quota: settingOf(effective, 'quota-backend-bytes'), tlsFlags: serverTlsFlagsOf(effective) }),
     quotaBytes: knownQuotaOf(next ?? effective),
     ...(hasDirectories ? directories : { doubted: directories }),
   };
+}
+
+const TLS_SETTING = /^(?:peer-)?(?:auto-tls|client-cert-|cert-allowed-|(?:client-)?crl-file)|^cipher-suites$|^tls-m..-version$/;
+
+function serverTlsFlagsOf(launch: Launch): string[] {
+  const others = launch.settings.filter(({ name }) => TLS_SETTING.test(name)).map(({ name }) => [name, settingOf(launch, name)] as const);
+  const settings = new Map([...others, ...Object.entries(launch.tlsFiles ?? {})]);
+  return [...settings].flatMap(([name, value]) => (value === undefined ? [] : `--${name}=${value}`));
 }
 
 function formOf({ settings }: Launch): MemberSetup['form'] {

@@ -4,7 +4,10 @@ import { listInstances } from '../platform/instances/list.ts';
 import { moveCopiesStep } from '../platform/instances/manifest-copies.ts';
 import { PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { Step } from '../step.ts';
-import { command, optionalFlag } from '../util/quote.ts';
+import type { ClusterConfig } from '../config/types.ts';
+import { findLocalConnection } from '../platform/instances/connection.ts';
+import { JOIN_ANSWER, joinCommand } from '../restore/plan/old-members.ts';
+import { connectionFlags } from '../suggest/config-flags.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { chooseInstance } from './host/local-member.ts';
 import { clientUrlAt } from './join.ts';
@@ -17,8 +20,7 @@ export interface JoinRequest {
   readonly name: string | undefined;
   readonly dataDir: string | undefined;
   readonly walDir: string | undefined;
-  /** The flags that reach the members. */
-  readonly flags: readonly string[];
+  readonly settings: ClusterConfig;
 }
 
 /**
@@ -34,8 +36,18 @@ export async function findJoinSteps(request: JoinRequest, signal: AbortSignal): 
   const dataDir = launch?.dataDir ?? (request.dataDir && resolve(request.dataDir));
   const name = launch?.name ?? request.name;
   const stop = PLATFORM_TABLE[instance?.platform ?? 'plain'].stop(instance?.unit ?? 'etcd');
-  const addresses = ['--endpoints', clientUrlAt(request.host, ownUrl), '--peer-urls', peerUrls.join(',') || 'PEER_URL'];
-  const directories = ['--data-dir', dataDir ?? 'DATA_DIR', ...optionalFlag('--wal-dir', request.walDir ?? launch?.walDir)];
+  const { endpoints: _local, ...files } = (instance && (await findLocalConnection(instance)).connection) ?? {};
+  const { settings } = request;
+  const tls = settings.tls.caFile === undefined ? { ...settings.tls, ...files } : settings.tls;
+  const connection = connectionFlags({ ...settings, endpoints: [clientUrlAt(request.host, ownUrl)], tls });
+  const joining = {
+    name: name ?? 'NAME',
+    peerUrls: peerUrls.length === 0 ? ['PEER_URL'] : peerUrls,
+    dataDir: dataDir ?? 'DATA_DIR',
+    walDir: request.walDir ?? launch?.walDir,
+    platform: instance?.platform ?? 'plain',
+    unit: instance?.unit,
+  };
   const isKnown = name !== undefined && dataDir !== undefined && peerUrls.length > 0;
   const { manifest, manifestCopies: copies } = instance ?? {};
   const hasCopies = manifest !== undefined && copies !== undefined;
@@ -51,8 +63,8 @@ export async function findJoinSteps(request: JoinRequest, signal: AbortSignal): 
       title: 'once the recovered cluster runs, add the member to it',
       why: 'the member gets its data from the cluster. Its old data is moved aside',
       where: 'this host',
-      commands: [command('etcd-warden', 'member', 'replace', name ?? 'NAME', ...addresses, ...directories, ...request.flags)],
-      answer: 'each step and what is lost, then a question. It says when to start etcd, and with which settings',
+      commands: [joinCommand(joining, connection)],
+      answer: JOIN_ANSWER,
       notes: [
         ...(isKnown ? [] : ["this host does not show all settings of its member: replace the words in capitals with etcd's values"]),
         `skip this step if you follow a plan on ${request.host} that restores this member too`,

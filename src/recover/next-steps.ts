@@ -1,7 +1,8 @@
 /** The steps that are left to the operator after a recovery. Pure. */
 import { displayKey } from '../inspect/display/text.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
-import { manifestPathOf, stopPods, unparkPods } from '../platform/static-pods.ts';
+import { stopPods, unparkPods } from '../platform/static-pods.ts';
+import { joinCommand } from '../restore/plan/old-members.ts';
 import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/restart-caches.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { hostOf } from '../util/net/host.ts';
@@ -50,13 +51,15 @@ export interface Aftermath {
   readonly health: Health | undefined;
   /** The flags that a command on another host needs. */
   readonly flags: readonly string[];
+  /** The flags with which `member replace` reaches the new cluster. */
+  readonly connection: readonly string[];
   /** The release that the new member runs, if its binary or image shows it. */
   readonly version?: string | undefined;
 }
 
 export function stepsAfterRebuild(
   journal: RebuildJournal,
-  { endpoint, health, flags, version }: Aftermath,
+  { endpoint, health, flags, connection, version }: Aftermath,
 ): { next: Step[]; later: Step[]; laterSummary: string | undefined } {
   const { member, moved } = journal;
   const { clusters, running, controlPlane } = journal.rebuild;
@@ -69,7 +72,7 @@ export function stepsAfterRebuild(
   const minor = version?.split('.', 2).join('.') ?? journal.rebuild.etcdVersion;
   const needsVersion = `each host needs etcd ${minor}: an older minor release cannot join`;
   const next = [
-    ...serving.map((other) => otherClusterStep(member, other)),
+    ...serving.map((other) => otherClusterStep(member, other, connection)),
     ...evictionSteps(journal, health),
     ...endpointSteps(endpoint, absent, others, member),
     ...(changed === undefined ? [] : stepsAfterNewControlPlane(changed)),
@@ -95,26 +98,13 @@ export function stepsAfterRebuild(
 }
 
 /** `--join` refuses the data of a cluster that the recovery has not superseded. */
-function otherClusterStep(member: LocalMember, other: OldMember): Step {
-  const service = member.platform === 'kubeadm' ? ['--static-pod', manifestPathOf(member.unit)] : ['--unit', member.unit];
-  const addresses = ['--endpoints', member.clientUrl, '--peer-urls', other.peerUrls.join(',')];
+function otherClusterStep(member: LocalMember, other: OldMember, connection: readonly string[]): Step {
   return {
     title: 'another cluster KEEPS SERVING: unless it is unrelated, make its host a member of this one',
     why: 'what clients write there does not reach the recovered cluster',
     where: locationOf(other),
-    commands: [
-      command(
-        'etcd-warden',
-        'member',
-        'replace',
-        memberArgument(other.name, other.id),
-        ...addresses,
-        '--data-dir',
-        member.dataDir,
-        ...service,
-      ),
-    ],
-    notes: ['the paths are those of this host. With TLS, add --cacert, --cert and --key'],
+    commands: [joinCommand({ ...member, name: memberArgument(other.name, other.id), peerUrls: other.peerUrls }, connection)],
+    notes: ['the paths are those of this host'],
     answer: 'the writes that this gives up, then a question',
     decision: true,
   };

@@ -59,13 +59,14 @@ export async function locateMembers(
   const query = platformQueryOf(options, old, cluster);
   const platform = await detectPlatform(query, signal);
   const needsDirectory = usesEtcdDirectories(options, platform) && PLATFORM_TABLE[platform.platform].rancher === undefined;
-  const isDirectoryUnknown = needsDirectory && fallbackOf(platform, options.foundIn) === undefined;
+  const isDirectoryUnknown = isPlan(options.purpose) && fallbackOf(platform, options.foundIn) === undefined;
+  const unknown = isDirectoryUnknown ? refuseUnknownDirectory(platform) : undefined;
   const doubt = platform.doubt && refused(platform.doubt.message, platform.doubt.hint);
   return {
     platform,
     targetsOf: (names) => resolveTargets(names, (name) => directoriesOf(name, options, platform), options.directory),
-    doubt: needsDirectory ? (doubt ?? (await findUnprovedDoubt(query, platform, signal))) : undefined,
-    planNotes: [...notesOf(platform, isDirectoryUnknown), ...(await findContainerNotes(platform))],
+    doubt: needsDirectory ? (doubt ?? (await findUnprovedDoubt(query, platform, signal)) ?? unknown) : undefined,
+    planNotes: [...notesOf(platform), ...(await findContainerNotes(platform))],
   };
 }
 
@@ -139,14 +140,19 @@ function fallbackOf(platform: DetectedPlatform, foundIn: DiskLocation | undefine
 }
 
 /** If etcd started from a directory other than the restored one, it would serve the old data. */
-function notesOf({ local, others = [], unknown }: DetectedPlatform, isUnknown: boolean): string[] {
+function refuseUnknownDirectory(platform: DetectedPlatform): WardenError {
+  const reason = platform.unknown ?? platform.others?.map((other) => `${other} is not known to belong to this cluster`).join('; ');
+  return refused(
+    `the plan needs the members' data directory, which this host does not show${reason ? `: ${reason}` : ''}`,
+    `add --data-dir DIRECTORY, with ${PLACEHOLDER} for a member's name, and --wal-dir if etcd has one. Or run the command on a member's host. For a StatefulSet, add --manifest`,
+  );
+}
+
+function notesOf({ local, others = [] }: DetectedPlatform): string[] {
+  if (local !== undefined || others.length === 0) return [];
   return [
-    local === undefined &&
-      others.length > 0 &&
-      `the plan does not touch the etcd on this host, which is not known to belong to this cluster: ${others.join('; ')}. To restore over it, name its directory with --data-dir`,
-    isUnknown &&
-      `the members' data directories are unknown${unknown === undefined ? '' : ` (${unknown})`}, so the plan uses NAME.etcd in the current directory: specify them with --data-dir, and with --wal-dir if etcd uses a separate WAL directory`,
-  ].filter((note) => note !== false);
+    `the plan does not touch the etcd on this host, which is not known to belong to this cluster: ${others.join('; ')}. To restore over it, name its directory with --data-dir`,
+  ];
 }
 
 function haveSameUrls(some: readonly string[], others: readonly string[]): boolean {

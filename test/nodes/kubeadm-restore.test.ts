@@ -16,6 +16,8 @@ interface Step {
 
 const { address, env } = WORKSTATION_S3;
 
+const confirmed = (command: string): string => (command.includes(' member replace ') ? `${command} --yes` : command);
+
 // No command names an endpoint or a certificate.
 describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
   let cluster: Cluster;
@@ -28,11 +30,13 @@ describe('the pasted commands for kubeadm', { timeout: 1_200_000 }, () => {
 
   function hostsOf({ where, member }: Step): readonly KubeNode[] {
     if (/^(each|every) /.test(where)) return cluster.nodes;
-    if (where.includes('each other member')) return cluster.nodes.slice(1);
+    const named = cluster.nodes.filter(({ name }) => where.includes(`${name} (`));
+    if (named.length > 0) return named;
     return where.startsWith('this host') || member === null ? [cluster.nodes[0]] : cluster.nodes.filter(({ name }) => name === member);
   }
 
-  const run = (node: KubeNode, { commands }: Step): Promise<string> => node.sh(commands.join('\n'), { env, timeoutMs: 480_000 });
+  const run = (node: KubeNode, { commands }: Step): Promise<string> =>
+    node.sh(commands.map(confirmed).join('\n'), { env, timeoutMs: 480_000 });
 
   async function pasteOn(host: KubeNode, command: string, isBracketed = false): Promise<void> {
     const { code, output } = await paste(command, { host, env, isBracketed });

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { bitnamiManifest, plannedInPods, sidecarManifest } from '../../../test/support/kubernetes/statefulsets.ts';
-import { plannedInput, plannedPeers, plannedSource } from '../../../test/support/restore/restore-plans.ts';
+import { FULL_CONTENT, plannedInput, plannedPeers, plannedSource, repeatedBlocksIn } from '../../../test/support/restore/restore-plans.ts';
 import { Block, type Command, screenLinesOf } from '../../step.ts';
 import { rancherReplacement } from '../../member/replace/rancher.ts';
 import { moveDataCommand } from '../../member/replace/step-text.ts';
@@ -60,7 +60,9 @@ test('bash reads a block to its last line before it runs anything', () => {
 test('each block starts with a command that sudo can run, and has no comment line', () => {
   const commands = [...PLANS.flatMap(({ steps }) => steps.flatMap((step) => step.commands)), ...OTHER_COMMANDS];
   const firstWords = new Set(commands.filter((each) => each instanceof Block).map((block) => screenLinesOf(block)[0]!.split(' ')[0]));
-  expect([...firstWords].filter((word) => !['sh', 'true', 'ssh', 'tar', 'timeout', 'printf', 'etcd-warden'].includes(word!))).toEqual([]);
+  expect(
+    [...firstWords].filter((word) => !['sh', 'true', 'ssh', 'cat', 'tar', 'timeout', 'printf', 'etcd-warden'].includes(word!)),
+  ).toEqual([]);
   expect(render([PLANS.map(planText), indentedCommands(OTHER_COMMANDS, 4)], Infinity)).not.toMatch(/^ *# /m);
 });
 
@@ -68,3 +70,14 @@ test('no block of a StatefulSet plan runs kubectl in another shell, which would 
   const texts = [sidecarManifest(), bitnamiManifest()].map((each) => render(planText(planRestore(plannedInPods(each))), Infinity));
   for (const text of texts) expect(text).not.toMatch(/^ *sh -c '$/m);
 });
+
+test.each(SOURCES.filter(({ kubernetes }) => !kubernetes))(
+  'a plan prints no block once for each host, with or without etcdutl',
+  (source) => {
+    for (const bump of ['auto', 'none'] as const) {
+      const input = plannedInput({ source, peers: PEERS, content: { ...FULL_CONTENT, bump } });
+      const text = render(planText(planRestore(input)), Infinity).split('to roll back, stop')[0]!;
+      expect(repeatedBlocksIn(text)).toEqual([]);
+    }
+  },
+);

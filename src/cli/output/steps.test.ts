@@ -67,3 +67,11 @@ test('members with the same problem share one step, and a member with other comm
     'systemctl start other',
   ]);
 });
+
+test('a block is printed once, and a later step refers to it', () => {
+  const commands = ['one', 'two', 'three'];
+  const steps = ['stop a', 'stop b'].map((title) => ({ title, commands }));
+  const text = render(stepsText(steps), 80);
+  expect(text.match(/three/g)).toHaveLength(1);
+  expect(text).toContain('2. stop b\n   note: run the commands of step 1');
+});

@@ -6,7 +6,24 @@ const INDENT = 3;
 
 /** Consecutive steps that have the same title share a number. If they differ only in their member, they are printed once. */
 export function stepsText(steps: readonly Step[]): Text {
-  return groupsOf(steps).map((group, index) => groupText(group, index + 1));
+  return withoutRepeatedBlocks(groupsOf(steps)).map((group, index) => groupText(group, index + 1));
+}
+
+/** Shorter commands are easier to copy again than to look up. */
+const MIN_BLOCK_LINES = 3;
+
+/** A later step refers to the number of the step that has the same block. */
+function withoutRepeatedBlocks(groups: readonly Step[][]): Step[][] {
+  const blockOf = ({ commands }: Step): string => commands.flatMap(screenLinesOf).join('\n');
+  const isRepeatedIn = (group: readonly Step[], block: string): boolean => group.every((step) => blockOf(step) === block);
+  return groups.map((group, index) =>
+    group.map((step) => {
+      const block = blockOf(step);
+      const first = groups.findIndex((earlier) => isRepeatedIn(earlier, block));
+      if (block.split('\n').length < MIN_BLOCK_LINES || first < 0 || first >= index) return step;
+      return { ...step, commands: [], notes: [...notesOf(step), `run the commands of step ${first + 1}`] };
+    }),
+  );
 }
 
 function groupsOf(steps: readonly Step[]): Step[][] {

@@ -12,14 +12,14 @@ import { commandBuilderFor } from '../restore/commands.ts';
 import { remoteDataJson } from '../restore/member-data-json.ts';
 import { lossPolicyOf } from '../restore/same-command.ts';
 import { etcdFor, salvageOf, searchOptionsOf } from '../restore/options.ts';
-import { makePlan, memberDataOf, planResult, replanCommand } from '../restore/plan.ts';
+import { makePlan, memberDataOf, type PlanCall, planResult, replanCommand } from '../restore/plan.ts';
 import { otherHostFlags, ownFlags } from '../restore/plan-input.ts';
 import { hasStores } from '../selection.ts';
 import { RECOVER_FLAGS, type RecoverInvocation } from './flags.ts';
 import { stepsResult } from './manual-steps.ts';
 
 /** @param invocation has the flags for any disk that the search chooses, such as `--etcd` and `--salvage` */
-export async function planNewestData(invocation: RecoverInvocation, call: RestoreCall, given: RestoreOptions): Promise<CommandResult> {
+export async function planNewestData(invocation: RecoverInvocation, call: PlanCall, given: RestoreOptions): Promise<CommandResult> {
   const { settings, inputs, pods, listingError } = call;
   const { context } = invocation;
   const applier = {
@@ -87,7 +87,7 @@ function withBackupPlan(ranked: RankedSources, call: RestoreCall, foundIn?: Disk
   const backup = ranked.sources.find(({ kind }) => kind === 'backup');
   if (backup === undefined || ranked.best === undefined || ranked.best.kind === 'backup') return ranked;
   const flags = ownFlags({ ...foundIn, ...call.invocation.options });
-  return { ...ranked, backupPlan: replanCommand(call, ['restore', backup.name, '--plan', ...flags]) };
+  return { ...ranked, backupPlan: replanCommand(call, ['recover', backup.name, '--plan', ...flags]) };
 }
 
 /** Without a backup, it matters why a disk cannot be used. */

@@ -1,10 +1,12 @@
 /** Implements `recover --plan`: prints the manual steps for any platform, and changes nothing. */
 import { findJoinSteps } from '../../recover/manual-join.ts';
+import { clusterOf } from '../../store/stores.ts';
 import type { CommandResult } from '../command.ts';
+import { chosenCluster } from '../selection.ts';
 import { readStatefulSetIfPlanned, type RestoreCall, withRestoreCall } from '../restore/call.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 import { printPlan } from '../restore/plan.ts';
-import { namedSourceOf, remoteFlagsOf } from './call.ts';
+import { namedSourceOf } from './call.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { stepsResult } from './manual-steps.ts';
 import { planNewestData } from './newest-plan.ts';
@@ -23,9 +25,14 @@ function planData(invocation: RecoverInvocation, pods: RestoreCall['pods']): Pro
   const restore = asRestorePlan(invocation);
   // A plan for pods covers all of them.
   const options = pods === undefined ? restore.options : { ...restore.options, member: undefined };
-  if (namedSourceOf(invocation) !== '') return withRestoreCall({ invocation: { ...restore, options }, pods }, printPlan);
+  const mayRestoreOne = options.initialCluster === undefined && options.initialAdvertisePeerUrls === undefined;
+  // Without a list of members, --member names the one to restore.
+  if (namedSourceOf(invocation) !== '')
+    return withRestoreCall({ invocation: { ...restore, options }, pods }, (call, given) => printPlan({ ...call, mayRestoreOne }, given));
   const newest = { ...restore, options: { ...options, latest: true, salvage: undefined } };
-  return withRestoreCall({ invocation: newest, pods, areStoresOptional: true }, (call, given) => planNewestData(invocation, call, given));
+  return withRestoreCall({ invocation: newest, pods, areStoresOptional: true }, (call, given) =>
+    planNewestData(invocation, { ...call, mayRestoreOne }, given),
+  );
 }
 
 /** In `recover`, --timeout is the wait for other hosts, and --etcd needs no --from-data-dir. */
@@ -42,8 +49,8 @@ function asRestorePlan(invocation: RecoverInvocation): RestoreInvocation {
 }
 
 async function planJoin(invocation: RecoverInvocation, host: string): Promise<CommandResult> {
-  const { options, context } = invocation;
+  const { options, loaded, context } = invocation;
   const wanted = { name: options.member, dataDir: options.dataDir, walDir: options.walDir };
-  const steps = await findJoinSteps({ ...wanted, host, flags: remoteFlagsOf(invocation) }, context.signal);
+  const steps = await findJoinSteps({ ...wanted, host, settings: clusterOf(loaded.config, chosenCluster(loaded)) }, context.signal);
   return stepsResult(`These steps join this host to the cluster that is recovered on ${host}.`, steps);
 }

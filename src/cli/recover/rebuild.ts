@@ -13,6 +13,7 @@ import type { CommandResult } from '../command.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
 import { lossPolicyOf } from '../restore/same-command.ts';
+import { connectionFlags } from '../../suggest/config-flags.ts';
 import { RECOVER_FLAGS } from './flags.ts';
 import { healthJson, healthText } from './health-text.ts';
 import { continuingScreen, rebuildScreen, uncheckedText } from './rebuild-screen.ts';
@@ -102,7 +103,13 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
     {
       summary: `RECOVERED: cluster ${clusterId} runs on ${memberText(member.name)}, with one member, from revision ${revision}.${endpoint?.outcome === 'reaches' ? ` ${endpoint.endpoint} reaches its API server.` : ''}`,
       details: [healthText(health, overdue), uncheckedText(journal.rebuild.source)],
-      ...stepsAfterRebuild(journal, { endpoint, health, version, flags: request.flags }),
+      ...stepsAfterRebuild(journal, {
+        endpoint,
+        health,
+        version,
+        flags: request.flags,
+        connection: connectionFlags({ ...call.context.cluster, endpoints: [journal.member.clientUrl] }),
+      }),
       kept,
       cleanUp: cleanUpSteps(journal, kept),
       isPartial: (hasStore && journal.owesStores === true) || hasUncheckedValues(journal.rebuild.source.valueCheck),

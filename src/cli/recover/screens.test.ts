@@ -96,7 +96,7 @@ async function screensOf(situation: Situation): Promise<{ before: string; after:
   const call = {
     member,
     invocation: { options: { yes: true }, output: { errWidth: SCREEN_COLUMNS, err: (text: string) => (before = text) } },
-    context: { cluster: { name: 'default' }, config: { stores: { local: {} } }, inputs: { stores: [] } },
+    context: { cluster: { name: 'default', tls: {} }, config: { stores: { local: {} } }, inputs: { stores: [] } },
   } as unknown as Call;
   const request = { flags: [] } as unknown as RebuildRequest;
   const why = `the disk of n1 (${DATA_DIR}) is 1m7s newer than the backup ${BACKUP}`;

@@ -17,7 +17,7 @@ const DISK: DataSource = {
   time: undefined,
   doubts: [],
 };
-const PLAN = ['etcd-warden', 'restore', '--from-data-dir', '/data', '--plan'];
+const PLAN = ['etcd-warden', 'recover', '--data-dir', '/data', '--plan'];
 const PROTECTION = `keyPrefix: /own/, encryption: {recipients: [${RECIPIENT}]}, signing: {keyFile: /key}, backup: {files: [kubeadm, /my files]}`;
 
 function load(flags: Flags, env: Environment = {}, text = ''): LoadedConfig {

@@ -3,25 +3,20 @@ import { memberText } from '../../util/names.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { USUAL_DATA_DIR } from '../../platform/platform.ts';
-import { newStagingDir } from '../../restore/build/paths.ts';
-import { ssh } from '../../restore/plan/shell.ts';
-import { inStagingDir } from '../../restore/plan/staging.ts';
-import { OPTIONAL_BACKUP_NOTE } from '../../restore/plan/step.ts';
+import { acceptStep, safetyCopy } from '../../restore/plan/survivor.ts';
 import { command } from '../../util/quote.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { formatSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
 import { rankSources } from '../../restore/candidates/rank.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import type { DataSource, RankedSources } from '../../restore/candidates/types.ts';
-import { noteWith, type Step, stepJson } from '../../step.ts';
+import { memberLocation, type Step, stepJson } from '../../step.ts';
 import { stepsText } from '../output/steps.ts';
 import { table } from '../output/table.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import type { CommandResult } from '../command.ts';
 import { nullable } from '../../util/values.ts';
-import { and, pipe } from '../../util/script.ts';
-import { narrow } from './plan-text.ts';
+import { narrow, shorterText } from './plan-text.ts';
 import { protectionVariablesOf } from '../../config/protection.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 
@@ -38,7 +33,7 @@ export interface ReportedSources extends RankedSources {
  * @param hasDisks whether members have disks on other hosts
  */
 export function candidatesText(
-  { sources, why, open, unknown, backupPlan }: ReportedSources,
+  { sources, best, why, open, unknown, backupPlan }: ReportedSources,
   warden: (...args: readonly string[]) => string,
   hasDisks = true,
 ): Text {
@@ -50,7 +45,7 @@ export function candidatesText(
     open.map(({ name, place }) => [
       `warning: the disk of ${memberText(name)} is newer, but belongs to a different cluster. If this cluster was rebuilt since the last backup, use that disk:`,
       '',
-      verbatim(`    ${warden('restore', '--from-data-dir', place, '--plan')}`),
+      verbatim(`    ${warden('recover', '--from-data-dir', place, '--data-dir', place, '--plan')}`),
     ]),
     '',
     table(
@@ -71,9 +66,9 @@ export function candidatesText(
       '',
     ],
     hasDisks && [
-      'Disks on other hosts are not in this table. Run this command on each host, even while etcd is running. It prints a `--survivor ...` option: add it to the command that printed this plan. Change the data directory if etcd uses a different one on that host:',
+      'If another host still has its disk, run this there with its data directory, and add the `--survivor` option that it prints:',
       '',
-      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', USUAL_DATA_DIR, '--preview')}`),
+      verbatim(`    ${command('etcd-warden', 'restore', '--from-data-dir', best?.disk?.dataDir ?? 'DATA_DIR', '--preview')}`),
       '',
     ],
   ];
@@ -92,49 +87,33 @@ export function planOnOtherHost(
   flags: readonly string[],
 ): CommandResult {
   const { kind, name, place, host } = source;
-  const dataDir = kind === 'disk' ? place : USUAL_DATA_DIR;
-  const hostName = host ?? (kind === 'member' ? hostOf(place) : name);
+  const where = memberLocation(name, host ?? (kind === 'member' ? hostOf(place) : name));
   const variables = settings === undefined ? [] : [...protectionVariablesOf(settings)];
   // With `env`, the line works after `sudo`.
   const environment = variables.length === 0 ? [] : ['env', ...variables.map(([variable, value]) => `${variable}=${value}`)];
-  const stagingDir = newStagingDir();
-  const copy = `${stagingDir}/copy`;
+  // A running member shows its own directory.
+  const recover = [...environment, 'etcd-warden', 'recover', ...(kind === 'disk' ? ['--data-dir', place] : [])];
+  const hasStore = (settings?.backup.stores.length ?? 0) > 0;
+  const title = `with systemd or kubeadm, one command on ${where} replaces this plan, and asks first`;
+  // Most of those flags work only in a plan.
+  const shorter = flags.length === 0 ? [{ title, commands: [command(...recover)] }] : [];
   const steps: Step[] = [
-    ...(kind === 'member'
-      ? [
-          {
-            title: `take a backup of ${memberText(name)} while it is still running`,
-            why: 'the backup contains nearly everything, and preserves the data if a later step fails',
-            where: 'this host',
-            commands: [warden('backup', '--accept-no-quorum')],
-            answer: '"complete"',
-            notes: [OPTIONAL_BACKUP_NOTE],
-          },
-        ]
-      : []),
+    ...(kind === 'member' && hasStore ? [safetyCopy(name, warden('backup', '--accept-no-quorum'))] : []),
     {
-      title: 'print the plan on the host that has the newest data',
-      why: 'only that host can read the disk',
-      where: `${name} (${hostName})`,
-      commands: [command(...environment, 'etcd-warden', 'restore', '--from-data-dir', dataDir, '--plan', ...flags)],
-      answer: 'the remaining steps; it changes nothing',
-      notes: [
-        'change the data directory if etcd uses a different one on that host',
-        ...(variables.length === 0 ? [] : [PROTECTION_NOTE]),
-        noteWith(
-          'if etcd-warden is not installed there, stop etcd on that host, copy the data directory to this host, and pass the copy to the same command:',
-          pipe(
-            ssh(hostName, command('tar', '-C', dataDir, '-cf', '-', '.')),
-            inStagingDir(stagingDir, and(command('mkdir', '-p', copy), command('tar', '-C', copy, '-xf', '-'))),
-          ),
-        ),
-        `such a copy contains every secret in the cluster: remove ${stagingDir} after the restore`,
-      ],
+      title: 'print the plan on the host that has the newest data, and follow it',
+      why: 'only that host can read the disk. It needs etcd-warden, but no configuration',
+      where,
+      commands: [command(...recover, '--plan', ...flags)],
+      answer: 'the steps that restore this member, and add the others; it changes nothing',
+      notes: variables.length === 0 ? [] : [PROTECTION_NOTE],
     },
+    ...(hasStore
+      ? [{ ...acceptStep([warden('backup', '--accept-cluster')]), title: 'once it runs: accept the new cluster, and back it up' }]
+      : []),
   ];
   return {
-    json: { outcome: 'planned', steps: steps.map(stepJson), newest: candidatesJson(ranked) },
-    text: narrow([candidatesText(ranked, warden), stepsText(steps)]),
+    json: { outcome: 'planned', shorter: shorter.map(stepJson), steps: steps.map(stepJson), newest: candidatesJson(ranked) },
+    text: narrow([shorterText(shorter), candidatesText(ranked, warden), stepsText(steps)]),
   };
 }
 

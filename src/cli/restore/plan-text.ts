@@ -1,5 +1,5 @@
 /** Formats a restore plan. Commands are never wrapped, so that they can be copied. */
-import { screenLinesOf } from '../../step.ts';
+import { type Command, lineOf, memberLocation, type Step } from '../../step.ts';
 import { clusterText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { leftOutText } from '../../restore/plan/notes.ts';
@@ -30,6 +30,14 @@ export function leftOutHeadline({ source: { leftOut } }: RestorePlan): Text {
   const why =
     '--latest is the newest backup, because the change log would also replay an accident. To stop before one, give --at an earlier time.';
   return [verbatim(leftOutText(leftOut)), narrow(why), ''];
+}
+
+export function shorterText(steps: readonly Step[]): Text {
+  return steps.map(({ title, commands }) =>
+    commands.length === 0
+      ? [narrow(`Shorter: ${title}`), '']
+      : [narrow(`Shorter: ${title}:`), indented(commandsText(commands), INDENT), ''],
+  );
 }
 
 export function narrow(text: Text): Text {
@@ -101,20 +109,20 @@ function etcdutlText({ members, jobs }: RestorePlan): Text {
     ];
   const alternatives = others.flatMap(({ name, host, etcdutl }) => (etcdutl.possible ? [{ name, host, ...etcdutl }] : []));
   if (alternatives.length === 0) return undefined;
-  // A note with a command is for one member.
-  const shared = alternatives[0]!.notes.filter((note) => screenLinesOf(note).length === 1);
+  const hosts = alternatives.map(({ name, host }) => memberLocation(name, host));
+  const { commands } = alternatives[0]!;
+  // What all hosts share is printed once.
+  const perHost = (items: readonly Command[]): [hosts: string, item: Command][] =>
+    new Set(items.map(lineOf)).size === 1 ? [[hosts.join(', '), items[0]!]] : items.map((item, at) => [hosts[at]!, item]);
+  const steps = commands.flatMap((_, index) => perHost(alternatives.map((each) => each.commands[index]!)));
+  const distinctNotes = new Map(alternatives.flatMap((each) => each.notes).map((note) => [lineOf(note), note]));
   return [
     'On a host without etcd-warden, use etcdutl instead of `etcd-warden restore`:',
     indented(
       [
-        shared.map(noteText),
-        alternatives.map(({ name, host, commands, notes }) => [
-          '',
-          `${name} (${host})`,
-          commandsText(commands),
-          '',
-          notes.filter((note) => !shared.includes(note)).map(noteText),
-        ]),
+        steps.map(([where, command], index) => [where !== steps[index - 1]?.[0] && ['', `for ${where}`], commandsText([command])]),
+        '',
+        Array.from(distinctNotes.values(), noteText),
       ],
       INDENT,
     ),

@@ -3,24 +3,28 @@ import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import { errorDetails } from '../../errors.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
-import { type PlannedRestore, runPlan, type SurvivorCommands, withPlanToken } from '../../restore/flows/plan.ts';
+import { type PlannedRestore, type PlanOptions, runPlan, withPlanToken } from '../../restore/flows/plan.ts';
 import type { PlanLoss } from '../../restore/loss/planned.ts';
 import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText } from '../output/loss.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
+import { hasStores } from '../selection.ts';
+import { stepJson } from '../../step.ts';
 import type { RestoreCall } from './call.ts';
 import { commandBuilderFor, storeFlags } from './commands.ts';
 import { readPeerSource } from './for-peers.ts';
 import { localDataJson, type MemberData } from './member-data-json.ts';
 import { searchOptionsOf } from './options.ts';
 import { newestDataFlags, planFlagsOf } from './plan-input.ts';
-import { leftOutHeadline, narrow, planText } from './plan-text.ts';
+import { leftOutHeadline, narrow, planText, shorterText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 import { containerEndpointFlags } from '../../restore/plan/docker.ts';
 
 /** The etcd-warden image does not contain etcdutl. */
 const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
+
+export type PlanCall = RestoreCall & Partial<Pick<PlanOptions, 'mayRestoreOne'>>;
 
 /** What a plan says about its data, before the steps. */
 interface Introduction {
@@ -31,7 +35,7 @@ interface Introduction {
 }
 
 /** Plans the source that the operator has named, whatever newer data there is. */
-export async function printPlan(call: RestoreCall, options: RestoreOptions): Promise<CommandResult> {
+export async function printPlan(call: PlanCall, options: RestoreOptions): Promise<CommandResult> {
   const { invocation, inputs } = call;
   const planned = await makePlan(call, options);
   const { readPlanLoss } = await import('../../restore/loss/planned.ts');
@@ -40,7 +44,7 @@ export async function printPlan(call: RestoreCall, options: RestoreOptions): Pro
   return planResult(call, planned, loss === undefined ? { json: {}, text: undefined } : lossIntroduction(call, planned, loss));
 }
 
-export function makePlan(call: RestoreCall, options: RestoreOptions): Promise<PlannedRestore> {
+export function makePlan(call: PlanCall, options: RestoreOptions): Promise<PlannedRestore> {
   const { invocation, settings, inputs, pods } = call;
   const { context } = invocation;
   const inPods = pods?.podRestoreFor(options);
@@ -48,10 +52,13 @@ export function makePlan(call: RestoreCall, options: RestoreOptions): Promise<Pl
     withPlanToken(inPods?.restoreOptions ?? options),
     inputs,
     {
+      mayRestoreOne: call.mayRestoreOne === true,
+      settings,
+      storeFlags: hasStores(invocation.loaded) ? storeFlags(invocation) : undefined,
+      commandFor: (platform) => hostCommandBuilder(call, platform),
       flags: planFlagsOf(invocation),
       preview: previewOptionsOf('summary', invocation, settings),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
-      survivorCommands: (platform, stagingDir) => survivorCommandsOf(call, platform, stagingDir),
       async adapt(input, prepared) {
         if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
         const hasPeers = input.targets.some(({ here }) => here !== true);
@@ -64,20 +71,33 @@ export function makePlan(call: RestoreCall, options: RestoreOptions): Promise<Pl
   );
 }
 
-export function planResult(call: RestoreCall, { prepared, plan, preview }: PlannedRestore, introduction: Introduction): CommandResult {
+export function planResult(
+  call: RestoreCall,
+  { prepared, plan, shorter, preview }: PlannedRestore,
+  introduction: Introduction,
+): CommandResult {
   const { invocation, inputs } = call;
   const compared = preview && previewResult('summary', invocation, preview, inputs);
   return {
     json: {
       outcome: 'planned',
       ...plan,
+      shorter: shorter.map(stepJson),
       notes: prepared.notes,
       reconstruction: prepared.survivor?.reconstruction,
       refusals: prepared.refusals.map(errorDetails),
       ...(compared === undefined ? localDataJson(plan, prepared, memberDataOf(call, introduction.best)) : { preview: compared.json }),
       ...introduction.json,
     },
-    text: [leftOutHeadline(plan), introduction.text, refusalsAndNotesText(prepared), compared?.text, '', planText(plan)],
+    text: [
+      leftOutHeadline(plan),
+      shorterText(shorter),
+      introduction.text,
+      refusalsAndNotesText(prepared),
+      compared?.text,
+      '',
+      planText(plan),
+    ],
   };
 }
 
@@ -107,29 +127,13 @@ function lossIntroduction(call: RestoreCall, { prepared }: PlannedRestore, { acc
 function backupCommandOf(call: RestoreCall, host: DetectedPlatform): string {
   const { invocation, pods } = call;
   if (pods !== undefined) return viaKubectlExec(pods.unit, commandBuilderFor(invocation)('backup'));
-  return survivorCommandsOf(call, host, 'DIRECTORY', []).backup;
+  return hostCommandBuilder(call, host)('backup', ...(hasStores(invocation.loaded) ? [] : ['--to', 'DIRECTORY']));
 }
 
-/**
- * @param directory receives the backup if there is no store
- * @param backupFlags by default those of a survivor, which has no quorum
- */
-function survivorCommandsOf(
-  { invocation }: RestoreCall,
-  host: DetectedPlatform,
-  directory: string,
-  backupFlags: readonly string[] = ['--accept-no-quorum'],
-): SurvivorCommands {
-  const { config, selected } = invocation.loaded;
-  const hasStore = selected.from.length > 0 || Object.keys(config.stores).length > 0;
+function hostCommandBuilder({ invocation }: RestoreCall, host: DetectedPlatform): (...args: readonly string[]) => string {
   const build = commandBuilderFor(invocation, host.platform);
   const endpointFlags = invocation.loaded.hasConnection ? [] : containerEndpointFlags(host);
-  const warden = (...args: readonly string[]): string => [build(...args), ...endpointFlags].join(' ');
-  return {
-    storeFlags: storeFlags(invocation),
-    backup: warden('backup', ...backupFlags, ...(hasStore ? [] : ['--to', directory])),
-    accept: hasStore ? warden('accept-cluster') : undefined,
-  };
+  return (...args) => [build(...args), ...endpointFlags].join(' ');
 }
 
 /** A running cluster is no obstacle, because the plan stops it. */

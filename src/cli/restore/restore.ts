@@ -66,7 +66,7 @@ async function restoreMembers(
       showLoss(loss, newer) {
         if (!invocation.json) showBeforeActing(invocation, lostText(loss), loss);
         if (newer !== undefined) {
-          const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--plan');
+          const line = command('etcd-warden', 'restore', '--from-data-dir', newer.dataDir, '--data-dir', newer.dataDir, '--plan');
           printNote(output, `NEWER DATA EXISTS: ${newer.why}. To restore that instead: \`${line}\``);
         }
       },

@@ -1,4 +1,7 @@
-/** Warns when a plan is for members that are gone. Such a plan stops what is left, and never reaches a quorum. Pure. */
+/**
+ * A plan for members that are gone stops what is left, and never reaches a quorum. So `recover` plans one member that is
+ * left, and `restore` warns. Pure.
+ */
 import { hex } from '../../etcd/ids.ts';
 import type { ListedVoter } from '../../etcd/cluster/address-probes.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
@@ -15,12 +18,10 @@ export interface MemberPresence {
   readonly found: Pick<RunningMembers, 'peers' | 'endpoints'>;
   /** The member that a later backup of this cluster came from. */
   readonly later: { readonly backup: string; readonly member: string } | undefined;
-  readonly canRecover: boolean;
 }
 
-export function absentMemberWarnings({ planned, old, clusterIds, found, later, canRecover }: MemberPresence): string[] {
+export function absentMemberWarnings({ planned, old, clusterIds, found, later }: MemberPresence): string[] {
   const kept = planned.filter((member) => old.some((each) => isSame(each, member)));
-  const recover = canRecover ? ' `etcd-warden recover` takes the same sources, and restores one member without manual steps.' : '';
   const current = [...found.endpoints, ...found.peers].find(
     ({ clusterId, voters = [] }) => clusterId !== undefined && clusterIds.includes(hex(clusterId)) && voters.length > 0,
   )?.voters;
@@ -28,15 +29,12 @@ export function absentMemberWarnings({ planned, old, clusterIds, found, later, c
   if (current !== undefined && replaced.length > 0) {
     const one = current.length > 1 ? ` To restore only one of them, use \`${flagFor(current.slice(0, 1))}\`.` : '';
     return [
-      `this plan is for ${namesOf(replaced)}, which the cluster no longer has at ${plural(replaced.length, 'that address', 'those addresses')}. It runs on ${namesOf(current)}. To restore those members instead, use \`${flagFor(current)}\`.${one}${recover}`,
+      `this plan is for ${namesOf(replaced)}, which the cluster no longer has at ${plural(replaced.length, 'that address', 'those addresses')}. It runs on ${namesOf(current)}. To restore those members instead, use \`${flagFor(current)}\`.${one}`,
     ];
   }
-  const responds = (member: ListedVoter): boolean =>
-    found.peers.some(({ url }) => member.peerUrls.includes(url)) || found.endpoints.some((each) => sharesUrl(each, member));
-  const silent = kept.filter((member) => !member.here && !responds(member));
+  const silent = kept.filter((member) => !member.here && !responds(member, found));
   if (silent.length === 0) return [];
   const left = planned.filter((member) => !silent.includes(member));
-  const alone = left.find(({ here }) => here) ?? left[0];
   const isOne = silent.length === 1;
   const effect =
     left.length < majority(planned.length) ? 'the restored cluster never reaches a quorum' : 'the check of the restored cluster fails';
@@ -45,8 +43,47 @@ export function absentMemberWarnings({ planned, old, clusterIds, found, later, c
       ? ''
       : ` Members were replaced or added since: the later backup ${later.backup} is from ${later.member}.`;
   return [
-    `${namesOf(silent)} ${isOne ? 'does' : 'do'} not respond, and this plan needs ${isOne ? 'its host' : 'their hosts'}. If ${isOne ? 'it is' : 'they are'} gone, ${effect}.${hint} In that case, restore one member with \`${alone === undefined ? '--initial-cluster NAME=PEER-URL' : flagFor([alone])}\`, and then add the others: docs/members.md.${recover}`,
+    `${namesOf(silent)} ${isOne ? 'does' : 'do'} not respond, and this plan needs ${isOne ? 'its host' : 'their hosts'}. If ${isOne ? 'it is' : 'they are'} gone, ${effect}.${hint} In that case, plan with \`recover\` in place of \`restore\` on a host that is up: it restores that member, and adds the others.`,
   ];
+}
+
+function responds(member: ListedVoter, { peers, endpoints }: MemberPresence['found']): boolean {
+  return peers.some(({ url }) => member.peerUrls.includes(url)) || endpoints.some((each) => sharesUrl(each, member));
+}
+
+export interface OldVoter extends ListedVoter {
+  /** Its address is one of this host. */
+  readonly here: boolean;
+  /** This host has its unit, static pod, container or process. */
+  readonly isInstalledHere: boolean;
+}
+
+export interface LoneRestore {
+  readonly restored: OldVoter;
+  readonly others: readonly (OldVoter & { readonly isSilent: boolean })[];
+}
+
+/**
+ * Chooses the member on which a recovery starts.
+ * @param names.chosen from --member, which names a member of this host
+ * @param names.source the member whose data is restored
+ * @returns undefined if every host is known to be up, or none is
+ */
+export function chooseLoneMember(
+  voters: readonly OldVoter[],
+  found: MemberPresence['found'],
+  names: Readonly<Record<'chosen' | 'source', string | undefined>>,
+): LoneRestore | undefined {
+  const isUp = (voter: OldVoter): boolean => voter.isInstalledHere || responds(voter, found);
+  const local = voters.filter(({ here }) => here);
+  const restored =
+    voters.find(({ name }) => name === names.chosen) ??
+    local.find(({ name }) => name === names.source) ??
+    local.find(isUp) ??
+    local[0] ??
+    voters.find(isUp);
+  const others = voters.filter((voter) => voter !== restored).map((voter) => ({ ...voter, isSilent: !isUp(voter) }));
+  return restored !== undefined && others.some(({ isSilent }) => isSilent) ? { restored, others } : undefined;
 }
 
 function sharesUrl(a: Pick<ListedVoter, 'peerUrls'>, b: ListedVoter): boolean {

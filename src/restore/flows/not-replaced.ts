@@ -79,7 +79,7 @@ function repeatedArgsOf(source: RestoreOptions['source'], input: PlanInput): str
   return [...sourceArgsOf(source, input), ...input.sourceFlags, ...(input.backupFlags ?? []), ...contentArgs(input.content)];
 }
 
-function sourceArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
+export function sourceArgsOf(source: RestoreOptions['source'], input: PlanInput): string[] {
   if (!('member' in source)) return [input.source.name];
   const { path, walDir, salvage, acceptsMissingWrites } = source.member;
   return [

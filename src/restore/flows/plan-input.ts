@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { dataKey, manifestKey } from '../../format/object-keys.ts';
+import { type MemberSetup, setupFor } from '../../platform/platform.ts';
 import type { PlanInput, PlanSource, PlanStore } from '../plan/types.ts';
 import { newStagingDir } from '../build/paths.ts';
 import { savedDataIn } from '../plan/staging.ts';
@@ -39,6 +40,10 @@ export function planInputOf(
   const stagingDir = newStagingDir();
   const source = planSource(options, prepared, inputs);
   const isSavedFirst = 'member' in options.source && options.source.member.planned;
+  const omitted = new Set(prepared.replacement.omitted.map(({ name }) => name));
+  const isOmitted = ({ member = '' }: MemberSetup): boolean => omitted.has(member) && !everyTarget.some((each) => each.member === member);
+  const hasOwnSetup = platform.local?.some((setup) => !isOmitted(setup)) === true;
+  const setups = hasOwnSetup ? platform.local?.filter((setup) => !isOmitted(setup)) : platform.local;
   return {
     time: context.now().toISOString(),
     stagingDir,
@@ -55,11 +60,13 @@ export function planInputOf(
     platform: platform.platform,
     platformReason: platform.reason,
     isFromContainer: isStandaloneContainer(),
-    unit: platform.unit,
-    units: platform.local?.flatMap(({ unit }) => unit ?? []),
+    unit: setups?.[0]?.unit ?? platform.unit,
+    units: setups?.flatMap(({ unit }) => unit ?? []),
+    omittedUnits: Object.fromEntries(platform.local?.filter(isOmitted).map(({ member, unit }) => [member, unit]) ?? []),
     apiServer: platform.apiServer,
     settings: platform.settings,
     quota: startQuotaOf(options, prepared),
+    tlsFlags: Object.fromEntries(everyTarget.map(({ member }) => [member, setupFor(platform, member).tlsFlags])),
     form: platform.form,
     targets: everyTarget.map((target) => ({ ...target, here: hasLocalMember ? target.here : undefined })),
     oldMembers: prepared.summary?.members,

@@ -2,17 +2,15 @@
 import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
-import type { DataDirOptions } from '../from-member/data-dir-source.ts';
-import type { Survivor } from '../from-member/survivor.ts';
 import { ACCEPT_MISSING_WRITES } from '../from-member/way-on.ts';
 import { findCopiedManifests } from '../../platform/instances/manifest-copies.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
+import type { DetectedPlatform } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import { CONTROL_PLANE } from '../../platform/static-pods.ts';
-import { type PlannedSurvivor, withSurvivor } from '../plan/survivor.ts';
+import { type PlannedSurvivor, withAcceptance, withSurvivor } from '../plan/survivor.ts';
 import { absentMemberWarnings } from './absent-members.ts';
-import { besideOriginal, formerMemberWarnings, omittedMemberWarnings } from '../plan/old-members.ts';
+import { besideOriginal, formerMemberWarnings, keepOffSteps, omittedMemberWarnings } from '../plan/old-members.ts';
 import { planRestore } from '../plan/plan.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
@@ -24,22 +22,27 @@ import { quotaWarningsOf } from './quota.ts';
 import { type PreviewOptions, previewPrepared } from './preview.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
 import { findLeftOutNotes } from './left-out-keys.ts';
+import { putBackSteps, recoverSteps, type WardenCommand } from './shorter-ways.ts';
+import { findRejoining, loneRestoreOf, memberOptionsOf } from './rejoin.ts';
+import { isListed } from '../membership/decide.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { Step } from '../../step.ts';
 import { refuseForeignData } from '../old-data.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { compareNames } from '../../util/values.ts';
 
-export interface SurvivorCommands extends Pick<PlannedSurvivor, 'backup' | 'accept'> {
-  /** The flags that `--onto` needs. */
-  readonly storeFlags: readonly string[];
-}
-
 export interface PlanOptions {
+  /** `recover` restores only one member if a host may be dead. `restore` keeps all members, and so does a list of them. */
+  readonly mayRestoreOne: boolean;
+  readonly settings: ClusterConfig | undefined;
+  /** The flags that name the stores. Undefined if there is none. */
+  readonly storeFlags: readonly string[] | undefined;
+  /** Builds a command for this host that reaches the cluster and the stores. */
+  commandFor(platform: DetectedPlatform): WardenCommand;
   readonly flags: PlanFlags;
   readonly preview: PreviewOptions;
   /** Finds further warnings about the chosen backup. */
   findWarnings(backup: Backup | undefined): Promise<readonly string[]>;
-  /** Called only if the source is a member's data. */
-  survivorCommands(platform: DetectedPlatform, stagingDir: string): SurvivorCommands;
   /** Adapts the input of a plan to the pods or the other hosts that run its commands. */
   adapt(input: PlanInput, prepared: PreparedRestore): Promise<PlanInput>;
 }
@@ -48,6 +51,8 @@ export interface PlannedRestore {
   /** Its source is closed. */
   readonly prepared: PreparedRestore;
   readonly plan: RestorePlan;
+  /** What can replace all steps of the plan. */
+  readonly shorter: readonly Step[];
   /** Undefined for a member's data, which is the current state. */
   readonly preview: Preview | undefined;
   /** The data on this host that the plan moves aside. */
@@ -72,8 +77,10 @@ export async function runPlan(
   planning: PlanOptions,
   context: JobContext,
 ): Promise<PlannedRestore> {
-  const prepared = await prepareRestore(options, inputs, context);
+  const forAll = await prepareRestore(options, inputs, context);
   try {
+    const lone = planning.mayRestoreOne && options.purpose.kind === 'host-plan' ? loneRestoreOf(forAll, options) : undefined;
+    const prepared = lone === undefined ? forAll : await forAll.withMembers(memberOptionsOf(lone));
     if (prepared.doubt !== undefined) throw prepared.doubt;
     await refuseUnfinishedRecovery(prepared, options.purpose);
     const old = await inspectOldData(prepared, inputs, context.signal);
@@ -83,7 +90,9 @@ export async function runPlan(
 
     const detected = planInputOf(options, prepared, inputs, planning.flags, context);
     const isEtcdRunningHere = replacesHostDirectories && prepared.platform.local?.some(({ isRunning }) => isRunning) === true;
-    const input = await planning.adapt(isEtcdRunningHere ? besideOriginal(detected) : detected, prepared);
+    const adapted = await planning.adapt(isEtcdRunningHere ? besideOriginal(detected) : detected, prepared);
+    const rejoining = lone && (await findRejoining(adapted, { lone, options, prepared, settings: planning.settings }, context.signal));
+    const input = rejoining === undefined ? adapted : { ...adapted, rejoining };
     const backupWarnings = await planning.findWarnings(prepared.request.source.backup);
     const memberWarnings = replacesHostDirectories
       ? [...omittedMemberWarnings(input), ...formerMemberWarnings(input), ...absentMembersOf(prepared, input, inputs)]
@@ -91,31 +100,55 @@ export async function runPlan(
     const keyWarnings = isRancher ? [] : [...prepared.leases.warnings, ...(await findLeftOutNotes(options, prepared, inputs, context))];
     const sourceWarnings = [...prepared.warnings, ...v2WarningsOf(prepared)];
     const warnings = [...sourceWarnings, ...memberWarnings, ...old.warnings, ...backupWarnings, ...keyWarnings];
-    const plan = await completePlan(input, [...quotaWarningsOf(options, prepared), ...warnings]);
+    const basic = await completePlan(input, [...quotaWarningsOf(options, prepared), ...warnings]);
 
-    if ('member' in options.source && prepared.survivor !== undefined) {
-      const commands = planning.survivorCommands(prepared.platform, input.stagingDir);
-      const survivor = plannedSurvivorOf(prepared.survivor, options.source.member, commands, inputs, input.stagingDir);
-      const isCloned = prepared.replacement.original.length > 0 && survivor.usedBy === undefined;
-      const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
-      const withSave = withSurvivor(plan, { ...survivor, isCloned, isEtcdRunningHere });
-      return { prepared, plan: { ...withSave, ...token }, preview: undefined, replaced: old.paths };
-    }
-    const preview = await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
-    return { prepared, plan, preview, replaced: old.paths };
+    const warden = planning.commandFor(prepared.platform);
+    const survivor = plannedSurvivorOf(options, prepared, { input, planning, inputs, isEtcdRunningHere });
+    const saved = survivor === undefined ? basic : withSurvivor(basic, survivor);
+    const storeCommands = planning.storeFlags && { accept: warden('accept-cluster'), backup: warden('backup') };
+    const accepted = needsAcceptance(input, prepared) ? withAcceptance(saved, storeCommands) : saved;
+    const token = options.isTokenGenerated === true ? { tokenGenerated: true as const } : {};
+    const plan = { ...accepted, ...token, steps: [...keepOffSteps(input), ...accepted.steps] };
+
+    const preview = survivor ? undefined : await previewPrepared(prepared, inputs, { ...planning.preview, store: options.store }, context);
+    const shorter = [...putBackSteps(input, preview, warden), ...recoverSteps(options, prepared, input, warden)];
+    return { prepared, plan, shorter, preview, replaced: old.paths };
   } finally {
-    await prepared.close();
+    await forAll.close();
   }
 }
 
-/** Adds the paths and flags with which the plan exports a member's data. */
+/** A restore records its cluster only in the stores that it reads. Other hosts may read a copy, or lack the signing key. */
+function needsAcceptance(input: PlanInput, { survivor, replacement }: PreparedRestore): boolean {
+  const { source, cluster, oldMembers = [], targets, fromPod, planPods, rejoining } = input;
+  const isClone = replacement.original.length > 0;
+  if (isClone || fromPod !== undefined || planPods !== undefined) return false;
+  if (survivor !== undefined) return true;
+  // The endpoints of this host lead only to old addresses.
+  const isInPlace = cluster.members.some((member) => isListed(member, [...oldMembers, ...replacement.members]));
+  const isRecordedHere = source.kind === 'backup' && targets.some(({ here }) => here === true);
+  return isInPlace && (!isRecordedHere || rejoining !== undefined);
+}
+
+interface Planning {
+  readonly input: PlanInput;
+  readonly planning: PlanOptions;
+  readonly inputs: RestoreInputs;
+  readonly isEtcdRunningHere: boolean;
+}
+
+/**
+ * Adds the paths and flags with which the plan exports a member's data.
+ * @returns undefined for any other source
+ */
 function plannedSurvivorOf(
-  survivor: Survivor,
-  member: DataDirOptions,
-  { storeFlags, ...commands }: SurvivorCommands,
-  { catalog }: RestoreInputs,
-  stagingDir: string,
-): PlannedSurvivor {
+  { source }: RestoreOptions,
+  { survivor, platform, replacement }: PreparedRestore,
+  { input, planning, inputs: { catalog }, isEtcdRunningHere }: Planning,
+): PlannedSurvivor | undefined {
+  if (!('member' in source) || survivor === undefined) return undefined;
+  const { member } = source;
+  const { storeFlags } = planning;
   const base = member.onto ?? survivor.reconstruction?.backup;
   const maySalvage = member.salvage !== undefined;
   const isComparedWithBackup = typeof survivor.valueCheck?.backup === 'string';
@@ -126,12 +159,23 @@ function plannedSurvivorOf(
   if (base !== undefined) flags.push('--onto', base);
   else if (maySalvage) flags.push('--salvage');
   if (member.acceptsMissingWrites === true) flags.push(ACCEPT_MISSING_WRITES);
-  if (mayNeedStores) pushAll(flags, storeFlags);
-  return { ...survivor, ...commands, stagingDir, dataDir: member.path, walDir: member.walDir, etcd: member.etcd, onto: flags };
+  if (mayNeedStores) pushAll(flags, storeFlags ?? []);
+  return {
+    ...survivor,
+    stagingDir: input.stagingDir,
+    dataDir: member.path,
+    walDir: member.walDir,
+    etcd: member.etcd,
+    onto: flags,
+    backup: storeFlags && planning.commandFor(platform)('backup', '--accept-no-quorum'),
+    isCloned: replacement.original.length > 0 && survivor.usedBy === undefined,
+    isEtcdRunningHere,
+    isAlone: input.rejoining !== undefined,
+  };
 }
 
 function absentMembersOf(
-  { request, summary, running, clusterIds, platform, replacement }: PreparedRestore,
+  { request, summary, running, clusterIds, replacement }: PreparedRestore,
   { targets }: PlanInput,
   { catalog }: RestoreInputs,
 ): string[] {
@@ -147,7 +191,6 @@ function absentMembersOf(
     clusterIds,
     found: running.found,
     later: later !== undefined && from ? { backup: later.id, member: from } : undefined,
-    canRecover: mayRecover(platform),
   });
 }
 

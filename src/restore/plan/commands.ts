@@ -9,7 +9,7 @@ import { hostOf } from '../../util/net/host.ts';
 import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { optionalFlag, quote } from '../../util/quote.ts';
-import { described, or, pipe, withInput } from '../../util/script.ts';
+import { described, or, pipe } from '../../util/script.ts';
 import { command } from './shell.ts';
 import { exportToStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
 import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
@@ -42,11 +42,10 @@ export function fetchCommands(input: PlanInput, member: NewMember, target: PlanT
   if (target.here === true) return [];
   const { source, stagingDir } = input;
   const host = hostOf(member.peerUrls[0] ?? '');
-  if (source.kind === 'file') return [described(COPY_PURPOSE, withInput(receiveOn(host, stagingDir, stagedFile(input)), source.name))];
-  const unpack = inStagingDirOn(host, stagingDir, command('tar', '-C', stagingDir, '-xf', '-'));
-  return copiedObjectsOf(input).map(({ address, objects }) =>
-    described(COPY_PURPOSE, pipe(command('tar', '-C', address, '-cf', '-', ...objects), unpack)),
-  );
+  if (source.kind === 'file') return [described(COPY_PURPOSE, pipe(command('cat', source.name), receiveOn(host, stagedFile(input))))];
+  const objects = copiedObjectsOf(input).flatMap((store) => ['-C', store.address, ...store.objects]);
+  if (objects.length === 0) return [];
+  return [described(COPY_PURPOSE, pipe(command('tar', '-cf', '-', ...objects), inStagingDirOn(host, stagingDir, 'tar -C $d -xf -')))];
 }
 
 function copiedObjectsOf(input: PlanInput): PeerSource['segments'] {
@@ -133,7 +132,7 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
     commands: [
       target.here === true
         ? exportToStagingDir(stagingDir, exported)
-        : described(COPY_PURPOSE, pipe(exported, receiveOn(hostOf(member.peerUrls[0] ?? ''), stagingDir, file))),
+        : described(COPY_PURPOSE, pipe(exported, receiveOn(hostOf(member.peerUrls[0] ?? ''), file))),
       setAsideCommand(target.dataDir, directories, beforeRestoreSuffix(time)),
       minor === '3.4' ? `ETCDCTL_API=3 ${restore}` : restore,
       ...ownerCommands(input, target),
@@ -152,7 +151,7 @@ export function etcdutlProcedure(input: PlanInput, member: NewMember, target: Pl
         : []),
       `if ${tool} was interrupted, rename the directories that it has created, and run it again`,
       noteWith(
-        `to roll back ${member.name}, stop etcd on all members, run this on its host, and start them:`,
+        `to roll back, stop etcd on all members, run this on each host that has ${target.dataDir}, and start them:`,
         etcdutlRollback(target, time),
       ),
     ],

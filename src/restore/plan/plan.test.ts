@@ -185,9 +185,8 @@ describe('every command on every platform', () => {
   test('never removes an etcd directory', () => {
     const removed = inputs
       .map(planOf)
-      .flatMap(({ steps }) =>
-        steps.flatMap(({ commands }) => commands.flatMap((line) => line.replaceAll(/echo "[^"]*"/gu, '').match(/\brm\b.*/u) ?? [])),
-      );
+      .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands))
+      .flatMap((line) => line.replace(/d=(\S+); rm -rf \$d;.*/u, 'rm -rf $1').match(/\brm\b.*/u) ?? []);
     expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore-0123456789ab']));
   });
 });
@@ -319,7 +318,7 @@ describe('copying the backup to the other hosts', () => {
     expect(memberOf(plan, 'm1').fetch).toEqual([]);
     expect(memberOf(plan, 'm2').fetch).toMatchInlineSnapshot(`
       [
-        "tar -C /var/backups/etcd -cf - main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID" || { echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2; echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; tar -C /var/tmp/etcd-warden-restore-0123456789ab -xf -'",
+        "tar -cf - -C /var/backups/etcd main/20261122T100000123Z-k3f9qa.db.zst main/20261122T100000123Z-k3f9qa.r12345.json | ssh 10.0.0.2 'umask 077; d=/var/tmp/etcd-warden-restore-0123456789ab; rm -rf $d; mkdir $d && tar -C $d -xf -'",
       ]
     `);
     expect(memberOf(plan, 'm2').restore).toContain(
@@ -332,7 +331,7 @@ describe('copying the backup to the other hosts', () => {
     const stores = [{ name: 'bucket', address: 's3://bucket', local: false, objects: [] }];
     const peers = plannedPeers({ flags: ['--from', 's3://bucket'], segments: [{ address: '/log', objects: ['main/changes/a'] }] });
     const { fetch, restore } = memberOf(planOf(plannedInput({ source: plannedSource({ stores }), peers })), 'm2');
-    expect(fetch).toEqual([expect.stringContaining('tar -C /log -cf - main/changes/a | ssh 10.0.0.2 ')]);
+    expect(fetch).toEqual([expect.stringContaining('tar -cf - -C /log main/changes/a | ssh 10.0.0.2 ')]);
     expect(restore).toContain('--from /var/tmp/etcd-warden-restore-0123456789ab --from s3://bucket ');
   });
 
@@ -343,7 +342,7 @@ describe('copying the backup to the other hosts', () => {
     });
     const plan = planOf({ ...input, targets: input.targets.map((target) => ({ ...target, here: undefined })) });
     expect(memberOf(plan, 'm3').fetch).toEqual([
-      expect.stringMatching(/^ssh 10\.0\.0\.3 'umask 077; .*; cat > '\\''\/var\/tmp\/[\w-]+\/snap one\.db'\\''' < '\/srv\/snap one\.db'$/u),
+      expect.stringMatching(/^cat '\/srv\/snap one\.db' \| ssh 10\.0\.0\.3 'umask 077; .* && cat >\$d\/'\\''snap one\.db'\\'''$/u),
     ]);
     expect(memberOf(plan, 'm3').restore).toMatch(
       /^etcd-warden restore '\/var\/tmp\/etcd-warden-restore-0123456789ab\/snap one\.db' --member m3 /u,
@@ -367,7 +366,7 @@ describe('a host without etcd-warden', () => {
     const { token } = planOf(plannedInput({ content }));
     expect(commands({}).map((line) => line.replaceAll(token, 'TOKEN'))).toMatchInlineSnapshot(`
       [
-        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077; dir=/var/tmp/etcd-warden-restore-0123456789ab; mkdir -p $dir; stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID" || { echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2; echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2; exit 1; }; cat > /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db'",
+        "etcd-warden export 20261122T100000123Z-k3f9qa - --from /var/backups/etcd | ssh 10.0.0.2 'umask 077; d=/var/tmp/etcd-warden-restore-0123456789ab; rm -rf $d; mkdir $d && cat >$d/20261122T100000123Z-k3f9qa.db'",
         "sh -ec 'data=/var/lib/etcd suffix=.before-restore-20261123T010000000Z; ! LC_ALL=C ls -d "$data/." 2>&1 | grep "Permission denied" || exit 1; [ ! -e "$data/member/snap/db" ] || flock -ns "$data/member/snap/db" true || [ $? != 1 ] || { echo "nothing changed: etcd is running"; exit 1; }; for dir in "$data"; do if [ -e "$dir" ] && [ ! -e "$dir$suffix" ]; then mv -T "$dir" "$dir$suffix"; else echo "nothing to move: $dir"; fi; done'",
         "etcdutl snapshot restore /var/tmp/etcd-warden-restore-0123456789ab/20261122T100000123Z-k3f9qa.db --name=m2 --data-dir=/var/lib/etcd --initial-cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 --initial-cluster-token=TOKEN --initial-advertise-peer-urls=https://10.0.0.2:2380",
         "[ ! -e /var/lib/etcd.before-restore-20261123T010000000Z ] || chown -R --reference=/var/lib/etcd.before-restore-20261123T010000000Z /var/lib/etcd",

@@ -51,6 +51,7 @@ export function proveReading(input: PlanInput, members: readonly MemberPlan[]): 
   if (input.fromPod !== undefined) return [];
   const firstHere = members.find(({ here }) => here === true);
   const readers = members.filter((member) => member === firstHere || member.here !== true);
+  const hosts = [...new Set(readers.filter((member) => member !== firstHere).map(({ host }) => host))];
   return readers.map((member) =>
     step({
       name: 'prepare-hosts',
@@ -60,7 +61,7 @@ export function proveReading(input: PlanInput, members: readonly MemberPlan[]): 
       member: member.name,
       commands: [thenReady(`${readCommand(input, member === firstHere)} > /dev/null`)],
       answer: '"ready"',
-      notes: member === firstHere || input.peers === undefined ? [] : peerNotes(input.peers, member),
+      notes: member === firstHere || input.peers === undefined ? [] : peerNotes(input.peers, hosts),
     }),
   );
 }
@@ -72,12 +73,16 @@ function readCommand(input: PlanInput, here: boolean): string {
   return sourceCommandOn(input, here, ['keys', name, '--limit', '1', ...flags]);
 }
 
-/** The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. */
-function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, { name, host }: MemberPlan): Note[] {
+/**
+ * The copy is only a note, because a host that has its own keys needs no SSH. It replaces no file. All hosts get the same
+ * notes, so that their step is printed once.
+ */
+function peerNotes({ files, variables, needsOwnLogin, config }: PeerSource, hosts: readonly string[]): Note[] {
   const pack = command('tar', '-C', '/', '-chf', '-', ...files.map((path) => path.slice(1)));
-  const unpack = ssh(host, and('umask 077', 'tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions'));
+  const unpack = and('umask 077', 'tar -C / -xf - --skip-old-files --no-same-owner --no-same-permissions');
+  const copies = hosts.map((host) => pipe(pack, ssh(host, unpack)));
   return [
-    files.length > 0 && noteWith(`if ${name} lacks the key files, first run this on the host that printed the plan`, pipe(pack, unpack)),
+    files.length > 0 && noteWith('if a host lacks the key files, first run its command on the host that printed the plan', ...copies),
     variables.length > 0 &&
       `${config === undefined ? '' : 'unless its configuration provides them, '}first export ${variables.join(', ')} there, and use the same shell for the restore`,
     needsOwnLogin && 'that host needs its own login to the store, such as a profile or an instance role',

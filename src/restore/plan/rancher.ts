@@ -46,7 +46,7 @@ export function rancherSteps(input: PlanInput, rancher: Rancher): PlanStep[] {
           ? [
               noteWith(
                 'if the first server is a different host, run this command on this host instead:',
-                pipe(exported('-'), receiveOn(firstHost(input), stagingDir, file)),
+                pipe(exported('-'), receiveOn(firstHost(input), file)),
               ),
             ]
           : []),

@@ -1,13 +1,12 @@
 import { spawnSync } from 'node:child_process';
-import { chownSync, existsSync, lchownSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { lineOf, screenLinesOf } from '../../step.ts';
+import { type Command, lineOf, screenLinesOf } from '../../step.ts';
 import { newStagingDir } from '../build/paths.ts';
-import { inStagingDir, inStagingDirOn } from './staging.ts';
+import { inStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
 
-const OTHER_USER = 61_001;
 let parent = '';
 let directory = '';
 
@@ -27,34 +26,31 @@ test('ssh does not read a host as an option', () => {
 });
 
 describe.each(['JSON', 'the screen'])('a step from %s', (form) => {
-  function runStep(env: NodeJS.ProcessEnv = {}): { readonly status: number | null; readonly stderr: string } {
-    const step = inStagingDir(directory, `touch ${directory}/data`);
+  /** This ssh runs the command on this host. */
+  function runStep(step: Command, prelude = ''): number | null {
     const script = form === 'JSON' ? lineOf(step) : screenLinesOf(step).join('\n');
-    return spawnSync('sh', ['-c', script], { encoding: 'utf8', env: { PATH: process.env['PATH'], ...env } });
+    return spawnSync('sh', ['-c', `ssh() { sh -c "${prelude}$2"; }\n${script}`], { input: 'data', env: { PATH: process.env['PATH'] } })
+      .status;
   }
+  const STEPS = {
+    here: () => inStagingDir(directory, `cat >${directory}/data`),
+    'on another host': () => receiveOn(`${'long'.repeat(20)}.example`, `${directory}/data`),
+  };
 
-  test('creates a private directory, and can be repeated', () => {
-    expect([runStep().status, runStep().status]).toEqual([0, 0]);
+  test.each(Object.entries(STEPS))('creates a private directory %s, and can be repeated', (_, step) => {
+    expect([runStep(step()), runStep(step())]).toEqual([0, 0]);
     expect([directory, join(directory, 'data')].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
   });
 
-  test.runIf(process.geteuid?.() === 0)('works with sudo after a step without it', () => {
-    mkdirSync(directory, { mode: 0o700 });
-    chownSync(directory, OTHER_USER, OTHER_USER);
-    expect(runStep({ SUDO_UID: String(OTHER_USER + 1) }).status).toBe(1);
-    expect(runStep({ SUDO_UID: String(OTHER_USER) }).status).toBe(0);
-  });
-
-  test.runIf(process.geteuid?.() === 0).each(['directory', 'link'])('refuses a %s of another user, and names the remedy', (kind) => {
+  test.each(Object.entries(STEPS))('does not write through a link %s', (_, step) => {
     const target = join(parent, 'target');
     mkdirSync(target);
-    if (kind === 'link') symlinkSync(target, directory);
-    else mkdirSync(directory);
-    (kind === 'link' ? lchownSync : chownSync)(directory, OTHER_USER, OTHER_USER);
+    symlinkSync(target, directory);
+    expect([runStep(step()), readdirSync(target), readdirSync(directory)]).toEqual([0, [], ['data']]);
+  });
 
-    const { status, stderr } = runStep();
-    expect([status, readdirSync(directory)]).toEqual([1, []]);
-    spawnSync('sh', ['-c', /sudo (.*)/u.exec(stderr)![1]!]);
-    expect([runStep().status, existsSync(target)]).toEqual([0, true]);
+  test('writes nothing to a directory that it may not remove', () => {
+    mkdirSync(directory);
+    expect([runStep(STEPS['on another host'](), 'rm() { false; }; '), readdirSync(directory)]).toEqual([1, []]);
   });
 });

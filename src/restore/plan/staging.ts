@@ -1,32 +1,30 @@
-/** Builds the commands that write to the staging directory of a plan. Only the user who runs them can read it. */
-import type { Command } from '../../step.ts';
-import { quote } from '../../util/quote.ts';
-import { described, group, or, runBy } from '../../util/script.ts';
+/**
+ * Builds the commands that write to the staging directories of a plan. Only the user who runs them can read those.
+ *
+ * Each command creates its directory anew. `mkdir` fails on whatever another user has put there, and the removal before it
+ * lets the operator repeat the command. So no two commands may write to the same directory on one host.
+ */
+import { basename, dirname } from 'node:path/posix';
+import { Block, type Command } from '../../step.ts';
+import { inQuotes, quote } from '../../util/quote.ts';
+import { and, described, runBy } from '../../util/script.ts';
 import { sshTo } from './shell.ts';
 
-/**
- * A step can be repeated, so the directory may exist. Its name is no secret once a step has run on one host, so its owner
- * is checked. `stat` does not follow a link, and the sticky bit of the parent keeps other users from renaming the directory.
- * An operator may run only some steps with sudo, and the directory may already hold the safety backup.
- */
-function creationOf(directory: string): Command[] {
-  const isOwn = 'stat -c %u $dir | grep -qx -e $(id -u) -e "$SUDO_UID"';
-  const refuse = group([
-    'echo "$dir belongs to $(stat -c %U $dir). If that is you, run this step as that user." >&2',
-    'echo "Otherwise, on $(uname -n), run: sudo rm -rf $dir" >&2',
-    'exit 1',
-  ]);
-  return [`umask 077; dir=${quote(directory)}`, 'mkdir -p $dir', or(isOwn, refuse)];
-}
+const LINE_LENGTH = 120;
 
-/** Creates the directory, and then runs the command. Its own shell keeps the umask out of the operator's. */
+/** Its own shell keeps the umask out of the operator's. */
 export function inStagingDir(directory: string, then: Command): Command {
-  return runBy('sh -c', [...creationOf(directory), then]);
+  return runBy('sh -c', [`umask 077; d=${quote(directory)}`, 'rm -rf $d', and('mkdir $d', then)]);
 }
 
-/** Like {@link inStagingDir}, on another host. */
-export function inStagingDirOn(host: string, directory: string, then: Command): Command {
-  return runBy(sshTo(host), [...creationOf(directory), then]);
+/**
+ * Like {@link inStagingDir}, on another host. It has at most two lines, because a plan has it for each host.
+ * @param then refers to the directory as `$d`
+ */
+export function inStagingDirOn(host: string, directory: string, then: string): Command {
+  const creation = `umask 077; d=${quote(directory)}; rm -rf $d; mkdir $d &&`;
+  const line = `${sshTo(host)} ${quote(`${creation} ${then}`)}`;
+  return line.length <= LINE_LENGTH ? line : new Block(line, `${sshTo(host)} ${inQuotes(`${creation}\n  ${then}`)}`.split('\n'));
 }
 
 export function exportToStagingDir(directory: string, exportCommand: Command): Command {
@@ -34,19 +32,15 @@ export function exportToStagingDir(directory: string, exportCommand: Command): C
 }
 
 /** Builds a command that writes its standard input to a file in the staging directory of another host. */
-export function receiveOn(host: string, directory: string, file: string): Command {
-  return inStagingDirOn(host, directory, `cat > ${quote(file)}`);
+export function receiveOn(host: string, file: string): Command {
+  return inStagingDirOn(host, dirname(file), `cat >$d/${quote(basename(file))}`);
 }
 
 export function removalOf(directory: string): string {
   return `rm -rf ${quote(directory)}`;
 }
 
-export function removalNoteOf(directory: string): string {
-  return `this removes everything in ${directory}, including the backups and snapshots that were saved there`;
-}
-
-/** Returns the file to which a plan saves a member's data. */
-export function savedDataIn(directory: string): string {
-  return `${directory}/survivor.db`;
+/** Returns the file to which a plan saves a member's data. Later steps read it, and write to the staging directory. */
+export function savedDataIn(stagingDir: string): string {
+  return `${stagingDir}-saved/survivor.db`;
 }

@@ -13,7 +13,7 @@ import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
 import { RESTART_CLIENTS, restartCaches } from './restart-caches.ts';
 import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
 import { command } from './shell.ts';
-import { removalNoteOf, removalOf } from './staging.ts';
+import { removalOf } from './staging.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep } from './types.ts';
 import { containerStartOf, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
@@ -212,6 +212,7 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
   if (manualStart !== undefined) return [step({ ...common, where, notes: [manualStart] })];
   if (platform !== 'plain') return [step({ ...common, where, commands: unitsOf(input).flatMap(PLATFORM_TABLE[platform].start) })];
   const https = members.some(({ peerUrls, clientUrls }) => includesHttps([...peerUrls, ...clientUrls]));
+  const tlsFlagsOf = ({ name }: MemberPlan): readonly string[] => (https && input.tlsFlags?.[name]) || [];
   const quotaFlags = quota === undefined ? [] : [`--quota-backend-bytes=${quota}`];
   const quotaNotes =
     quota === undefined ? ['if etcd had --quota-backend-bytes, add it: no backup records it, and the default is 2 GiB'] : [];
@@ -220,11 +221,11 @@ function startMembers(input: PlanInput, members: readonly MemberPlan[]): PlanSte
       ...common,
       where: whereOf(member),
       member: member.name,
-      commands: [command('etcd', ...member.flags, ...quotaFlags)],
+      commands: [command('etcd', ...member.flags, ...tlsFlagsOf(member), ...quotaFlags)],
       answer: '"ready to serve client requests" in the etcd log',
       notes: [
         ...(losesTls(input, member.clientUrls) ? [LOST_TLS_NOTE] : []),
-        `add any other flags that this member needs${https ? ', such as the certificate flags' : ''}`,
+        `add any other flags that this member needs${https && tlsFlagsOf(member).length === 0 ? ', such as the certificate flags' : ''}`,
         ...quotaNotes,
         ...keptListenerNotes(input, member),
       ],
@@ -261,31 +262,39 @@ function accessFlagsOf(input: PlanInput): readonly string[] {
 
 export function certificateNotes(input: PlanInput, members: readonly MemberPlan[]): string[] {
   const hasCertificates = usesConfigFile(input) || hasTlsFlags(accessFlagsOf(input));
-  const usesTls = members.some(({ clientUrls }) => includesHttps(clientUrls));
-  return usesTls && !hasCertificates ? [ADD_CERTIFICATES_NOTE] : [];
+  return usesTls(members) && !hasCertificates ? [ADD_CERTIFICATES_NOTE] : [];
+}
+
+function usesTls(members: readonly MemberPlan[]): boolean {
+  return members.some(({ clientUrls }) => includesHttps(clientUrls));
 }
 
 function check(input: PlanInput, members: readonly MemberPlan[]): PlanStep {
-  const byFile = usesConfigFile(input);
-  const access = accessFlagsOf(input);
   const first = members.find(({ here }) => here === true) ?? members[0];
+  const record = ['--record', `${first?.dataDir ?? ''}.restore.json`];
+  const access = accessFlagsOf(input);
   const config = configIn(access);
+  const isElsewhere = first?.here !== true;
+  // Another host lacks the certificates of this one. Without any connection flag, the check finds those of its own etcd.
+  const findsConnection = isElsewhere && input.fromPod === undefined && usesTls(members) && !access.includes('--user');
   // With --endpoints, a configuration file in the default location is ignored, along with its certificates.
   // Without --endpoints, that file takes the place of the access flags.
-  const start = command('etcd-warden', 'restore', '--check', ...(byFile ? [] : ['--endpoints']));
-  const flags = command('--record', `${first?.dataDir ?? ''}.restore.json`, ...access);
+  const endpoints = [...(usesConfigFile(input) ? [] : ['--endpoints']), shellEndpointsOf(input, members)];
+  const flags = findsConnection ? [command(...record)] : [...endpoints, command(...record, ...access)];
+  const connectionNotes = findsConnection
+    ? [`if the check does not find the etcd of that host, add --endpoints; ${ADD_CERTIFICATES_NOTE}`]
+    : [...certificateNotes(input, members), ...(config !== undefined && isElsewhere ? [`that host also needs ${config}`] : [])];
   return step({
     name: 'check',
     title: 'check the restored cluster',
     why: 'the check compares the member list, alarms, revision and HashKV of every member with the restore record. The cluster is restored only if the check succeeds',
     where: first === undefined ? EACH_MEMBER_HOST : whereOf(first),
-    commands: [[start, shellEndpointsOf(input, members), flags].join(' ')],
+    commands: [['etcd-warden restore --check', ...flags].join(' ')],
     answer: `"restored: ${plural(members.length, 'the member', `all ${members.length} members`)} of cluster ...", and exit code 0`,
     notes: [
-      ...certificateNotes(input, members),
+      ...connectionNotes,
       ...unreachableContainerNotes(input),
       ...(input.source.alarms.includes('NOSPACE') ? ['the restore cleared the NOSPACE alarm, so you do not need to disarm it'] : []),
-      ...(config === undefined || first?.here === true ? [] : [`that host also needs ${config}`]),
     ],
   });
 }
@@ -317,12 +326,7 @@ function cleanUp({ targets, peers, host, stagingDir }: PlanInput, members: reado
   const isStaged = members.some(({ fetch }) => fetch.length > 0);
   // A restore does not know the staging directory of the plan that has led to it.
   const staged =
-    host === undefined
-      ? { command: removalOf(stagingDir), note: removalNoteOf(stagingDir) }
-      : {
-          command: command('find', STAGING_PARENT, '-maxdepth', '1', '-name', `${STAGING_PREFIX}*`),
-          note: `also remove the copies of the data that a plan has left in ${STAGING_PARENT}`,
-        };
+    host === undefined ? removalOf(stagingDir) : command('find', STAGING_PARENT, '-maxdepth', '1', '-name', `${STAGING_PREFIX}*`);
   return step({
     name: 'clean-up',
     title: 'after a few days, if the cluster is healthy: remove the old data directories',
@@ -330,14 +334,14 @@ function cleanUp({ targets, peers, host, stagingDir }: PlanInput, members: reado
     where: EACH_MEMBER_HOST,
     commands: [
       ...new Set(replaced.map((path) => command('find', dirname(path), '-maxdepth', '2', '-name', '*.before-restore-*'))),
-      ...(isStaged ? [staged.command] : []),
+      ...(isStaged ? [staged] : []),
     ],
     notes: [
       ...(movesNothing
         ? [`this restore moves nothing aside: any old data is still in ${formerDirectory ?? 'the directory that etcd used before'}`]
         : ['each restore prints the commands that roll back its host: keep that output']),
       'look into each directory first: after a manual move, it may also contain backups or keys',
-      ...(isStaged ? [staged.note] : []),
+      ...(isStaged && host !== undefined ? [`also remove the copies of the data that a plan has left in ${STAGING_PARENT}`] : []),
       ...copiedKeysNotes(peers),
     ],
   });

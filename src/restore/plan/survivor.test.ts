@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { plannedInput, plannedSource, STAGING_DIR } from '../../../test/support/restore/restore-plans.ts';
 import { planRestore } from './plan.ts';
 import type { PlanInput, RestorePlan } from './types.ts';
-import { type PlannedSurvivor, withSurvivor } from './survivor.ts';
+import { type PlannedSurvivor, withAcceptance, withSurvivor } from './survivor.ts';
 
-const SAVED_DATA = `${STAGING_DIR}/survivor.db`;
+const SAVED_DATA = `${STAGING_DIR}-saved/survivor.db`;
 const STOPPED: PlannedSurvivor = {
   name: 'm1',
   usedBy: undefined,
@@ -17,7 +17,6 @@ const STOPPED: PlannedSurvivor = {
   etcd: undefined,
   onto: [],
   backup: 'etcd-warden backup --to /b',
-  accept: 'etcd-warden accept-cluster --from /b',
 };
 const RUNNING: PlannedSurvivor = { ...STOPPED, usedBy: { pid: '71', description: 'etcd holds the database open' } };
 
@@ -41,7 +40,6 @@ describe("the plan to restore from a member's data directory", () => {
   test('writes the file after every etcd has stopped, and only then copies it to the other hosts', () => {
     const steps = names(plan(STOPPED));
     expect(steps.slice(0, 6)).toEqual(['prepare-hosts', 'stop-clients', 'stop-others', 'save', 'fetch', 'restore']);
-    expect(steps.slice(-2)).toEqual(['accept', 'clean-up']);
     expect(commandsOf(plan(STOPPED), 'save')).toContain(`etcd-warden export /var/lib/etcd ${SAVED_DATA} --force`);
     expect(commandsOf(plan(STOPPED), 'fetch')).toContain(SAVED_DATA);
   });
@@ -57,14 +55,21 @@ describe("the plan to restore from a member's data directory", () => {
     expect(plan(RUNNING).steps[0]!.notes).toContainEqual(expect.stringContaining('refused or fails, follow its hint, or continue'));
   });
 
-  test('without a store, creates the private directory before it backs up into it', () => {
-    const backup = `etcd-warden backup --to ${STAGING_DIR}`;
-    expect(commandsOf(plan({ ...RUNNING, backup, accept: undefined }), 'safety-copy')).toMatch(
-      new RegExp(`umask 077.*mkdir.*${backup}`, 'u'),
-    );
+  test('without a store, takes no backup, because the old data stays on this host anyway', () => {
+    expect(names(plan({ ...RUNNING, backup: undefined }))).not.toContain('safety-copy');
   });
 
-  const BINARY_DIR = STAGING_DIR.replace('/var/tmp', '/opt');
+  test('accepts the cluster before its clients return, and ends with a backup', () => {
+    const accepted = withAcceptance(plan(STOPPED), { accept: 'accept', backup: 'backup' });
+    expect(names(accepted).slice(-6)).toEqual(['check', 'accept', 'start-clients', 'restart-caches', 'backup', 'clean-up']);
+  });
+
+  test.each(['systemd', 'rke2'] as const)('on %s, no step removes the saved data before the clean-up', (platform) => {
+    const later = plan(STOPPED, { platform }).steps.filter(({ name }) => !['save', 'clean-up'].includes(name));
+    expect(later.flatMap(({ commands }) => commands).join()).not.toContain(`d=${STAGING_DIR}-saved`);
+  });
+
+  const BINARY_DIR = `${STAGING_DIR.replace('/var/tmp', '/opt')}-etcd`;
   const NO_ETCD = { reason: 'there is no etcd on the PATH', parent: '/opt', running: '/proc/71/exe', release: '3.6' };
 
   test('copies the binary of an etcd that runs in a container, and tests the copy before anything is stopped', () => {

@@ -2,14 +2,15 @@
  * Adapts the restore plan for a snapshot file to a member's data directory. The file does not exist yet: it is written
  * after the member has been stopped, and only then copied to the other hosts. This module is pure.
  */
-import { basename } from 'node:path/posix';
+import { basename, dirname } from 'node:path/posix';
+import type { Command } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
 import { count } from '../../util/plural.ts';
 import { ANY_ETCD, type BinarySupply, type Survivor } from '../from-member/survivor.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { and, described, withInput } from '../../util/script.ts';
+import { and, described, pipe } from '../../util/script.ts';
 import { command } from './shell.ts';
-import { exportToStagingDir, inStagingDir, inStagingDirOn, removalNoteOf, removalOf, savedDataIn } from './staging.ts';
+import { exportToStagingDir, inStagingDir, inStagingDirOn, removalOf, savedDataIn } from './staging.ts';
 import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
 import { OPTIONAL_BACKUP_NOTE, step, whereOf } from './step.ts';
 
@@ -21,58 +22,50 @@ export interface PlannedSurvivor extends Survivor {
   readonly etcd: string | undefined;
   /** How to read damaged data: `--onto`, `--salvage` or `--accept-missing-writes`, and the flags that they need. */
   readonly onto: readonly string[];
-  /** The `etcd-warden backup` command with all the flags that it needs. Without a store, it writes to the staging directory. */
-  readonly backup: string;
-  /** The `accept-cluster` command with its flags. Undefined if there is no store. */
-  readonly accept: string | undefined;
+  /** The `etcd-warden backup` command with all the flags that it needs. Undefined if there is no store. */
+  readonly backup: string | undefined;
   /** The data is a copy, and its cluster keeps running at other addresses. */
   readonly isCloned?: boolean;
   /** A member runs on this host, on this data or on other data. */
   readonly isEtcdRunningHere?: boolean;
+  /** The plan restores one member, and has its own steps for the others. */
+  readonly isAlone?: boolean;
 }
 
 /** Steps that write or copy the file. */
 const NEEDS_FILE: ReadonlySet<PlanStepName> = new Set(['fetch', 'export']);
 
-/** Steps for which this plan has its own. */
-const REPLACED: ReadonlySet<PlanStepName> = new Set(['prepare-hosts', 'stop-others']);
-
 export function withSurvivor(plan: RestorePlan, survivor: PlannedSurvivor): RestorePlan {
   const { steps } = plan;
+  const isReplaced = ({ name }: PlanStep): boolean => name === 'prepare-hosts' || (name === 'stop-others' && survivor.isAlone !== true);
   const moved = steps.filter(({ name }) => NEEDS_FILE.has(name));
-  const others = steps.filter(({ name }) => !NEEDS_FILE.has(name) && !REPLACED.has(name));
+  const others = steps.filter((each) => !NEEDS_FILE.has(each.name) && !isReplaced(each));
   const stopAt = others.findLastIndex(({ name }) => name === 'stop-etcd' || name === 'stop-clients');
   const stop = others[stopAt];
   return {
     ...plan,
     steps: [
-      ...(survivor.usedBy === undefined ? [] : [safetyCopy(survivor)]),
+      ...(survivor.usedBy === undefined || survivor.backup === undefined ? [] : [safetyCopy(survivor.name, survivor.backup)]),
       ...binarySteps(survivor),
       ...reachHosts(plan, survivor),
       ...(stop === undefined ? stopSurvivor(plan, survivor) : [...others.slice(0, stopAt), ...stopSteps(stop, survivor)]),
       save(survivor),
       ...moved,
-      ...others.slice(stopAt + 1).flatMap((each) => (each.name === 'clean-up' ? [...accept(survivor), cleanUp(each, survivor)] : [each])),
+      ...others.slice(stopAt + 1).map((each) => (each.name === 'clean-up' ? cleanUp(each, survivor) : each)),
     ],
   };
 }
 
-function safetyCopy({ name, backup, accept, stagingDir }: PlannedSurvivor): PlanStep {
-  const hasStore = accept !== undefined;
+export function safetyCopy(member: string, backup: string): PlanStep {
   return step({
     name: 'safety-copy',
-    title: `back up ${memberText(name)} while it is still running`,
+    title: `back up ${memberText(member)} while it is still running`,
     why: 'the backup holds nearly all of the data, and preserves it if a later step fails',
     where: 'this host',
-    commands: [hasStore ? backup : described('Back up to a directory that only you can read.', inStagingDir(stagingDir, backup))],
-    notes: [
-      'if authentication is enabled, etcd may fail to authenticate you while a majority of the members is down. In that case, continue: the next steps do not need authentication',
-      OPTIONAL_BACKUP_NOTE,
-    ],
+    commands: [backup],
+    notes: [OPTIONAL_BACKUP_NOTE],
   });
 }
-
-const PROBE_PURPOSE = 'Create a directory on the other host that only you can read.';
 
 /** No host can read the file before the stop, so these steps try what its copy and its restore need. */
 function reachHosts({ members }: RestorePlan, { stagingDir }: PlannedSurvivor): PlanStep[] {
@@ -83,15 +76,14 @@ function reachHosts({ members }: RestorePlan, { stagingDir }: PlannedSurvivor): 
     answer: '"ready"',
   } as const;
   const remote = members.filter(({ fetch }) => fetch.length > 0);
-  return remote.flatMap((member) => [
-    step({
-      ...common,
-      where: `this host, for ${member.name}`,
-      member: member.name,
-      commands: [described(PROBE_PURPOSE, withInput(inStagingDirOn(member.host, stagingDir, 'echo ready'), '/dev/null'))],
-    }),
-    step({ ...common, where: whereOf(member), member: member.name, commands: ['etcd-warden --version && echo ready'] }),
-  ]);
+  // Without an input of its own, ssh would consume the rest of a paste.
+  const probeOf = (host: string): Command => pipe('true', inStagingDirOn(host, stagingDir, 'echo ready'));
+  return [
+    ...remote.map(({ name, host }) => step({ ...common, where: `this host, for ${name}`, member: name, commands: [probeOf(host)] })),
+    ...remote.map((member) =>
+      step({ ...common, where: whereOf(member), member: member.name, commands: ['etcd-warden --version && echo ready'] }),
+    ),
+  ];
 }
 
 /** The step tests the binary before anything is stopped. */
@@ -129,7 +121,7 @@ function binarySteps({ noEtcd, stagingDir }: PlannedSurvivor): PlanStep[] {
 }
 
 function binaryDirectoryOf({ parent }: BinarySupply, stagingDir: string): string {
-  return `${parent}/${basename(stagingDir)}`;
+  return `${parent}/${basename(stagingDir)}-etcd`;
 }
 
 const STOP_REASON = 'the data directory can be used only when etcd is no longer writing to it';
@@ -142,7 +134,7 @@ function stopSurvivor({ platform }: RestorePlan, { name, usedBy }: PlannedSurviv
 }
 
 /** An old member that comes back could form a quorum with another old member, and clients would write to that cluster. */
-function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere }: PlannedSurvivor): PlanStep[] {
+function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere, isAlone }: PlannedSurvivor): PlanStep[] {
   const others: PlanStep = {
     ...stop,
     name: 'stop-others',
@@ -155,7 +147,7 @@ function stopSteps(stop: PlanStep, { name, usedBy, isCloned, isEtcdRunningHere }
       'if a host is unreachable, keep it powered off or disconnected from the network until its data directory has been moved away',
     ],
   };
-  if (stop.name !== 'stop-etcd' || isCloned === true) return [stop];
+  if (stop.name !== 'stop-etcd' || isCloned === true || isAlone === true) return [stop];
   if (usedBy === undefined && isEtcdRunningHere === true) return [others, { ...stop, where: 'this host', member: undefined }];
   return usedBy !== undefined
     ? [
@@ -189,7 +181,7 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, st
     title: `save all data from ${memberText(name)} to a file`,
     why: "the member's raft log holds writes that are not in its database yet. An etcd binary of the same release applies them to a copy. The data directory is not modified",
     where: 'this host',
-    commands: [exportToStagingDir(stagingDir, command(...args))],
+    commands: [exportToStagingDir(dirname(savedDataIn(stagingDir)), command(...args))],
     answer: `"saved ${dataDir} ..."`,
     notes: [
       'the file is not encrypted and contains every secret in the cluster',
@@ -203,24 +195,44 @@ function save({ name, dataDir, walDir, onto, noEtcd, etcdOrigin, lostEntries, st
   });
 }
 
-function accept({ accept: line }: PlannedSurvivor): PlanStep[] {
-  if (line === undefined) return [];
-  return [
-    step({
-      name: 'accept',
-      title: 'accept the new cluster',
-      why: 'the stores have no record that the new cluster replaces the old one. Without this step, old backups are never pruned',
-      where: 'this host',
-      commands: [line],
-    }),
-  ];
+function cleanUp(last: PlanStep, { noEtcd, stagingDir }: PlannedSurvivor): PlanStep {
+  const directories = [dirname(savedDataIn(stagingDir)), ...(noEtcd === undefined ? [] : [binaryDirectoryOf(noEtcd, stagingDir)])];
+  return { ...last, commands: [...last.commands, ...directories.map(removalOf)] };
 }
 
-function cleanUp(last: PlanStep, { noEtcd, stagingDir }: PlannedSurvivor): PlanStep {
-  const removals = [stagingDir, ...(noEtcd === undefined ? [] : [binaryDirectoryOf(noEtcd, stagingDir)])].map(removalOf);
-  return {
-    ...last,
-    commands: [...new Set([...last.commands, ...removals])],
-    notes: [...new Set([...last.notes, removalNoteOf(stagingDir)])],
-  };
+/** The commands for the stores of this host. */
+export interface StoreCommands {
+  readonly accept: string;
+  readonly backup: string;
+}
+
+export function acceptStep(commands: readonly string[]): PlanStep {
+  return step({
+    name: 'accept',
+    title: 'accept the new cluster',
+    why: 'the stores have no record that the new cluster replaces the old one. Without this step, it is not protected',
+    where: 'this host',
+    commands,
+  });
+}
+
+/**
+ * Adds the steps for a restore that the stores of this host do not learn of.
+ * @param commands undefined if this host has no store
+ */
+export function withAcceptance(plan: RestorePlan, commands: StoreCommands | undefined): RestorePlan {
+  const accept: PlanStep =
+    commands === undefined
+      ? { ...acceptStep([]), title: 'if the cluster has backups: run `accept-cluster`', where: 'the host that takes them', decision: true }
+      : acceptStep([commands.accept]);
+  const backup = step({
+    name: 'backup',
+    title: 'back up the new cluster',
+    why: 'the newest backup is of the old cluster',
+    where: 'this host',
+    commands: commands === undefined ? [] : [commands.backup],
+  });
+  const acceptAt = plan.steps.findIndex(({ name }) => ['start-clients', 'restart-caches', 'clean-up'].includes(name));
+  const steps = plan.steps.toSpliced(acceptAt, 0, accept);
+  return { ...plan, steps: commands === undefined ? steps : steps.toSpliced(-1, 0, backup) };
 }

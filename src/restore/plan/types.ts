@@ -1,4 +1,5 @@
 /** The input and output of a restore plan. The output is JSON-serializable, and cli/restore/plan-text.ts renders it as text. */
+import type { ListedVoter } from '../../etcd/cluster/address-probes.ts';
 import type { KubernetesNeeds, StoredFiles } from '../../format/types.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import type { LocalApiServer } from '../../platform/instances/api-server.ts';
@@ -77,6 +78,13 @@ export interface PlanTarget extends BuildTarget {
   readonly staleWalDir?: string;
 }
 
+export interface RejoiningMember extends ListedVoter {
+  /** It does not respond, so its host may be dead. */
+  readonly isSilent: boolean;
+  /** The command that makes it a member again. Undefined if only its own host can know that. */
+  readonly join: string | undefined;
+}
+
 /** What a restore has found on its host. Unlike a plan, it cannot assume that the operator has stopped anything. */
 export interface HostState {
   /** The data directory of an etcd that still runs, and that a restored member replaces. */
@@ -103,6 +111,8 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   readonly source: PlanSource;
   /** The `quota-backend-bytes` for an etcd that is started manually. Undefined if it is unknown, and the default is enough. */
   readonly quota?: string | undefined;
+  /** By member: the TLS flags for such an etcd, if this host shows them. */
+  readonly tlsFlags?: Readonly<Record<string, readonly string[] | undefined>>;
   /** The value of `--initial-cluster-token`. The token of the cluster may have a suffix. */
   readonly givenToken: string | undefined;
   readonly minorReason: string;
@@ -131,6 +141,10 @@ export interface PlanInput extends Pick<BuildRequest, 'acceptSuspect' | 'attempt
   /** The members in the restored data. */
   readonly oldMembers?: readonly StoredMember[] | undefined;
   readonly replacement?: Replacement | undefined;
+  /** The units of the omitted members that run on this host, by member. */
+  readonly omittedUnits?: Readonly<Record<string, string | undefined>>;
+  /** Set if only one member is restored, and the others join it. */
+  readonly rejoining?: readonly RejoiningMember[];
   /** The peer URLs at which an etcd runs now. Those hosts have working listen URLs. */
   readonly livePeerUrls?: readonly string[];
   /** The members have new peer URLs, but one needs the directory or the port of the etcd that runs on this host. */
@@ -190,7 +204,7 @@ export type PlanStepName = HostStepName | SurvivorStepName | RancherStepName | S
 type HostStepName =
   | ('prepare-hosts' | 'fetch' | 'stop-clients' | 'stop-etcd' | 'restore' | 'configure' | 'start-etcd' | 'check')
   | ('move-copies' | 'start-clients' | 'restart-caches' | 'roll-back' | 'clean-up');
-type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept';
+type SurvivorStepName = 'safety-copy' | 'keep-program' | 'stop-others' | 'save' | 'accept' | 'join';
 type RancherStepName =
   | ('export' | 'reset' | 'start-first' | 'move-db' | 'start-api-servers' | 'start-others')
   | ('replace-nodes' | 'place-snapshot' | 'rancher-restore' | 'add-nodes');

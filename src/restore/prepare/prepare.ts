@@ -5,7 +5,7 @@ import { listInstances } from '../../platform/instances/list.ts';
 import { parseOwner } from '../build/directory/owner.ts';
 import { refuseControlCharacters } from '../build/control-characters.ts';
 import { readInstalledEtcdVersion } from '../build/etcd-binaries.ts';
-import { requireLocalMember, resolveMembers } from '../build/targets.ts';
+import { type MemberOptions, requireLocalMember, resolveMembers } from '../build/targets.ts';
 import { chooseMinor, type ChosenMinor } from '../build/versions.ts';
 import { draftNewRestore } from './attempt.ts';
 import { chooseMembers } from './choose-members.ts';
@@ -16,11 +16,16 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts'
 
 export type { PreparedRestore, RestoreInputs, RestoreOptions };
 
+interface OpenRestore extends PreparedRestore {
+  /** Prepares the same data for other members. Closing either result closes both. */
+  withMembers(members: MemberOptions): Promise<PreparedRestore>;
+}
+
 /**
  * Returns the refusals of the checks instead of throwing them, so that a plan can show them all. The caller must close the result.
  * @throws WardenError for invalid options, or if there is no such backup
  */
-export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<PreparedRestore> {
+export async function prepareRestore(options: RestoreOptions, inputs: RestoreInputs, context: JobContext): Promise<OpenRestore> {
   validateOptions(options);
   // Start `etcd --version` now, because it takes a moment. It is awaited below, unless another error comes first.
   const installedVersion = readInstalledEtcdVersion(context.signal);
@@ -30,25 +35,28 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
   const opened = await openSource(options, inputs, context);
   try {
     const withInstances = { ...inputs, instances: inputs.instances ?? (await listInstances(context.signal)) };
-    const members = await chooseMembers(options, opened, withInstances, context.signal);
     const minor = await chooseEtcdRelease(options, opened, installedVersion);
     const leases = await searchLeases(options, opened, inputs, context);
-    const { draft, checked } = await draftNewRestore({ options, opened, members, minor, owner, leases }, withInstances, context);
-    return {
-      ...checked,
-      request: draft.request,
-      platform: draft.locations.platform,
-      clusterIds: draft.clusterIds,
-      replacement: members.replacement,
-      minor,
-      chosen: opened.chosen,
-      survivor: opened.survivor,
-      passedOver: opened.passedOver ?? [],
-      warnings: opened.warnings ?? [],
-      summary: opened.summary,
-      leases,
-      close: () => opened.source.close(),
+    const prepareFor = async (chosen: RestoreOptions): Promise<PreparedRestore> => {
+      const members = await chooseMembers(chosen, opened, withInstances, context.signal);
+      const { draft, checked } = await draftNewRestore({ options: chosen, opened, members, minor, owner, leases }, withInstances, context);
+      return {
+        ...checked,
+        request: draft.request,
+        platform: draft.locations.platform,
+        clusterIds: draft.clusterIds,
+        replacement: members.replacement,
+        minor,
+        chosen: opened.chosen,
+        survivor: opened.survivor,
+        passedOver: opened.passedOver ?? [],
+        warnings: opened.warnings ?? [],
+        summary: opened.summary,
+        leases,
+        close: () => opened.source.close(),
+      };
     };
+    return { ...(await prepareFor(options)), withMembers: (members) => prepareFor({ ...options, members }) };
   } catch (error) {
     await opened.source.close();
     throw error;

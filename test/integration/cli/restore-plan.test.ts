@@ -236,7 +236,9 @@ describe('restore --plan for a StatefulSet', () => {
 
   test('is suggested if the members are named like pods', async () => {
     const pods = 'etcd-0=http://etcd-0.etcd:2380,etcd-1=http://etcd-1.etcd:2380';
-    const { notes } = (await planned('--from', store, '--platform', 'plain', '--initial-cluster', pods, '--json')).json();
+    const { notes } = (
+      await planned('--from', store, '--platform', 'plain', '--initial-cluster', pods, '--data-dir', '/d', '--json')
+    ).json();
     expect(notes.join('\n')).toContain('add --manifest with the output of `kubectl get statefulset etcd -o yaml`');
   });
 
@@ -302,7 +304,7 @@ describe('recover --plan', () => {
     const survivor = ['--survivor', `name=m2,host=b,place=/data,clusterId=${clusterId},term=9,index=900,revision=800`];
     const flags = ['--plan', '--data-dir', join(directory, 'none'), '--no-bump', ...survivor];
     const { stdout } = await recover(...flags, '--accept-missing-writes');
-    expect(stdout).toContain('    etcd-warden restore --from-data-dir /data --plan --no-bump --accept-missing-writes\n');
+    expect(stdout).toContain('    etcd-warden recover --data-dir /data --plan --no-bump --accept-missing-writes\n');
     const named = (await recover('--latest', ...flags)).stdout.replaceAll(/\s+/g, ' ');
     expect(named).toMatch(/^lost at least the writes after revision \d+ in the disk of m2 \(b: \/data\), up to revision 800/);
     expect(named).toContain(survivor.join(' '));

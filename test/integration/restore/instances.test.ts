@@ -70,7 +70,7 @@ const SCRIPT = `
 
   kill $gw; wait $gw || true
   rm /etc/kubernetes/manifests/etcd.yaml; mount --bind /var/lib/moved /var/lib/etcd
-  run traceless restore --latest --plan --json --from ./kubernetes`;
+  run traceless restore --latest --plan --data-dir /var/lib/new --json --from ./kubernetes`;
 
 describe.runIf(canMount)('on a control plane node', () => {
   let directory: string;

@@ -9,7 +9,7 @@ import { splitCommand } from '../../../src/suggest/words.ts';
 import { program } from '../../../tools/programs.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import type { PrintedPlan } from '../../support/restore/follow-plan.ts';
-import { run } from '../../support/processes.ts';
+import { run, until } from '../../support/processes.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -148,6 +148,33 @@ test('a refused --join says to add --plan, whose steps add this host to the reco
   });
   const { steps } = await planOf(...args, '--plan');
   expect(steps.at(-1)!.commands).toEqual([
-    `etcd-warden member replace ${name} --endpoints http://127.0.0.1:1 --peer-urls ${peer} --data-dir ${dataDir}`,
+    `etcd-warden member replace ${name} --peer-urls ${peer} --data-dir ${dataDir} --endpoints http://127.0.0.1:1`,
   ]);
+});
+
+test('`status` takes a backup without quorum for lost writes only if older data was restored', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
+  await backUpAndWrite(cluster);
+  const [store, older, newest] = ['store', 'older.db', 'newest.db'].map((name) => join(directory, name)) as [string, string, string];
+  const survivor = await cluster.leader();
+  expect(await runInProcess(['export', 'latest', older, '--from', store])).toMatchObject({ code: 0 });
+  await Promise.all((await cluster.followers()).map((member) => member.kill('SIGKILL')));
+  const safetyBackup = ['backup', '--accept-no-quorum', '--endpoints', survivor.endpoint, '--to', store];
+  await until(async () => (await runInProcess(safetyBackup)).stderr.includes('has no quorum'), 'the survivor kept its quorum');
+  await survivor.kill('SIGTERM');
+  const etcd = ['--etcd', program('etcd', '3.6')];
+  expect(await runInProcess(['export', survivor.dataDir, newest, ...etcd])).toMatchObject({ code: 0 });
+
+  const { name, peer, dataDir, endpoint } = survivor;
+  const statusAfter = async (file: string): Promise<string> => {
+    const target = ['--initial-cluster', `${name}=${peer}`, '--data-dir', dataDir, '--replace'];
+    expect(await runInProcess(['restore', file, ...target])).toMatchObject({ code: 0 });
+    await survivor.restart();
+    const status = await runInProcess(['status', '--endpoints', endpoint, '--from', store]);
+    await survivor.kill('SIGTERM');
+    expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('NOT PROTECTED') });
+    return status.stdout;
+  };
+  expect(await statusAfter(older)).toContain('THE STORES HAVE WRITES');
+  expect(await statusAfter(newest)).not.toContain('THE STORES HAVE WRITES');
 });

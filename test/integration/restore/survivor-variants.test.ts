@@ -147,9 +147,12 @@ describe.runIf(isEveryVariantTested())('the data of a member is recovered', () =
     await writer.stop();
     const plan = await planFor(cluster, shell, `${flags} --no-bump`);
     expect(plan.newest.why).toMatch(/^the data of the running member m1 is .* backup /);
-    expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['safety-copy', 'stop-clients', 'stop-others', 'stop-etcd', 'save']);
-    const server = `--cert-file ${tls.serverCertFile} --key-file ${tls.serverKeyFile} --trusted-ca-file ${tls.caFile} --client-cert-auth`;
-    await using restored = await follow(plan, shell, { stop: () => m1!.stop(), flags: server, tls });
+    expect(plan.steps.slice(0, 5).map(({ name }) => name)).toEqual(['stop-others', 'safety-copy', 'stop-clients', 'stop-etcd', 'save']);
+    expect(plan.members.map(({ name }) => name)).toEqual(['m1']);
+    await using restored = await follow(plan, shell, { stop: () => m1!.stop(), tls });
+    const joins = plan.steps.filter(({ name }) => name === 'join');
+    expect(joins.map(({ member }) => member)).toEqual(['m2', 'm3']);
+    expect(await shell.paste(`${joins[0]!.commands[0]} --dry-run`)).toContain('add m2 again');
     // The survivor only has the writes that were replicated to it before the other members were lost.
     const missing = await missingWrites(restored.rpc, writer.writes);
     const newest = BigInt(plan.newest.sources[0]!.revision);

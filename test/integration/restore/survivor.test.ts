@@ -55,7 +55,7 @@ test.each(minorsUnderTest())('the printed plan recovers every acknowledged write
 
   await using restored = await follow(plan, shell);
   expect(await missingWrites(restored.rpc, writer.writes)).toEqual([]);
-  const accept = plan.steps.find(({ name }) => name === 'accept')!.commands.join('\n');
-  expect(await shell.paste(accept)).toContain('is accepted');
+  const backup = plan.steps.find(({ name }) => name === 'backup')!.commands.join('\n');
+  expect(await shell.paste(backup)).toContain('it was accepted');
   removeDirectory(directory);
 });

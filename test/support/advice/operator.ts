@@ -65,12 +65,22 @@ const MANUAL_ACTIONS: readonly (readonly [pattern: RegExp, duty: Duty | undefine
       await cluster.etcdctl(['del', '--prefix', '/quota/']);
     },
   ],
-  [/^only if a majority of the members is permanently lost/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
-  [/^if this cluster was rolled back or emptied/, 'restore', (world, { commands: [line = ''] }) => restoreByPlan(world, line)],
+  [/^only if a majority of the members is permanently lost/, 'restore', followPlan],
+  [/^if this cluster was rolled back or emptied/, 'restore', followPlan],
   [/certificate|\.crt\b/, 'renew-certificate', async (world) => world.certify()],
   // The step that offers to remove a learner also mentions a voter, but is not about endpoints.
   [/endpoint|(?<!should not become a )\bvoters?\b/, 'correct-endpoints', async (world) => world.configure({})],
 ];
+
+function followPlan(world: World, { commands: [planner = ''] }: PrintedStep): Promise<void> {
+  return restoreByPlan(world, planner, async (member, line) => {
+    await powerOn(world, member);
+    const operator = replacementOperator(world);
+    const { code, stdout, stderr } = await world.shell(`${line} --yes`, member, operator.see);
+    await operator.done();
+    if (code !== 0) throw new Error(`${line} failed: ${stdout}${stderr}`);
+  });
+}
 
 /** A host stays off until a step has to be done on it. */
 export async function powerOn({ poweredOff }: World, member: Member): Promise<void> {

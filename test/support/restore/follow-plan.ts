@@ -56,12 +56,11 @@ export interface FollowedPlan extends AsyncDisposable {
 /**
  * Runs the plan up to and including the check of the restored cluster, which must succeed.
  * @param options.stop stops any etcd that is still running, for which the plan has no command
- * @param options.flags flags for every etcd, which the plan leaves to the operator
  */
 export async function follow(
   { steps, members }: PrintedPlan,
   { paste, launch }: Shell,
-  { stop, flags = '', tls }: { readonly stop?: () => Promise<void>; readonly flags?: string; readonly tls?: TlsFiles } = {},
+  { stop, tls }: { readonly stop?: () => Promise<void>; readonly tls?: TlsFiles } = {},
 ): Promise<FollowedPlan> {
   const started: Running[] = [];
   const stopAll = async (): Promise<void> => {
@@ -72,7 +71,7 @@ export async function follow(
       if (name === 'stop-etcd') await stop?.();
       if (name === 'start-clients') break;
       for (const line of commands)
-        if (name === 'start-etcd') started.push(launch(`${line} ${flags}`));
+        if (name === 'start-etcd') started.push(launch(line));
         else await paste(line);
     }
   } catch (error) {

@@ -82,3 +82,13 @@ export function plannedInput(
     ...changes,
   };
 }
+
+/** Returns each run of three command lines that a printed plan has more than once. */
+export function repeatedBlocksIn(text: string): string[] {
+  const lines = text.split('\n');
+  const blocks = lines.flatMap((_, index) => {
+    const run = lines.slice(index, index + 3);
+    return run.length === 3 && run.every((line) => /^ {4,}\S/.test(line)) ? [run.map((line) => line.trim()).join('\n')] : [];
+  });
+  return blocks.filter((block, index) => blocks.indexOf(block) !== index);
+}
