@@ -13,6 +13,7 @@ import type { LoadedConfig } from '../config/load/load.ts';
 import { camelCase } from '../config/options/flags.ts';
 import { printedConfig } from '../config/print.ts';
 import type { ClusterConfig } from '../config/types.ts';
+import { suggestionsOf } from '../suggest/current-flags.ts';
 import { HOUR_MS } from '../util/units.ts';
 import { loadProtectedConfig } from './inherit-protection.ts';
 
@@ -243,6 +244,16 @@ test('`config print` shows the source of each value', async () => {
     'clusters.default.signing.trusted': expect.stringContaining(`${DEFAULT_FILE}:10:`),
     'clusters.default.maintenance.keep': '--keep-history',
   });
+});
+
+test.each([
+  ['list --from /srv/backups', {}, true],
+  ['list --from /mnt/usb', {}, false],
+  ['list --from /srv/backups --no-config', { noConfig: true }, false],
+])('a command that `%s` suggests repeats --no-config, and names no key of a cluster that may be another', async (line, options, hasKey) => {
+  const { config } = await load(line);
+  const flags = suggestionsOf({ options, config, cluster: undefined, directory: '/' }).flagsFor(['hold', 'latest']);
+  expect([flags.includes('--signing-key-file'), flags.includes('--no-config')]).toEqual([hasKey, 'noConfig' in options]);
 });
 
 describe('the name of a store', () => {

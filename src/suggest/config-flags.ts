@@ -9,7 +9,7 @@ import { protectionFlags } from './protection.ts';
 import { credentialFlags, nameableStores, storeFlags } from './store-flags.ts';
 import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
-export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'> & Partial<Pick<Config, 'watched' | 'storePrefix'>>;
+export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'> & Partial<Pick<Config, 'watched' | 'storePrefix' | 'settingsFor'>>;
 
 export function configFlagsOf(config: KnownConfig, cluster: ClusterConfig): FlagsFor {
   return missingFlagsFrom((suggestion) => configuredFlags(config, cluster, suggestion));

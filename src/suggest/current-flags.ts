@@ -50,7 +50,9 @@ export function suggestionsOf(current: CurrentCommand): Suggestions {
     const { caFile, certFile, keyFile } = (suggestion.flags.has('--endpoints') && selected?.tls) || {};
     const files = Object.entries({ '--cacert': caFile, '--cert': certFile, '--key': keyFile });
     const certificates = files.flatMap(([flag, path]) => (repeated.includes(flag) ? [] : optionalFlag(flag, path)));
-    return [...repeated, ...certificates, ...(suggestion.usesStores ? inheritedProtection(current, selected, suggestion) : [])];
+    // Which keys of the default file apply may depend on the name in the store. The suggested command finds them itself.
+    const owner = config.settingsFor?.('') ?? selected;
+    return [...repeated, ...certificates, ...(suggestion.usesStores ? inheritedProtection(current, owner, suggestion) : [])];
   });
   return { flagsFor, addFlags: (text) => completeText(text, flagsFor, selected) };
 }
@@ -117,7 +119,7 @@ function repeatedFlags({ options, config, directory }: CurrentCommand, { name, u
   const connectionFlags = takesEndpoints ? ['endpoints', ...ETCD_CONNECTION_FLAGS] : ETCD_CONNECTION_FLAGS;
   return [
     ...(recoversPods ? ownFlags(options, POD_RECOVERY_FLAGS) : []),
-    ...given('call', ['config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
+    ...given('call', ['config', 'no-config', 'cluster', ...(usesStores ? ['to', 'from'] : [])]),
     ...(usesStores ? [...given('store', STORE_CONNECTION_FLAGS), ...given('cluster', BACKUP_READ_FLAGS)] : []),
     ...(usesEtcd ? given('cluster', connectionFlags) : []),
   ];

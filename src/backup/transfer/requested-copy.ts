@@ -7,6 +7,7 @@ import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { settingsOf } from '../../catalog/signing/settings.ts';
+import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import type { JobContext } from '../../context.ts';
 import { errorDetails, refused } from '../../errors.ts';
 import { withHeadroom } from '../../platform/headroom/rule.ts';
@@ -155,7 +156,7 @@ async function copyBackupsTo(
     if (!mayBeCopied(catalog, isEncrypted(backup)))
       throw refused(
         `${backup.id} is not encrypted, but the cluster encrypts its backups, so it is not copied to ${to.name}`,
-        'take a new backup instead. To copy this one as it is, add --accept-less-protection',
+        `take a new backup instead. To copy this one as it is, add --accept-less-protection${hostFileNoteOf(settings?.encryption)}`,
       );
     const refusal = await tryGate(gate, backup, to, context);
     const rules = mayMakeRoom.has(backup.id) ? settings : undefined;

@@ -5,13 +5,18 @@ import { tlsFlagsOf } from '../../platform/instances/connection.ts';
 import type { PlanFlags } from '../../restore/flows/plan-input.ts';
 import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import { protectionFlags } from '../../suggest/protection.ts';
-import { settingsForFile } from '../selection.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import { DATABASE_FLAGS, type RestoreInvocation } from './flags.ts';
 
-export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>): PlanFlags {
+export function planFlagsOf(
+  { options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>,
+  settings: ClusterConfig | undefined,
+): PlanFlags {
   const stores = configuredStoresOf(loaded.config);
   const given = (scope: FlagScope, names?: readonly string[]): string[] =>
     givenFlags(options, scope, names, { directory: process.cwd(), stores });
+  // With a configuration file, the commands read it themselves.
+  const own = loaded.config.file === undefined ? settings : undefined;
   return {
     source: [
       ...given('call'),
@@ -19,16 +24,14 @@ export function planFlagsOf({ options, loaded }: Pick<RestoreInvocation, 'option
       ...given('cluster', BACKUP_READ_FLAGS),
       ...(options.acceptUnsigned === true ? ['--accept-unsigned'] : []),
     ],
-    access: [...given('call', ['config', 'cluster']), ...given('cluster', ETCD_ACCESS_FLAGS)],
+    access: [...given('call', ['config', 'no-config', 'cluster']), ...given('cluster', ETCD_ACCESS_FLAGS)],
     detectedTls: loaded.local === undefined ? [] : tlsFlagsOf(loaded.local),
-    signing: protectionFlagsOf(loaded, 'restore'),
-    backup: [...protectionFlagsOf(loaded, 'recover'), ...given('cluster', ['key-prefix'])],
+    signing: protectionFlagsOf(own, 'restore'),
+    backup: [...protectionFlagsOf(own, 'recover'), ...given('cluster', ['key-prefix'])],
   };
 }
 
-/** Empty with a configuration file, which the commands read themselves. */
-function protectionFlagsOf(loaded: RestoreInvocation['loaded'], name: CommandName): string[] {
-  const settings = loaded.config.file === undefined ? settingsForFile(loaded) : undefined;
+function protectionFlagsOf(settings: ClusterConfig | undefined, name: CommandName): string[] {
   return settings === undefined ? [] : protectionFlags(settings, name, { args: [], flags: new Set() });
 }
 

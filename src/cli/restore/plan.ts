@@ -56,7 +56,7 @@ export function makePlan(call: PlanCall, options: RestoreOptions): Promise<Plann
       settings,
       storeFlags: hasStores(invocation.loaded) ? storeFlags(invocation) : undefined,
       commandFor: (platform) => hostCommandBuilder(call, platform),
-      flags: planFlagsOf(invocation),
+      flags: planFlagsOf(invocation, settings),
       preview: previewOptionsOf('summary', invocation, settings),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       async adapt(input, prepared) {

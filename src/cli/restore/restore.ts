@@ -58,7 +58,7 @@ async function restoreMembers(
     options,
     inputs,
     {
-      flags: planFlagsOf(invocation),
+      flags: planFlagsOf(invocation, settings),
       search: searchOptionsOf(invocation),
       findWarnings: (backup) => describeLackingKeys(backup, settings, context.signal),
       note: (text) => printNote(output, text),
