@@ -53,7 +53,9 @@ test('a host with a file warns of those environment variables only if its file d
   const env = environmentOf(printedBy(loadFile(PROTECTION)));
   const warningsWith = (settings: string): string[] => loadFile(settings, env).warnings.filter((each) => each.includes('ETCD_WARDEN'));
   expect(warningsWith(PROTECTION)).toEqual([]);
-  expect(warningsWith(PROTECTION.replace('keyFile: /key', ''))).toEqual([expect.stringContaining('ETCD_WARDEN_SIGNING_KEY_FILE')]);
+  expect(warningsWith(PROTECTION.replace('keyFile: /key', 'keyFile: /other'))).toEqual([
+    expect.stringContaining('ETCD_WARDEN_SIGNING_KEY_FILE'),
+  ]);
 });
 
 test('the other host gets the recipients of a flag, but neither the store nor the identity, which it may lack', () => {
