@@ -50,6 +50,7 @@ export const definition = defineCommand({
     11: 'another process is still working on the members after ten minutes',
     13: "the backup was stored, but is suspect: it is damaged or differs from the members' data",
     14: 'refused: the endpoints belong to a different cluster than the earlier backups, or the backup would lack their encryption',
+    19: 'the backup has succeeded, but the file of --metrics-file could not be written',
   },
   examples: [
     [

@@ -39,7 +39,7 @@ export const definition = defineCommand({
     16: 'maintenance failed, or a safety rule blocks work that is due',
     17: 'a stored backup is damaged, or could not be verified',
     18: 'a store still lacks copies of earlier backups, or could not be listed',
-    19: 'expired backups could not be removed',
+    19: 'expired backups could not be removed, or the metrics file could not be written',
   },
   examples: [
     ['etcd-warden run --config /etc/etcd-warden/config.yaml', 'as in the systemd unit'],
