@@ -5,11 +5,14 @@ import { refused } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
-import { planInit, type InitPlan } from '../init/plan.ts';
+import { clusterDropInOf, DAEMON_UNIT } from '../init/installed-service.ts';
+import { planInit, type InitContext, type InitPlan } from '../init/plan.ts';
+import { addCluster, findServices, type AddedCluster, type Services } from '../installed/add-cluster.ts';
 import { probeServices } from '../installed/prove-service.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { describePolicy } from '../retention/rules.ts';
 import { policyOn } from '../retention/stores.ts';
+import { clusterText } from '../util/names.ts';
 import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
@@ -18,7 +21,7 @@ import { backupText } from './commands/backups/backup.ts';
 import { initRecord } from './init-record.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
 import { probeText } from './output/service-probe.ts';
-import { indented, labelled, render, verbatim, type Text } from './output/text.ts';
+import { fields, indented, labelled, render, verbatim, type Text } from './output/text.ts';
 import { maskQueriesIn } from '../util/net/mask-query.ts';
 import { exitCodeOfBackup } from '../backup/shortcomings.ts';
 
@@ -29,6 +32,7 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
   if ('record' in options && options.record === true) return initRecord(options, context.signal);
   const ask = options.yes === true || json ? undefined : terminalQuestion(context.signal);
   const plan = await planInit({ flags: options, env: process.env, ask }, context);
+  const services = plan.draft.existing === undefined ? undefined : await findServices(plan, context.signal);
   const loss = options.acceptCluster === true ? await showLoss(invocation, plan) : undefined;
   if (dryRun)
     return {
@@ -36,37 +40,76 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
       text: [
         etcdText(plan),
         changesText(plan, 'would'),
+        restartText(plan, services, 'would'),
         '',
         contentsText(plan),
         labelled('warning', plan.warnings),
         'dry run: nothing was changed',
       ],
     };
-  if (ask !== undefined) output.err(render([etcdText(plan), changesText(plan, 'will'), labelled('warning', plan.warnings)], output.width));
-  await confirm(invocation, 'set up this host', 'Set up this host and take the first backup?');
-  const { backup, warnings } = await applyInit(plan, options.acceptCluster === true, context);
-  const probes = await probeServices(plan.draft.path, context);
+  const preview = [etcdText(plan), changesText(plan, 'will'), restartText(plan, services, 'will'), labelled('warning', plan.warnings)];
+  if (ask !== undefined) output.err(render(preview, output.width));
+  const action = services === undefined ? 'set up this host' : `add ${clusterText(plan.draft.cluster)}`;
+  await confirm(invocation, action, `${action[0]!.toUpperCase()}${action.slice(1)} and take the first backup?`);
+  const apply = services === undefined ? setUpHost : addCluster;
+  const { backup, warnings, probes, hasRestarted } = await apply(plan, options.acceptCluster === true, context);
+  const keep = keptOutside(plan).map((each) => `* ${each}`);
   const problems = probes.flatMap((probe) => probe.problems);
   return {
     // The host is set up even if its first backup has a shortfall. The text names it, and each later backup reports it.
     exitCode: backup === undefined ? 0 : exitCodeOfBackup({ ...backup, warnings: [] }, undefined),
-    json: { ...planJson(plan), dryRun, loss, backup, probes, warnings: [...plan.warnings, ...warnings, ...problems] },
+    json: {
+      ...planJson(plan),
+      dryRun,
+      loss,
+      backup,
+      probes,
+      restarted: hasRestarted,
+      warnings: [...plan.warnings, ...warnings, ...problems],
+    },
     text: [
       ask === undefined && [etcdText(plan), changesText(plan, 'did')],
       backup && backupText({ ...backup, warnings: newWarningsOf(backup.warnings, plan) }),
       labelled('warning', [...(ask === undefined ? plan.warnings : []), ...warnings]),
-      '',
-      'Keep these outside the cluster. A restore after the loss of this host needs them:',
-      indented(
-        keptOutside(plan).map((each) => `* ${each}`),
-        2,
-      ),
+      keep.length > 0 && ['', 'Keep these outside the cluster. A restore after the loss of this host needs them:', indented(keep, 2)],
       probes.length > 0 && ['', probes.map(probeText)],
-      '',
-      'Start the service:',
-      verbatim(`  ${plan.start}`),
+      hasRestarted && `restarted ${DAEMON_UNIT}`,
+      services !== undefined && backup !== undefined && ['', NEEDS_CLUSTER],
+      services?.isScheduled !== true && ['', 'Start the service:', verbatim(`  ${plan.start}`)],
     ],
   };
+}
+
+const NEEDS_CLUSTER =
+  'With several clusters, status, doctor, list, report, backup, verify, drill, prune and `copy --missing` cover all of them. Add --cluster to the other commands, also in scripts: restore, recover, member, maintain, compact, defrag, disarm, and all that take a backup ID (docs/clusters.md).';
+
+async function setUpHost(plan: InitPlan, acceptCluster: boolean, context: InitContext): Promise<AddedCluster> {
+  const result = await applyInit(plan, acceptCluster, context);
+  return { ...result, probes: await probeServices(plan.draft.path, context), hasRestarted: false };
+}
+
+function restartText({ files }: InitPlan, services: Services | undefined, tense: 'would' | 'will'): Text {
+  return services?.isDaemonRunning === true && files.some(({ exists }) => !exists) && `${tense} restart ${DAEMON_UNIT}`;
+}
+
+/** Says what an added cluster gets, because most of that comes from the file instead of the flags. */
+function additionText({ config, draft, identity, inherited }: InitPlan): Text {
+  const { encryption, signing, backup, user, password } = config.clusters[draft.cluster]!;
+  const keys = [...encryption.recipients, ...(encryption.identity === undefined ? [] : [`identity from ${encryption.identity.origin}`])];
+  return [
+    `${clusterText(draft.cluster)} gets:`,
+    indented(
+      fields([
+        ['stores', backup.stores.join(', ')],
+        ['encryption', identity === undefined ? 'none' : keys.join(', ')],
+        ['signing key', signing.key?.origin ?? 'none'],
+        ['password', password === undefined ? 'none' : `of ${user}, from ${password.origin}`],
+        ['heartbeat', backup.heartbeatUrl?.origin ?? 'none'],
+        ['clusterDefaults', inherited.join(', ') || 'none'],
+      ]),
+      2,
+    ),
+  ];
 }
 
 /** Without encryption, the plan has already warned that the files of the control plane are missing, and has named the flag. */
@@ -91,11 +134,15 @@ function retentionOf({ config, draft }: InitPlan): { readonly store: string; rea
 function changesText(plan: InitPlan, tense: 'would' | 'will' | 'did'): Text {
   const { files, directories, createsUser, movesExampleTo, draft } = plan;
   const verb = (base: string): string => (tense === 'did' ? `${base}d` : `${tense} ${base}`);
+  const changeOf = (path: string): string => (draft.existing !== undefined && path === draft.path ? 'update' : 'create');
   return [
     movesExampleTo !== undefined && `${verb('rename')} the unchanged example configuration to ${movesExampleTo}`,
     createsUser && `${verb('create')} the system user etcd-warden`,
     directories.map((path) => `${verb('prepare')} ${path} for the user etcd-warden`),
-    files.map((file) => `${file.exists ? 'unchanged:' : verb('create')} ${file.path}${'target' in file ? ` -> ${file.target}` : ''}`),
+    files.map(
+      (file) => `${file.exists ? 'unchanged:' : verb(changeOf(file.path))} ${file.path}${'target' in file ? ` -> ${file.target}` : ''}`,
+    ),
+    draft.existing !== undefined && additionText(plan),
     retentionOf(plan).map(({ store, rules }) => `retention of store ${store}: ${rules}`),
     draft.notes.length > 0 && `note: ${draft.notes.join(' ')}`,
   ];
@@ -103,7 +150,8 @@ function changesText(plan: InitPlan, tense: 'would' | 'will' | 'did'): Text {
 
 /** Shows the configuration and the drop-in of the daemon. */
 function contentsText({ files, draft }: InitPlan): Text {
-  const shown = files.filter(({ path }) => path === draft.path || path.endsWith('/etcd-warden.service.d/init.conf'));
+  const dropIns = ['init.conf', clusterDropInOf(draft.cluster)].map((name) => `/${DAEMON_UNIT}.d/${name}`);
+  const shown = files.filter(({ path }) => path === draft.path || dropIns.some((dropIn) => path.endsWith(dropIn)));
   return shown.map((file) => 'content' in file && [`${file.path}:`, indented(verbatim(maskQueriesIn(file.content)), 4)]);
 }
 
@@ -123,13 +171,13 @@ function regionOrAccountOf(store: ObjectStoreConfig): string | undefined {
 function keptOutside(plan: InitPlan): string[] {
   const { config, draft, identity, etcd, files } = plan;
   const { backup, signing } = config.clusters[draft.cluster]!;
+  const ownIdentity = `the age identity, ${credentialStorePath(draft.credential(IDENTITY))}: no backup can be read without it`;
+  // The stores and the shared keys are already those of the other clusters.
+  if (draft.existing !== undefined) return draft.secrets.has(draft.credential(IDENTITY)) ? [ownIdentity] : [];
   const storeKeys = files.map(({ path }) => path).filter((path) => /\.(s3|gs|azure)-(?!cacert)[^/]*$/.test(path));
   return [
-    ...(identity === undefined
-      ? []
-      : [
-          `${identity === 'elsewhere' ? 'the age identity of the recipients' : `the age identity, ${credentialStorePath(IDENTITY)}`}: no backup can be read without it`,
-        ]),
+    ...(identity === 'elsewhere' ? ['the age identity of the recipients: no backup can be read without it'] : []),
+    ...(identity === 'kept' || identity === 'generated' ? [ownIdentity] : []),
     ...Object.values(config.stores).map((store, index) => {
       const location = quote(locationsOf(plan)[index]!);
       if (store.type === 'local') return `a copy of the backups in ${location}`;

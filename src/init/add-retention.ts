@@ -10,7 +10,7 @@ import { readNearestFreeBytes } from '../disk/free-space.ts';
 import type { Draft } from './draft.ts';
 import type { EarlierChoices } from './earlier-choices.ts';
 import { CHOICES, type RetentionChoice, retentionFor } from './retention.ts';
-import { type RulesByStore, rulesThatKeepHistory } from './stored-history.ts';
+import { requireKeptHistory, type RulesByStore, rulesThatKeepHistory } from './stored-history.ts';
 import { findInExistingStores } from './stores.ts';
 
 /**
@@ -25,19 +25,63 @@ export async function addRetention(
 ): Promise<string[]> {
   const { config, now } = context;
   const cluster = config.clusters[draft.cluster]!;
-  const keepOptions = Object.keys(cluster.retention).filter((name) => name.startsWith('keep'));
-  const isGiven = keepOptions.some((name) => draft.has(draft.option(`retention.${name.replace(/Ms$/, '')}`)));
-  if (isGiven) return [];
+  const ruleOptions = keepNamesOf(cluster.retention).map((name) => `retention.${name.replace(/Ms$/, '')}`);
+  const isGiven = ruleOptions.some((option) => draft.has(draft.option(option)));
+  const isInherited = ruleOptions.some((option) => draft.inherits(option));
 
   const intervalMs = meanGapMs(cluster.backup.schedule.cron, now());
   const fitting = new Map<string, RetentionChoice>();
-  for (const store of Object.values(config.stores)) fitting.set(store.name, retentionFor(databaseBytes, await readRoom(store), intervalMs));
+  const withOwnRules = Object.values(config.stores).filter(({ retention = {} }) => keepNamesOf(retention).length > 0);
+  const others = Object.values(config.stores).filter((store) => !withOwnRules.includes(store));
+  if (!isGiven && !isInherited)
+    for (const store of others) fitting.set(store.name, retentionFor(databaseBytes, await readRoom(store), intervalMs));
 
+  const warnings =
+    draft.existing === undefined
+      ? await addRulesByStore(draft, fitting, earlier, context)
+      : await addRulesOfCluster(draft, fitting, earlier, context);
+  // The file has these rules for other clusters, so nobody has chosen them for the backups that are stored under this name.
+  const unchosen = [...withOwnRules, ...(isInherited && !isGiven ? others : [])].map(({ name }) => name);
+  if (unchosen.length > 0 && earlier === undefined)
+    requireKeptHistory(unchosen, await readCatalogs(draft.cluster, context), draft.load().config.clusters[draft.cluster]!, now().getTime());
+  return warnings;
+}
+
+function keepNamesOf(retention: object): string[] {
+  return Object.keys(retention).filter((name) => name.startsWith('keep'));
+}
+
+type Fitting = ReadonlyMap<string, RetentionChoice>;
+
+/** Rules of a store would also apply to the other clusters, so the cluster gets one set that fits all of its stores. */
+async function addRulesOfCluster(
+  draft: Draft,
+  fitting: Fitting,
+  earlier: EarlierChoices | undefined,
+  context: JobContext,
+): Promise<string[]> {
+  if (fitting.size === 0) return [];
+  const choices = [...fitting.values()];
+  const shortest = CHOICES.findLast((each) => choices.some(({ rules }) => rules === each))!;
+  const wanted = new Map(Array.from(fitting.keys(), (store) => [store, earlier?.retention ?? shortest]));
+  const chosen = earlier === undefined ? await keepingHistory(wanted, draft, context) : wanted;
+  const longest = CHOICES.find((each) => [...chosen.values()].includes(each))!;
+  setRules(draft, draft.option('retention'), longest);
+  return warningsOf(fitting, () => longest);
+}
+
+async function addRulesByStore(
+  draft: Draft,
+  fitting: Fitting,
+  earlier: EarlierChoices | undefined,
+  context: JobContext,
+): Promise<string[]> {
+  if (fitting.size === 0) return [];
   const common = commonRulesOf(earlier?.retention, [...fitting.values()]);
   let chosen: RulesByStore;
   if (earlier === undefined) {
     const wanted = new Map(Array.from(fitting, ([store, { rules }]) => [store, rules]));
-    chosen = rulesThatKeepHistory(wanted, await readCatalogs(draft.cluster, context), cluster, now().getTime());
+    chosen = await keepingHistory(wanted, draft, context);
   } else {
     // By a later run, the backups themselves have taken free space.
     chosen = new Map(Array.from(fitting.keys(), (store) => [store, earlier.storeRetention.get(store) ?? common]));
@@ -45,7 +89,15 @@ export async function addRetention(
 
   setRules(draft, draft.option('retention'), common);
   for (const [store, rules] of chosen) if (rules !== common) setRules(draft, `stores.${store}.retention`, rules);
-  const shortened = [...fitting].filter(([store, { rules }]) => rules === chosen.get(store));
+  return warningsOf(fitting, (store) => chosen.get(store));
+}
+
+async function keepingHistory(wanted: RulesByStore, { cluster }: Draft, context: JobContext): Promise<RulesByStore> {
+  return rulesThatKeepHistory(wanted, await readCatalogs(cluster, context), context.config.clusters[cluster]!, context.now().getTime());
+}
+
+function warningsOf(fitting: Fitting, chosenFor: (store: string) => KeepRules | undefined): string[] {
+  const shortened = [...fitting].filter(([store, { rules }]) => rules === chosenFor(store));
   return shortened.flatMap(([store, { warning }]) => (warning === undefined ? [] : `store ${store}: ${warning}`));
 }
 

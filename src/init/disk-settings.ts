@@ -52,12 +52,12 @@ async function addDrills(draft: Draft, config: Config, { view, etcd, identity, e
   const lacksSpace = ((await readNearestFreeBytes(scratch)) ?? Infinity) < drillBytesOf(2 * databaseBytesOf(view));
   const hasObstacle = lacksKey || lacksSpace;
   const turnsOff = earlier === undefined ? hasObstacle : !earlier.hasDrills;
-  if (turnsOff && !draft.has(schedule)) {
+  if (turnsOff && !draft.decides('drill.schedule')) {
     const obstacle = lacksKey ? 'this host has no age identity' : `${scratch} has too little free space`;
     draft.set(schedule, 'off', obstacle);
     return hasObstacle ? [`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/drill.md)`] : [];
   }
-  if (!draft.has(sharedDisk) && (await findDataDirOnSameDevice(scratch, dataDir, { endpoints })) !== undefined)
+  if (!draft.decides('drill.sharedDisk') && (await findDataDirOnSameDevice(scratch, dataDir, { endpoints })) !== undefined)
     draft.set(sharedDisk, true, "the weekly drill runs on etcd's disk; if this host has another one, set drill.folder instead");
   return [];
 }

@@ -1,5 +1,5 @@
 /** The configuration that `init` writes, with the secrets and files that the service receives as credentials. */
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { Document, isSeq, visit } from 'yaml';
 import { FILE_SETS } from '../config/formats/file-sets.ts';
 import { FORMATS } from '../config/formats/value-formats.ts';
@@ -10,7 +10,9 @@ import { loadConfig, type LoadedConfig } from '../config/load/load.ts';
 import type { Entry } from '../config/load/schema.ts';
 import { credentialStorePath, UNIT_CREDENTIALS } from '../config/load/secret.ts';
 import { OPTIONS } from '../config/options/table.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
 import { refused, usageError } from '../errors.ts';
+import { withCluster, YAML_STYLE } from './config-text.ts';
 
 const HEADER =
   ' Written by `etcd-warden init`. `etcd-warden config docs` describes all options.\n After a change: etcd-warden config check && systemctl reload etcd-warden';
@@ -19,8 +21,22 @@ const NAMED_BY_PATH: ReadonlySet<string> = new Set(['drill.etcd', 'restore.etcdu
 /** The names that docs/install.md uses. Other files are named after their flag. */
 const FILE_CREDENTIALS: Readonly<Record<string, string>> = { cacert: 'etcd-ca.crt', cert: 'etcd-client.crt', key: 'etcd-client.key' };
 
+/** The file to which a draft adds its cluster. */
+export interface ExistingFile {
+  readonly text: string;
+  /** The environment in which the service loads it. */
+  readonly env: Environment;
+  readonly loaded: LoadedConfig;
+  /** The clusters before that of the draft. */
+  readonly others: readonly ClusterConfig[];
+  /** The options of `clusterDefaults`. */
+  readonly defaults: readonly string[];
+}
+
 export class Draft {
   readonly path: string;
+  /** Undefined if the draft is the whole file. */
+  readonly existing: ExistingFile | undefined;
   #cluster: string;
   /** The content of secrets, by credential name. */
   readonly secrets = new Map<string, string>();
@@ -30,8 +46,9 @@ export class Draft {
   readonly notes: string[] = [];
   readonly #values = new Map<string, { readonly value: unknown; readonly comment?: string | undefined; readonly file?: string }>();
 
-  constructor(path: string, cluster: string) {
+  constructor(path: string, cluster: string, existing?: ExistingFile) {
     this.path = path;
+    this.existing = existing;
     this.#cluster = cluster;
   }
 
@@ -58,65 +75,118 @@ export class Draft {
     return this.#values.has(option);
   }
 
+  /** @param path an option of the cluster, which for a secret includes its file */
+  inherits(path: string): boolean {
+    return this.existing?.defaults.some((option) => option === path || option === `${path}File`) === true;
+  }
+
+  /** Whether the draft or `clusterDefaults` sets this option of the cluster. */
+  decides(path: string): boolean {
+    return this.has(this.option(path)) || this.inherits(path);
+  }
+
+  /** A credential without a prefix would also apply to the other clusters. */
+  credential(name: string): string {
+    return this.existing === undefined ? name : `${this.cluster}.${name}`;
+  }
+
   set(option: string, value: unknown, comment?: string): void {
     this.#values.set(option, { value, comment });
   }
 
   setSecret(option: string, name: string, text: string): void {
-    this.secrets.set(name, text);
-    this.set(option, `credential:${name}`);
+    this.secrets.set(this.credential(name), text);
+    this.set(option, `credential:${this.credential(name)}`);
   }
 
   setFile(option: string, name: string, file: string): void {
-    this.files.set(name, file);
-    this.#values.set(option, { value: `credential:${name}`, file });
+    this.files.set(this.credential(name), file);
+    this.#values.set(option, { value: `credential:${this.credential(name)}`, file });
   }
 
   /** @param direct name files by their paths, which works before the credentials exist */
   render(direct = false): string {
+    const own = this.renderOwn(direct);
+    return this.existing === undefined ? own : withCluster(this.existing.text, own);
+  }
+
+  /** Renders only what the draft adds. The rest of an existing file may have secrets. */
+  renderOwn(direct = false): string {
     const document = new Document({});
-    document.commentBefore = [HEADER, ...this.notes].join('\n ');
+    if (this.existing === undefined) document.commentBefore = [HEADER, ...this.notes].join('\n ');
     const sections = ['clusters', 'stores'];
     const rank = (option: string): number => [...sections, option.split('.')[0]].indexOf(option.split('.')[0]);
     for (const [option, { value, comment, file }] of [...this.#values].toSorted(([a], [b]) => rank(a) - rank(b))) {
       const node = document.createNode(direct ? (file ?? value) : value);
       if (comment !== undefined) node.comment = ` ${comment}`;
-      document.setIn(option.split('.'), node);
+      document.setIn(option.split('.').slice(this.existing === undefined ? 0 : 1), node);
     }
     visit(document, (_key, node) => void (isSeq(node) && (node.flow = true)));
-    return document.toString({ lineWidth: 0, flowCollectionPadding: false });
+    return document.toString(YAML_STYLE);
   }
 
   /**
-   * Loads the draft as the service will: without the environment of this shell.
+   * Loads the draft as the service will: without the options of this shell. The result has only its cluster and the stores
+   * of that cluster.
    * @throws ConfigError
    */
   load(): LoadedConfig {
     const unwritten = new Map([...this.secrets].map(([name, text]) => [credentialStorePath(name), text]));
     unwritten.set(this.path, this.render(true));
+    const { existing, cluster } = this;
+    // A running service has the credentials of another configuration, or those of the other clusters.
+    const isOutdated = (path: string): boolean =>
+      path.startsWith(UNIT_CREDENTIALS) && (existing === undefined || basename(path).startsWith(this.credential('')));
     const files: FileAccess = {
       read: (path) => unwritten.get(path) ?? realFiles.read(path),
-      // A running service has the credentials of another configuration.
-      stat: (path) =>
-        unwritten.has(path) ? { kind: 'file', mode: 0o600 } : path.startsWith(UNIT_CREDENTIALS) ? undefined : realFiles.stat(path),
+      stat: (path) => (unwritten.has(path) ? { kind: 'file', mode: 0o600 } : isOutdated(path) ? undefined : realFiles.stat(path)),
     };
-    return loadConfig({ flags: { config: this.path }, env: {}, files });
+    // Root may lack the secrets of the other clusters. The probe checks those.
+    const scope = existing === undefined ? {} : ({ uses: ['etcd', 'stores'], clusterScope: 'selected' } as const);
+    const loaded = loadConfig({ flags: { config: this.path, cluster }, env: existing?.env ?? {}, files, ...scope });
+    return { ...loaded, config: withOnly(cluster, loaded.config) };
   }
+
+  /** `backup.files` is valid only with recipients, which may not exist yet. */
+  loadWithoutFiles(): Config {
+    const option = this.option('backup.files');
+    const given = this.#values.get(option);
+    this.set(option, []);
+    try {
+      return this.load().config;
+    } finally {
+      if (given === undefined) this.#values.delete(option);
+      else this.#values.set(option, given);
+    }
+  }
+}
+
+/** Leaves out the other clusters, and the stores that only they use. */
+export function withOnly(name: string, config: Config): Config {
+  const cluster = config.clusters[name]!;
+  const stores = Object.entries(config.stores).filter(([store]) => cluster.backup.stores.includes(store));
+  return { ...config, clusters: { [name]: cluster }, stores: Object.fromEntries(stores) };
 }
 
 /**
  * Starts a draft with every option that a flag or an environment variable sets.
- * @param flags must select the cluster name and a store
+ * @param flags must select the cluster name, and a store unless the file exists
  * @throws ConfigError
  */
-export function readDraft(path: string, flags: Flags, env: Environment): { readonly draft: Draft; readonly given: LoadedConfig } {
+export function readDraft(
+  path: string,
+  flags: Flags,
+  env: Environment,
+  existing?: ExistingFile,
+): { readonly draft: Draft; readonly given: LoadedConfig } {
   // A secret may come from a pipe, which can be read only once.
   const read = new Map<string, string>();
   const files: FileAccess = { ...realFiles, read: (file) => read.get(file) ?? read.set(file, realFiles.read(file)).get(file)! };
+  const ofStores = existing === undefined ? {} : { ETCD_WARDEN_TO: undefined, ETCD_WARDEN_FROM: undefined };
   // `backup.files` is valid only with recipients, which may not exist yet.
   const given = loadConfig({
     flags: { ...flags, config: undefined, backupFiles: undefined },
-    env: { ...env, ETCD_WARDEN_CONFIG: undefined, ETCD_WARDEN_BACKUP_FILES: undefined, STATE_DIRECTORY: undefined },
+    env: { ...env, ...ofStores, ETCD_WARDEN_CONFIG: undefined, ETCD_WARDEN_BACKUP_FILES: undefined, STATE_DIRECTORY: undefined },
     files,
     createsStores: true,
   });
@@ -127,10 +197,11 @@ export function readDraft(path: string, flags: Flags, env: Environment): { reado
       'a value of --recipients is empty',
       'check whether its environment variable is set. To do without that key, omit the empty flag',
     );
-  const draft = new Draft(path, cluster.name);
+  const draft = new Draft(path, cluster.name, existing);
   draft.set(draft.option('endpoints'), cluster.endpoints);
   const secrets = new Map(given.entries.filter(({ option }) => option.format === 'secret').map((entry) => [entry.path, entry]));
-  for (const entry of given.entries.filter(isGiven)) {
+  const isOwn = (entry: Entry): boolean => existing === undefined || entry.path.startsWith(draft.option(''));
+  for (const entry of given.entries.filter(isGiven).filter(isOwn)) {
     const { option, value } = entry;
     const secret = secrets.get(entry.path) ?? secrets.get(entry.path.replace(/File$/, ''));
     if (secret !== undefined)

@@ -9,7 +9,7 @@ import type { Draft } from './draft.ts';
  */
 export async function addDrillBinary(draft: Draft, binary: UnitBinary | undefined): Promise<string[]> {
   const option = draft.option('drill.etcd');
-  if (binary === undefined || draft.has(option) || (await isScript(binary.path))) return [];
+  if (binary === undefined || draft.decides('drill.etcd') || (await isScript(binary.path))) return [];
   const onPath = await findInServicePath('etcd');
   if (onPath !== undefined && (await isSameFile('/', onPath, binary.path))) return [];
   if (!binary.isTrusted)

@@ -1,14 +1,15 @@
-/** Plans the drop-ins `init.conf`. */
+/** Plans the drop-ins that let the services work with a cluster. */
 import { join } from 'node:path';
 import { isWithin, readMounts } from '../util/mounts.ts';
 import { readUsedPath } from './directories.ts';
 import type { NewFile } from './files.ts';
-import { DAEMON_UNIT, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
+import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import { readServiceUser } from './service-user.ts';
 import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, readMountTimeout, type StoreOpening } from './store-mounts.ts';
 import { dropInOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
 export interface DropInRequest {
+  readonly dropIns: readonly string[];
   /** Its paths are all required. The plan makes those of `optionalStores` optional. */
   readonly needs: ServiceNeeds;
   /** The unit that the daemon starts with itself. */
@@ -31,7 +32,7 @@ export async function planDropIns(request: DropInRequest, signal: AbortSignal): 
   };
 
   const mountsUnits = mountPoints.length === 0 ? [] : [await planMountsUnit([...openings.values()], signal)];
-  const dropIns = dropInPathsOf('init.conf').map((path) => {
+  const dropIns = request.dropIns.map((path) => {
     const wants = path.includes(`/${DAEMON_UNIT}.d/`) ? request.daemonWants : undefined;
     return { path, content: dropInOf(planned, wants) };
   });

@@ -2,12 +2,8 @@
  * Reads what an earlier `init` chose by measuring the cluster and the disks. These change, but the same command must
  * write the same configuration. A file that differs in anything else is still refused.
  */
-import { parse } from 'yaml';
-import { readText } from '../platform/instances/files.ts';
 import type { KeepRules } from '../retention/types.ts';
-import { orUndefined } from '../util/fallback.ts';
-import { isRecord } from '../util/values.ts';
-import { isExample } from './packaged-files.ts';
+import { optionsIn, recordOf } from './config-text.ts';
 import { choiceWith } from './retention.ts';
 
 export interface EarlierChoices {
@@ -19,20 +15,12 @@ export interface EarlierChoices {
   readonly hasDrills: boolean;
 }
 
-/** @returns undefined if there is no file, or only the packaged example */
-export async function readEarlierChoices(path: string): Promise<EarlierChoices | undefined> {
-  const text = await readText(path);
-  if (text === undefined || (await isExample(path))) return undefined;
-  return earlierChoicesOf(text);
-}
-
-/** @returns undefined if the text is no configuration with endpoints */
-function earlierChoicesOf(text: string): EarlierChoices | undefined {
-  const file = orUndefined((): unknown => parse(text, { logLevel: 'error', uniqueKeys: false }));
-  const clusters = recordOf(recordOf(file)['clusters']);
-  const { endpoints, retention, drill } = recordOf(Object.values(clusters)[0]);
+/** @returns undefined unless the file has this cluster */
+export function earlierChoicesOf(text: string, cluster: string): EarlierChoices | undefined {
+  const file = optionsIn(text);
+  const { endpoints, retention, drill } = recordOf(recordOf(file['clusters'])[cluster]);
   if (!Array.isArray(endpoints)) return undefined;
-  const stores = Object.entries(recordOf(recordOf(file)['stores']));
+  const stores = Object.entries(recordOf(file['stores']));
   return {
     endpoints: endpoints.map(String),
     retention: choiceIn(retention),
@@ -44,8 +32,4 @@ function earlierChoicesOf(text: string): EarlierChoices | undefined {
 function choiceIn(retention: unknown): KeepRules | undefined {
   const keepOptions = Object.entries(recordOf(retention)).filter(([name]) => name.startsWith('keep'));
   return choiceWith(Object.fromEntries(keepOptions));
-}
-
-function recordOf(value: unknown): Record<string, unknown> {
-  return isRecord(value) ? value : {};
 }

@@ -17,11 +17,12 @@ export type IdentitySource = 'generated' | 'kept' | 'elsewhere';
  */
 export async function addEncryption(draft: Draft, recipients: readonly string[]): Promise<IdentitySource> {
   const { generateIdentity, identityToRecipient } = await import('age-encryption');
-  const given = draft.secrets.get(IDENTITY);
+  const path = credentialStorePath(draft.credential(IDENTITY));
+  const given = draft.secrets.get(draft.credential(IDENTITY));
   if (given === undefined && recipients.length > 0) return 'elsewhere';
-  const kept = given ?? (await readFile(credentialStorePath(IDENTITY), 'utf8').catch(() => undefined));
+  const kept = given ?? (await readFile(path, 'utf8').catch(() => undefined));
   const text = kept ?? `${await generateIdentity()}\n`;
-  const identities = await parseIdentities(text, given === undefined ? credentialStorePath(IDENTITY) : '--identity-file');
+  const identities = await parseIdentities(text, given === undefined ? path : '--identity-file');
   draft.setSecret(draft.option('encryption.identity'), IDENTITY, text);
   if (recipients.length === 0) draft.set(draft.option('encryption.recipients'), await Promise.all(identities.map(identityToRecipient)));
   else

@@ -20,7 +20,7 @@ import { findInExistingStores } from './stores.ts';
  */
 export async function checkExistingKey(draft: Draft, source: IdentitySource | undefined, given: JobContext): Promise<string | undefined> {
   const { cluster } = draft;
-  const identity = source === 'kept' ? draft.secrets.get(IDENTITY) : undefined;
+  const identity = source === 'kept' ? given.config.clusters[cluster]!.encryption.identity?.read() : undefined;
   const found = await findInExistingStores(given, async (stores, context) => {
     if (source === 'elsewhere') return undefined;
     const newest = (await loadCatalog(stores, cluster, context)).backups.findLast(isEncrypted);
@@ -29,7 +29,7 @@ export async function checkExistingKey(draft: Draft, source: IdentitySource | un
     return hasOtherKey ? newest : undefined;
   });
   if (found === undefined) return undefined;
-  const path = credentialStorePath(IDENTITY);
+  const path = credentialStorePath(draft.credential(IDENTITY));
   if (source === 'kept')
     return `the age identity of this host cannot decrypt ${found.id}, the newest encrypted backup of ${clusterText(cluster)}. Keep the identity of that backup too. Unless you are rotating the key, give all hosts the same one (docs/install.md#several-hosts)`;
   throw refused(

@@ -25,8 +25,13 @@ export interface EnabledUnit {
 }
 
 /** `init` writes each drop-in for the daemon and for the service of the timer. */
-export function dropInPathsOf(name: string): string[] {
-  return SERVICE_UNITS.map((service) => join(UNIT_DIRECTORY, `${service}.d`, name));
+export function dropInPathsOf(name: string, services = SERVICE_UNITS): string[] {
+  return services.map((service) => join(UNIT_DIRECTORY, `${service}.d`, name));
+}
+
+/** The name sorts after init.conf and override.conf, which reset the credentials on systemd 247 and 248. */
+export function clusterDropInOf(cluster: string): string {
+  return `with-${cluster}.conf`;
 }
 
 export async function isUnitInstalled(name: string, root = '/'): Promise<boolean> {

@@ -12,6 +12,8 @@ import type { EtcdInstance } from '../platform/instances/types.ts';
 export interface ChosenEtcd {
   /** Undefined if the endpoints are not those of an etcd on this host. */
   readonly name: string | undefined;
+  /** Its addresses on this host. */
+  readonly urls: readonly string[];
   readonly dataDir: string | undefined;
   readonly binary: UnitBinary | undefined;
   /** The preset of `backup.files` for its control plane. */
@@ -27,7 +29,7 @@ export interface InitRequest {
   readonly ask: ((question: string, suggestion: string) => Promise<string>) | undefined;
 }
 
-const NOT_LOCAL: ChosenEtcd = { name: undefined, dataDir: undefined, binary: undefined, filesPreset: undefined, flags: {} };
+const NOT_LOCAL: ChosenEtcd = { name: undefined, urls: [], dataDir: undefined, binary: undefined, filesPreset: undefined, flags: {} };
 
 /** @throws WardenError `usage` if several run and nothing chooses; `unreachable` if all are stopped */
 export async function chooseEtcd({ flags, env, ask }: InitRequest, signal: AbortSignal): Promise<ChosenEtcd> {
@@ -71,6 +73,7 @@ export async function chooseEtcd({ flags, env, ask }: InitRequest, signal: Abort
   const urls = [...endpoints, ...instance.effective.clientUrls, ...(connection?.endpoints ?? [])];
   return {
     name: instance.label,
+    urls,
     dataDir: instance.effective.dataDir,
     binary: await readUnitBinary(instance),
     filesPreset: Object.hasOwn(FILE_SETS, instance.platform) ? instance.platform : await findFilesPreset(urls, signal),
@@ -91,7 +94,7 @@ function urlOf({ effective }: EtcdInstance): string {
   return effective.clientUrls[0] ?? 'an unknown address';
 }
 
-function addressOf(endpoint: string): string {
+export function addressOf(endpoint: string): string {
   return endpoint
     .trim()
     .toLowerCase()

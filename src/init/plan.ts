@@ -1,6 +1,7 @@
 /** Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing. */
 import { resolve } from 'node:path';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
+import { realFiles } from '../config/load/file-access.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import type { Config } from '../config/types.ts';
@@ -10,20 +11,23 @@ import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { pushAll } from '../util/arrays.ts';
+import { orUndefined } from '../util/fallback.ts';
 import { borrowNetworkVariables } from '../util/net/environment.ts';
 import { describeCompaction } from './compaction.ts';
+import { agreeOnCluster, clusterNamesIn } from './config-text.ts';
 import { requireResponsiveDisk } from './directories.ts';
 import { addDiskSettings } from './disk-settings.ts';
-import { readDraft, type Draft } from './draft.ts';
+import { readDraft, type Draft, type ExistingFile } from './draft.ts';
 import { addDrillBinary } from './drill-binary.ts';
-import { readEarlierChoices } from './earlier-choices.ts';
+import { earlierChoicesOf } from './earlier-choices.ts';
 import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
 import { chooseEndpoints } from './endpoints.ts';
 import { planRecord } from './etcd-record.ts';
 import { checkExistingKey } from './existing-key.ts';
 import { exists, moveAsideCommandOf, readState, type NewFile } from './files.ts';
 import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
-import { addNetworkAccess, readSavedEnvironment } from './network.ts';
+import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
+import { clusterFlagsOf, isEncrypted, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
@@ -38,13 +42,15 @@ export type InitContext = Omit<JobContext, 'config'>;
 export interface InitPlan extends Omit<ServicePlan, 'files'> {
   readonly draft: Draft;
   readonly config: Config;
+  /** The options that the cluster gets from `clusterDefaults`. */
+  readonly inherited: readonly string[];
   readonly etcd: ChosenEtcd;
   readonly view: ClusterView;
   /** Undefined without encryption. */
   readonly identity: IdentitySource | undefined;
   /** The identity cannot decrypt the newest backup, and the warnings say so. */
   readonly hasWarnedOfKey: boolean;
-  /** The configuration is last. */
+  /** The configuration is last. Of an existing one, it has only the lines of the cluster. */
   readonly files: readonly (NewFile & { readonly exists: boolean })[];
   /** The new name of the example configuration, if that is in the way. */
   readonly movesExampleTo: string | undefined;
@@ -52,40 +58,35 @@ export interface InitPlan extends Omit<ServicePlan, 'files'> {
 
 /** @throws WardenError `refused` if a file is in the way or the service could not work; errors of etcd and the stores */
 export async function planInit(request: InitRequest, context: InitContext): Promise<InitPlan> {
-  const { env, ask } = request;
+  const { env } = request;
   const { signal, logger, progress } = context;
-  const given = (flag: string): unknown => request.flags[flag] ?? (env[`ETCD_WARDEN_${flag.toUpperCase()}`] || undefined);
-  const path = resolve((given('config') as string | undefined) ?? DEFAULT_FILE);
+  const path = resolve((givenOf(request, 'config') as string | undefined) ?? DEFAULT_FILE);
   await refuseSpecialFile(path, 'the service reads its configuration from a file; --dry-run prints the configuration');
   if (mergeGiven(OPTIONS.cluster, { env, flags: request.flags }).has('backup.enabled'))
     throw usageError(
       'init sets up backups, so it does not accept --no-backups or ETCD_WARDEN_BACKUPS',
       'for maintenance alone, write the configuration in docs/maintenance.md#maintenance-without-backups',
     );
+  const text = (await isExample(path)) ? undefined : orUndefined(() => realFiles.read(path));
+  const name = givenOf(request, 'cluster') as string | undefined;
+  const existing = text === undefined || name === undefined ? undefined : await readExistingFile(path, text, name, env);
   const etcd = await chooseEtcd(request, signal);
-  const question = 'Store for the backups (a directory, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azure://CONTAINER/PREFIX)';
-  const store = (given('to') ?? given('from')) === undefined ? { to: (await ask?.(question, DEFAULT_STORE)) ?? DEFAULT_STORE } : {};
-  const flags = { ...request.flags, ...etcd.flags, ...store, cluster: given('cluster') ?? 'main' };
-  const { draft, given: first } = readDraft(path, flags, env);
-  for (const each of Object.values(first.config.stores)) if (each.type === 'local') await requireResponsiveDisk(each.path, signal);
-  const saved = await readSavedEnvironment();
-  borrowNetworkVariables(saved?.outside ?? {}, env);
-  const storeAccess = await addStoreAccess(draft, Object.values(first.config.stores), env);
-  const access = await addNetworkAccess(draft, storeAccess, env, saved);
-  const identity = await offerEncryption(draft, first.config, etcd, request);
-  if (identity === undefined) await refuseReadableStores(first.config, signal);
-
+  const { draft, access } =
+    existing === undefined ? await draftWholeFile(path, etcd, request, signal) : await draftAddition(path, existing, etcd, request, signal);
+  const identity = await offerEncryption(draft, etcd, request);
   const { config: preliminary } = draft.load();
+  if (identity === undefined) await refuseReadableStores(preliminary, signal);
+
   progress({ step: 'ask', message: 'querying the members and the stores' });
   const view = await probeCluster(accessOf(preliminary.clusters[draft.cluster]!), { signal, logger });
-  const earlier = await readEarlierChoices(path);
+  if (existing !== undefined) refuseSecondName(preliminary.clusters[draft.cluster]!, view, etcd, existing);
+  const earlier = text === undefined ? undefined : earlierChoicesOf(text, name ?? clusterNamesIn(text)[0] ?? '');
   const chosen = chooseEndpoints(preliminary.clusters[draft.cluster]!.endpoints, view, earlier?.endpoints);
   draft.set(draft.option('endpoints'), chosen.endpoints);
   pushAll(draft.notes, describeCompaction(preliminary.clusters[draft.cluster]!));
-  const warnings = [...first.warnings, ...access.warnings];
+  const warnings = [...access.warnings];
   if (chosen.warning !== undefined) warnings.push(chosen.warning);
-  if (given('cluster') === undefined)
-    pushAll(warnings, await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary }));
+  if (name === undefined) pushAll(warnings, await continueUnnamedBackups(draft, view, identity, { ...context, config: preliminary }));
   pushAll(warnings, await addDiskSettings(draft, { view, etcd, identity, earlier }, { ...context, config: draft.load().config }));
   const keyWarning = await checkExistingKey(draft, identity, { ...context, config: draft.load().config });
   if (keyWarning !== undefined) warnings.push(keyWarning);
@@ -96,13 +97,17 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
     );
 
   const loaded = draft.load();
+  const ofCluster = loaded.entries.filter((entry) => entry.path.startsWith(draft.option('')));
+  const inherited = ofCluster.filter(({ origin }) => origin.kind === 'file' && origin.isInherited === true);
   const service = await planService(draft, loaded, access, signal);
-  const record = await planRecord(signal);
+  const isRemoteAddition = existing !== undefined && etcd.name === undefined;
+  const record = isRemoteAddition ? [] : (await planRecord(signal)).files;
   return {
     ...service,
-    ...(await readExisting([...service.files, ...record.files], { path, content: draft.render() })),
+    ...(await readExisting([...service.files, ...record], draft, text)),
     draft,
     config: loaded.config,
+    inherited: inherited.map(({ option }) => option.path),
     etcd,
     view,
     identity,
@@ -111,28 +116,71 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   };
 }
 
-/** A script gets a key only if it asks for one: a key that nobody has copied is lost with the host. */
-async function offerEncryption(
-  draft: Draft,
-  config: Config,
+function givenOf({ flags, env }: InitRequest, flag: string): unknown {
+  return flags[flag] ?? (env[`ETCD_WARDEN_${flag.toUpperCase()}`] || undefined);
+}
+
+interface Started {
+  readonly draft: Draft;
+  readonly access: ServiceAccess;
+}
+
+async function draftWholeFile(path: string, etcd: ChosenEtcd, request: InitRequest, signal: AbortSignal): Promise<Started> {
+  const { env, ask } = request;
+  const question = 'Store for the backups (a directory, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azure://CONTAINER/PREFIX)';
+  const hasStore = (givenOf(request, 'to') ?? givenOf(request, 'from')) !== undefined;
+  const store = hasStore ? {} : { to: (await ask?.(question, DEFAULT_STORE)) ?? DEFAULT_STORE };
+  const flags = { ...request.flags, ...etcd.flags, ...store, cluster: givenOf(request, 'cluster') ?? 'main' };
+  const { draft, given } = readDraft(path, flags, env);
+  await requireResponsiveStores(given.config, signal);
+  const saved = await readSavedEnvironment();
+  borrowNetworkVariables(saved?.outside ?? {}, env);
+  const storeAccess = await addStoreAccess(draft, Object.values(given.config.stores), env);
+  const access = await addNetworkAccess(draft, storeAccess, env, saved);
+  return { draft, access: { ...access, warnings: [...given.warnings, ...access.warnings] } };
+}
+
+/** The service already reaches the stores of its file. */
+async function draftAddition(
+  path: string,
+  existing: ExistingFile,
   etcd: ChosenEtcd,
-  { flags, ask }: InitRequest,
-): Promise<IdentitySource | undefined> {
+  request: InitRequest,
+  signal: AbortSignal,
+): Promise<Started> {
+  const flags = { ...clusterFlagsOf(request.flags, existing.loaded), ...etcd.flags };
+  const { draft, given } = readDraft(path, flags, request.env, existing);
+  if (draft.inherits('backup.enabled')) draft.set(draft.option('backup.enabled'), true);
+  shareStores(draft, existing, givenOf(request, 'to') ?? givenOf(request, 'from'));
+  shareKeys(draft, existing, request.flags['encrypt'] === true);
+  await requireResponsiveStores(draft.loadWithoutFiles(), signal);
+  return { draft, access: { environment: {}, reads: [], credentialVariables: {}, keepsEnvironmentFile: false, warnings: given.warnings } };
+}
+
+async function requireResponsiveStores({ stores }: Config, signal: AbortSignal): Promise<void> {
+  for (const store of Object.values(stores)) if (store.type === 'local') await requireResponsiveDisk(store.path, signal);
+}
+
+/** A script gets a key only if it asks for one: a key that nobody has copied is lost with the host. */
+async function offerEncryption(draft: Draft, etcd: ChosenEtcd, { flags, ask }: InitRequest): Promise<IdentitySource | undefined> {
   const agrees = async (question: string): Promise<boolean | undefined> => {
     for (;;) {
       const response = await ask?.(`${question} (yes or no)`, 'yes');
       if (response === undefined || /^(y|yes|n|no)$/i.test(response)) return response === undefined ? undefined : /^y/i.test(response);
     }
   };
-  const { recipients } = config.clusters[draft.cluster]!.encryption;
+  const cluster = draft.loadWithoutFiles().clusters[draft.cluster]!;
+  const { recipients } = cluster.encryption;
   const files = draft.option('backup.files');
-  const isWanted = flags['encrypt'] === true || recipients.length > 0 || draft.secrets.has(IDENTITY);
+  const isWanted = flags['encrypt'] === true || isEncrypted(cluster);
   if (!isWanted && (await agrees('Encrypt the backups? A restore then needs the key, which you must keep outside the cluster.')) !== true) {
     if (draft.has(files)) throw usageError('--backup-files needs encryption', 'add --encrypt or --recipients');
     return undefined;
   }
-  const identity = await addEncryption(draft, recipients);
-  if (etcd.filesPreset === undefined || draft.has(files) || flags['controlPlaneFiles'] === false) return identity;
+  const sharesIdentity = draft.existing !== undefined && isEncrypted(cluster) && cluster.encryption.identity !== undefined;
+  const isOwn = draft.secrets.has(draft.credential(IDENTITY));
+  const identity = sharesIdentity && !isOwn ? 'kept' : await addEncryption(draft, recipients);
+  if (etcd.filesPreset === undefined || draft.decides('backup.files') || flags['controlPlaneFiles'] === false) return identity;
   const question =
     'Also back up the CAs and keys of the control plane? A rebuild needs them. The service can then read every file on this host.';
   if ((await agrees(question)) !== false) draft.set(files, [etcd.filesPreset]);
@@ -157,19 +205,32 @@ async function continueUnnamedBackups(
   ];
 }
 
-async function readExisting(others: readonly NewFile[], configuration: NewFile): Promise<Pick<InitPlan, 'files' | 'movesExampleTo'>> {
-  const aside = `${configuration.path}.example`;
-  const movesExample = (await isExample(configuration.path)) && (!(await exists(aside)) || (await isExample(aside)));
-  const files = [...others, configuration];
-  const states = await Promise.all(files.map(async (file) => (file === configuration && movesExample ? 'missing' : readState(file))));
-  const different = files.filter((file, index) => states[index] === 'different' && !('replaces' in file)).map(({ path }) => path);
+/** @param text of the configuration, unless that is missing or the example */
+async function readExisting(
+  others: readonly NewFile[],
+  draft: Draft,
+  text: string | undefined,
+): Promise<Pick<InitPlan, 'files' | 'movesExampleTo'>> {
+  const { path, cluster, existing } = draft;
+  const aside = `${path}.example`;
+  const movesExample = (await isExample(path)) && (!(await exists(aside)) || (await isExample(aside)));
+  const isSame = text !== undefined && agreeOnCluster(text, draft.render(), cluster);
+  const names = clusterNamesIn(text ?? '');
+  // Moving this file aside would end the backups of the other clusters.
+  if (!isSame && names.includes(cluster) && (existing !== undefined || names.length > 1))
+    throw refused(
+      `init overwrites nothing, and ${path} has other settings for the cluster ${cluster}`,
+      'edit that file, or add another cluster with a new --cluster NAME',
+    );
+  const isInTheWay = !isSame && existing === undefined && !movesExample && (await exists(path));
+  const states = await Promise.all(others.map(readState));
+  const different = others.filter((file, index) => states[index] === 'different' && !('replaces' in file)).map((file) => file.path);
+  if (isInTheWay) different.push(path);
   if (different.length > 0)
     throw refused(
       `init overwrites nothing, and these files have other content: ${different.join(', ')}`,
-      `edit them, or move them aside and run init again: \`${moveAsideCommandOf(different)}\``,
+      `${isInTheWay ? 'to add a cluster, give it a new --cluster NAME. Otherwise ' : ''}edit them, or move them aside and run init again: \`${moveAsideCommandOf(different)}\``,
     );
-  return {
-    files: files.map((file, index) => ({ ...file, exists: states[index] === 'same' })),
-    movesExampleTo: movesExample ? aside : undefined,
-  };
+  const files = others.map((file, index) => ({ ...file, exists: states[index] === 'same' }));
+  return { files: [...files, { path, content: draft.renderOwn(), exists: isSame }], movesExampleTo: movesExample ? aside : undefined };
 }

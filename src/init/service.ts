@@ -6,7 +6,8 @@ import { credentialStorePath } from '../config/load/secret.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { keysCredentialOf } from '../platform/encryption-credential.ts';
-import { isTemporary } from '../platform/sandbox.ts';
+import { listOwnTimers } from '../platform/own-timers.ts';
+import { isHiddenFromService, isTemporary } from '../platform/sandbox.ts';
 import { runHostCommand } from '../platform/service/run-command.ts';
 import { hasSelinux } from '../disk/selinux-label.ts';
 import { abortAfter } from '../util/timeouts.ts';
@@ -16,14 +17,14 @@ import type { Draft } from './draft.ts';
 import { planDropIns } from './drop-ins.ts';
 import type { NewFile } from './files.ts';
 import { listHostFileMounts, listHostFiles } from './host-files.ts';
-import { DAEMON_UNIT, SERVICE_UNITS, TIMER_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
+import { clusterDropInOf, DAEMON_UNIT, dropInPathsOf, SERVICE_UNITS, TIMER_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
 import type { ServiceAccess } from './network.ts';
 import { findBinaryWarnings, readMissingUnits } from './packaged-files.ts';
-import { renewalUnitsOf } from './renewal-units.ts';
+import { RENEWAL_UNIT, renewalUnitsOf } from './renewal-units.ts';
 import { readServiceUser } from './service-user.ts';
 import type { StoreAccess } from './store-access.ts';
 import { credentialsDirectoryOf, ENVIRONMENT_FILE } from './unit-environment.ts';
-import { CERTIFICATES_UNIT, certificateUnitsOf, environmentFileOf, type ServiceNeeds, type UsedPath } from './units.ts';
+import { CERTIFICATES_UNIT, certificateUnitsOf, environmentFileOf, fileOf, type ServiceNeeds, type UsedPath } from './units.ts';
 
 const FIRST_WITH_CREDENTIALS = 247;
 const FIRST_WITH_CREDSTORE = 251;
@@ -57,14 +58,16 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   const access = systemd.supportsCredentials ? given : withoutCredentials(given, draft);
 
   const directories = writableDirectoriesOf(draft, config, cluster);
-  const laysOutState = systemd.isInstalled && !systemd.isServiceRunning;
+  const laysOutState = systemd.isInstalled && !systemd.isServiceRunning && draft.existing === undefined;
   // Under SELinux, systemd may not give the files of root to a dynamic user.
   const needsUser = directories.length > 0 || (laysOutState && (await hasSelinux()));
   const createsUser = needsUser && (await readServiceUser()) === undefined;
   if (createsUser && systemd.isServiceRunning) throw dynamicUserError(directories);
   for (const path of directories) await requireUsableDirectory(path);
-  const mountWarnings = systemd.isInstalled ? await checkMounts(directories, storeDirectoriesOf(config), signal) : [];
+  const stores = storeDirectoriesOf(config).filter((path) => !isStateDirectory(path));
+  const mountWarnings = systemd.isInstalled ? await checkMounts([...new Set([...stores, ...directories])], stores, signal) : [];
 
+  const copyWarnings = draft.existing === undefined ? [] : await copyPassingFiles(draft);
   const credentials = credentialsOf(draft, loaded);
   const hasSecrets = credentials.size > 0 || cluster.kubernetes.encryptionConfig !== undefined;
   const readsSecretsDirectly = hasSecrets && !systemd.supportsCredentials;
@@ -80,7 +83,7 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
     variables: Object.entries(access.credentialVariables).map(([name, file]) => `${name}=${credentialsDirectoryOf('%n')}/${file}`),
     environmentFile: hasEnvironmentFile ? ENVIRONMENT_FILE : undefined,
     paths: [
-      ...(await readUsedPaths(directories, [draft.path, ...access.reads], readsAllFiles)),
+      ...(await readUsedPaths(directories, draft.existing === undefined ? [draft.path, ...access.reads] : [], readsAllFiles)),
       ...hostFiles.paths,
       ...(await readUsedPaths([], drillBinaries, readsAllFiles)),
     ],
@@ -89,29 +92,80 @@ export async function planService(draft: Draft, loaded: LoadedConfig, given: Ser
   };
 
   const keysFile = systemd.supportsCredentials ? await addApiServerKeys(draft, cluster, readsAllFiles, signal) : undefined;
-  const missingUnits = await readMissingUnits([...SERVICE_UNITS, TIMER_UNIT]);
-  const hasSeveralStores = Object.keys(config.stores).length > 1;
-  const dropIns = await planDropIns(
-    {
-      needs,
-      daemonWants: watchesCertificates(draft, systemd) ? `${CERTIFICATES_UNIT}.path` : undefined,
-      optionalStores: hasSeveralStores ? await Promise.all(storeDirectoriesOf(config).map(resolveLinks)) : [],
-      stateDir: await resolveLinks(config.stateDir),
-    },
-    signal,
-  );
-  const watchUnits = watchUnitsOf(draft, systemd, needs, keysFile);
-  const files = [...secretFilesOf(draft, access, needs), ...missingUnits.files, ...watchUnits, ...dropIns.files];
+  const stateDir = await resolveLinks(config.stateDir);
+  const host = { systemd, needs, keysFile, stateDir };
+  const units =
+    draft.existing === undefined ? await planFirstUnits(draft, config, host, signal) : await planAddedUnits(draft, host, signal);
+  const files = [...secretFilesOf(draft, access, needs), ...units.files];
   const warnings = [
     ...storeWarningsOf(config),
     ...mountWarnings,
-    ...dropIns.warnings,
+    ...copyWarnings,
     ...credentialWarningsOf(systemd, readsSecretsDirectly),
     ...hostFiles.warnings,
-    ...missingUnits.warnings,
-    ...(await findStartWarnings(systemd, missingUnits.files)),
+    ...units.warnings,
+    ...(await findStartWarnings(systemd, units.files)),
   ];
   return { files, directories, createsUser, laysOutState, start: startCommandOf(systemd), warnings };
+}
+
+interface UnitRequest {
+  readonly systemd: Systemd;
+  readonly needs: ServiceNeeds;
+  /** The API server's encryption configuration, if the service needs it as a credential. */
+  readonly keysFile: string | undefined;
+  readonly stateDir: string;
+}
+
+type Units = Pick<ServicePlan, 'files' | 'warnings'>;
+
+async function planFirstUnits(draft: Draft, config: Config, request: UnitRequest, signal: AbortSignal): Promise<Units> {
+  const { systemd, needs, keysFile, stateDir } = request;
+  const missing = await readMissingUnits([...SERVICE_UNITS, TIMER_UNIT]);
+  const hasSeveralStores = Object.keys(config.stores).length > 1;
+  const optionalStores = hasSeveralStores ? await Promise.all(storeDirectoriesOf(config).map(resolveLinks)) : [];
+  const daemonWants = watchesCertificates(draft, systemd) ? `${CERTIFICATES_UNIT}.path` : undefined;
+  const dropIns = await planDropIns({ dropIns: dropInPathsOf('init.conf'), needs, daemonWants, optionalStores, stateDir }, signal);
+  return {
+    files: [...missing.files, ...watchUnitsOf(draft, systemd, needs, keysFile), ...dropIns.files],
+    warnings: [...dropIns.warnings, ...missing.warnings],
+  };
+}
+
+/** An added cluster has its own drop-in and renewal timer. A certificate that is gone must not stop the other clusters. */
+async function planAddedUnits(draft: Draft, { systemd, needs, keysFile, stateDir }: UnitRequest, signal: AbortSignal): Promise<Units> {
+  const renewable = new Map(watchesCertificates(draft, systemd) ? draft.files : []);
+  if (keysFile !== undefined) renewable.set(keysCredentialOf(keysFile), keysFile);
+  const optionalCredentials = [...renewable.keys()];
+  const credentials = new Map([...needs.credentials, ...renewable]);
+  const own = { ...needs, config: undefined, systemd: undefined, credentials, optionalCredentials };
+
+  const timers = (await listOwnTimers()).filter(({ configFile }) => configFile === draft.path);
+  const paths = dropInPathsOf(clusterDropInOf(draft.cluster), [...SERVICE_UNITS, ...timers.map(({ service }) => service)]);
+  const renewal = `${RENEWAL_UNIT}-${draft.cluster}`;
+  const daemonWants = renewable.size === 0 ? undefined : `${renewal}.timer`;
+  const dropIns = await planDropIns({ dropIns: paths, needs: own, daemonWants, optionalStores: [], stateDir }, signal);
+  if (renewable.size === 0) return dropIns;
+  const units = {
+    [`${CERTIFICATES_UNIT}.service`]: certificateUnitsOf([]).service,
+    ...renewalUnitsOf(renewable, optionalCredentials, renewal),
+  };
+  return { ...dropIns, files: [...unitFilesOf(Object.entries(units)), ...dropIns.files] };
+}
+
+/**
+ * Operators bring the certificates of a remote cluster to a home or a temporary directory, and delete them later.
+ * @returns warnings
+ */
+async function copyPassingFiles(draft: Draft): Promise<string[]> {
+  const passing = [...draft.files].filter(([, path]) => isHiddenFromService(path));
+  for (const [name, path] of passing) {
+    draft.secrets.set(name, await readFile(path, 'utf8'));
+    draft.files.delete(name);
+  }
+  if (passing.length === 0) return [];
+  const paths = passing.map(([, path]) => path).join(', ');
+  return [`the service gets copies of ${paths}, which you may delete. After a renewal, replace the copies, and restart the service`];
 }
 
 /** Lets the service read its CA files where they are. */
@@ -146,7 +200,8 @@ function storeDirectoriesOf({ stores }: Config): string[] {
 
 /** Returns the directories that the service writes to, outside the state directory that systemd provides. */
 function writableDirectoriesOf(draft: Draft, config: Config, { drill, changes }: ClusterConfig): string[] {
-  const directories = new Set(storeDirectoriesOf(config));
+  // The stores of an existing file are already set up, perhaps for another user.
+  const directories = new Set(draft.existing === undefined ? storeDirectoriesOf(config) : []);
   const byOption = {
     stateDir: config.stateDir,
     [draft.option('drill.folder')]: drill.folder,
@@ -168,7 +223,8 @@ function credentialsOf(draft: Draft, { entries }: LoadedConfig): Map<string, str
   const credentials = new Map(draft.files);
   for (const name of draft.secrets.keys()) credentials.set(name, credentialStorePath(name));
   for (const { origin } of entries) {
-    if (origin.kind === 'credential') credentials.set(origin.name, credentialStorePath(origin.name));
+    if (origin.kind === 'credential' && origin.name.startsWith(draft.credential('')))
+      credentials.set(origin.name, credentialStorePath(origin.name));
   }
   return credentials;
 }
@@ -221,7 +277,12 @@ function watchUnitsOf(draft: Draft, systemd: Systemd, needs: ServiceNeeds, keysF
   }
   if (renewable.size > 0) {
     for (const [name, content] of Object.entries(renewalUnitsOf(renewable, needs.optionalCredentials))) contents.set(name, content);
+    contents.set(`${DAEMON_UNIT}.d/renewal.conf`, fileOf(['[Unit]', `Wants=${RENEWAL_UNIT}.timer`]));
   }
+  return unitFilesOf(contents);
+}
+
+function unitFilesOf(contents: Iterable<readonly [string, string]>): NewFile[] {
   return Array.from(contents, ([name, content]) => ({ path: join(UNIT_DIRECTORY, name), content }));
 }
 

@@ -7,7 +7,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { flagsOf, NO_RULES, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy, reasonsByRule } from '../retention/rules.ts';
-import { longestKeptMs, wantedBackups } from '../retention/stores.ts';
+import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
 import type { ClusterPolicy, KeepRules, RetentionBackup, RetentionPolicy } from '../retention/types.ts';
 import { count } from '../util/plural.ts';
 import { DAY_MS } from '../util/units.ts';
@@ -48,6 +48,23 @@ export function rulesThatKeepHistory(wanted: RulesByStore, catalogs: readonly Ca
   if (endangered === undefined) return chosen;
   const keepingAll = unknown.reduce((policy, history) => widened(policy, history), policyOf(RECOMMENDED));
   throw refusalOf(endangered, policyOf(wanted.get(endangered.store)!), keepingAll);
+}
+
+/**
+ * For rules that `init` cannot choose.
+ * @throws WardenError `refused` if they would remove stored backups
+ */
+export function requireKeptHistory(stores: readonly string[], catalogs: readonly Catalog[], settings: Settings, nowMs: number): void {
+  for (const catalog of catalogs) {
+    for (const store of stores) {
+      const history = historyOf(catalog, store, nowMs);
+      const policy = policyOn(settings.retention, store);
+      if (history === undefined || lostBy(policy, history).length === 0) continue;
+      if (coversRecordedRules(scheduledBackupsOn(catalog, store), settings.retention, settings.changes.keepMs)) continue;
+      const { message, hint } = refusalOf(history, policy, widened(policy, history));
+      throw refused(message, `${hint}. If the store has keep rules of its own, change those instead, or choose another --cluster`);
+    }
+  }
 }
 
 function historyOf(catalog: Catalog, store: string, nowMs: number): StoredHistory | undefined {

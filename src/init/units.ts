@@ -17,7 +17,8 @@ export interface UsedPath {
 }
 
 export interface ServiceNeeds {
-  readonly config: string;
+  /** Undefined for the drop-in of an added cluster. */
+  readonly config: string | undefined;
   /** The source files, by credential name. */
   readonly credentials: ReadonlyMap<string, string>;
   /** The names of the credentials without which the service must still start. */
@@ -48,7 +49,7 @@ export function dropInOf(needs: ServiceNeeds, wants?: string): string {
   return fileOf([
     ...(unit.length === 0 ? [] : ['[Unit]', ...unit, '']),
     '[Service]',
-    `Environment=${word(`ETCD_WARDEN_CONFIG=${config}`)}`,
+    ...(config === undefined ? [] : [`Environment=${word(`ETCD_WARDEN_CONFIG=${config}`)}`]),
     ...(needs.variables ?? []).map((assignment) => `Environment=${assignment}`),
     ...(environmentFile === undefined ? [] : [`EnvironmentFile=${escaped(environmentFile)}`]),
     ...(failsWithoutCredential ? ['# This systemd fails on the optional credentials of the unit, so drop them.', 'LoadCredential='] : []),

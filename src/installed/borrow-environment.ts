@@ -1,7 +1,7 @@
 /** Lets the commands of root reach the stores and receivers of the service. `sudo` drops the variables that `init` saved. */
 import type { LoadedConfig } from '../config/load/load.ts';
-import { PROVIDER_VARIABLES } from '../init/store-variables.ts';
-import { borrowNetworkVariables, pickVariables, type Variables } from '../util/net/environment.ts';
+import { lackingProviderVariablesOf } from '../init/store-variables.ts';
+import { borrowNetworkVariables } from '../util/net/environment.ts';
 import { readInstalledUnits } from './units.ts';
 
 /** Changes `env` in place, because the SDKs read `process.env` themselves. */
@@ -13,10 +13,4 @@ export async function borrowServiceEnvironment(file: string, { config, origins }
   // A flag can name any endpoint, which must not get a token of the service.
   const hasOnlyStoresOfFile = Object.keys(config.stores).every((name) => origins[`stores.${name}.type`]?.kind === 'file');
   if (hasOnlyStoresOfFile) Object.assign(env, lackingProviderVariablesOf(service, env));
-}
-
-/** The variables of one provider are never mixed: the secret of the service must not go to the authority of this shell. */
-export function lackingProviderVariablesOf(service: Variables, own: NodeJS.ProcessEnv): Variables {
-  const unset = Object.values(PROVIDER_VARIABLES).filter((names) => names.every((name) => own[name] === undefined));
-  return pickVariables(service, unset.flat());
 }

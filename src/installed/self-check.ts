@@ -10,9 +10,10 @@ import { readFailure } from '../config/load/file-access.ts';
 import type { ClusterConfig, Receiver } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { readMemberDisks } from '../doctor/disks/gather.ts';
-import { errorDetails } from '../errors.ts';
+import { errorDetails, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
+import { withOnly } from '../init/draft.ts';
 import { requireWorkingStores, withoutState } from '../init/stores.ts';
 import { testConnection } from '../notify/post.ts';
 import { describeUnreadableKeys } from '../platform/encryption-config.ts';
@@ -30,45 +31,54 @@ import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol
 
 const CHECK_TIMEOUT_MS = 45_000;
 
-/** A check returns its problems, or throws one. */
-type Check = readonly [subject: string, run: (context: JobContext) => Promise<readonly string[] | void>];
+/** A check returns its problems, or throws one. The service is broken if a vital check throws. */
+type Check = readonly [subject: string, run: (context: JobContext) => Promise<readonly string[] | void>, isVital?: boolean];
 
-export async function checkSelf(scope: ProbeScope, context: JobContext): Promise<ProbeReport> {
-  const checks: Check[] = [['CA certificates', checkCaFiles], ...(scope === 'all' ? checksOf(context) : [])];
-  const [problems, receivers] = await Promise.all([
+interface CheckResult {
+  readonly problems: readonly string[];
+  readonly isBroken: boolean;
+}
+
+export async function checkSelf(scope: ProbeScope, cluster: string | undefined, given: JobContext): Promise<ProbeReport> {
+  const context = scope === 'cluster' ? { ...given, config: withOnly(cluster!, given.config) } : given;
+  const checks: Check[] = [['CA certificates', checkCaFiles], ...(scope === 'receivers' ? [] : checksOf(scope, context))];
+  const [results, receivers] = await Promise.all([
     Promise.all(checks.map((check) => runCheck(check, context))),
     Promise.all(context.config.notify.receivers.map((receiver) => checkReceiver(receiver, context.signal))),
   ]);
-  return { problems: problems.flat(), receivers };
+  return { problems: results.flatMap(({ problems }) => problems), isBroken: results.some(({ isBroken }) => isBroken), receivers };
 }
 
-function checksOf({ config }: JobContext): Check[] {
-  const checks: Check[] = [['stateDir', () => checkWritable(config.stateDir)]];
-  for (const name of Object.keys(config.stores)) checks.push([`store ${name}`, (context) => checkStore(name, context)]);
+function checksOf(scope: ProbeScope, { config }: JobContext): Check[] {
+  const checks: Check[] = [['stateDir', () => checkWritable(config.stateDir), true]];
+  for (const name of Object.keys(config.stores)) checks.push([`store ${name}`, (context) => checkStore(name, context), true]);
+  const hasSeveral = Object.keys(config.clusters).length > 1;
   for (const cluster of Object.values(config.clusters)) {
-    checks.push(
-      ['etcd', (context) => checkEtcd(cluster, context)],
+    const own: Check[] = [
+      // The daemon waits for an etcd that is down. One that `init` adds has just responded to root.
+      ['etcd', (context) => checkEtcd(cluster, context), scope === 'cluster'],
       ['backup.files', ({ signal }) => checkHostFiles(cluster, signal)],
       ['encryption keys', ({ signal }) => describeUnreadableKeys(cluster, signal)],
       ['heartbeat', ({ signal }) => checkHeartbeat(cluster, signal)],
       ['drill.etcd', ({ signal }) => checkDrillBinary(cluster, signal)],
-      ['drill.folder', () => checkWritable(cluster.drill.folder)],
-      ['changes.folder', () => checkWritable(cluster.changes.folder)],
-    );
+      ['drill.folder', () => checkWritable(cluster.drill.folder), true],
+      ['changes.folder', () => checkWritable(cluster.changes.folder), true],
+    ];
+    for (const [subject, ...rest] of own) checks.push([hasSeveral ? `${subject} of ${cluster.name}` : subject, ...rest]);
   }
   return checks;
 }
 
 /** A check that fails or hangs does not hide the results of the others. */
-async function runCheck([subject, run]: Check, context: JobContext): Promise<string[]> {
+async function runCheck([subject, run, isVital = false]: Check, context: JobContext): Promise<CheckResult> {
   const signal = abortAfter(CHECK_TIMEOUT_MS, context.signal);
   try {
     const problems = (await orAbort(run({ ...context, signal }), signal)) ?? [];
-    return problems.map((problem) => `${subject}: ${problem}`);
+    return { problems: problems.map((problem) => `${subject}: ${problem}`), isBroken: false };
   } catch (error) {
     context.signal.throwIfAborted();
     const problem = isTimeUp(signal) ? `no response within ${CHECK_TIMEOUT_MS / 1000} s` : problemText(errorDetails(error));
-    return [`${subject}: ${problem}`];
+    return { problems: [`${subject}: ${problem}`], isBroken: isVital };
   }
 }
 
@@ -108,16 +118,15 @@ async function checkDrillBinary({ drill }: ClusterConfig, signal: AbortSignal): 
   return typeof found === 'string' ? [`${found} (let every user execute it)`] : [];
 }
 
-async function checkWritable(path: string | undefined): Promise<string[]> {
-  if (path === undefined) return [];
+async function checkWritable(path: string | undefined): Promise<void> {
+  if (path === undefined) return;
   try {
     await requireAccess(path, constants.W_OK | constants.X_OK);
-    return [];
   } catch (error) {
     const code = errnoOf(error);
     // The service creates a missing directory.
     if (code === 'ENOENT') return checkWritable(dirname(path));
-    return [`cannot write to ${path}: ${code} (check its owner, and ReadWritePaths= of the unit)`];
+    throw new WardenError('disk-failed', `cannot write to ${path}: ${code}`, { hint: 'check its owner, and ReadWritePaths= of the unit' });
   }
 }
 

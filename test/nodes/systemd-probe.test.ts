@@ -74,7 +74,7 @@ describe('beside a running daemon', () => {
   test('the probe passes, notifies nobody, and leaves the service and the host as they were', async () => {
     const state = `systemctl show -p MainPID etcd-warden; stat -Lc %u /var/lib/etcd-warden /run/own; ls /run /run/systemd/system /run/credentials`;
     const before = await host.sh(state);
-    expect(await probesWith('')).toEqual([{ unit: 'etcd-warden.service', outcome: 'ok', problems: [] }]);
+    expect(await probesWith('')).toEqual([{ unit: 'etcd-warden.service', outcome: 'ok', problems: [], isBroken: false }]);
     expect(await host.sh(state)).toBe(before);
     expect(before).not.toContain('hook');
     expect(await host.read(RECEIVED)).toBe('');
@@ -103,9 +103,9 @@ describe('beside a running daemon', () => {
     ]);
   });
 
-  test('config check --connect repeats the probe, and only warns', async () => {
+  test('config check --connect repeats the probe, and fails if the service could not write', async () => {
     const result = await runWith('ReadOnlyPaths=/var/lib/private/etcd-warden/backups', 'etcd-warden config check --connect');
-    expect(result).toMatchObject({ code: 0, stdout: expect.stringMatching(/: OK;[^]*inside etcd-warden.service, store/) });
+    expect(result).toMatchObject({ code: 1, stdout: expect.stringMatching(/: OK;[^]*inside etcd-warden.service, store/) });
   });
 
   test('notify test uses the proxy and the CA of the service', async () => {

@@ -163,7 +163,10 @@ test('doctor warns of an added directory that the service cannot write, and the 
   const host = await addHost('added');
   await initAndStart(host, []);
   await host.sh(`mkdir /srv/offsite; sed -i 's|^stores:|&\\n  offsite: { type: local, path: /srv/offsite }|' /etc/etcd-warden/config.yaml`);
-  expect(await host.sh('etcd-warden config check --connect 2>&1')).toMatch(/warning.*offsite/s);
+  expect(await host.attempt('etcd-warden config check --connect')).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/warning.*offsite/s),
+  });
   await runUnit(host);
   const doctor = 'etcd-warden doctor --json || true';
   expect(await host.sh(doctor)).toContain('store offsite lacks the newest backup');

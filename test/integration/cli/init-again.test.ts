@@ -2,8 +2,9 @@
 /** A playbook repeats its `init` while the cluster and the disks change. Each test continues the one before. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { loadConfig } from '../../../src/config/load/load.ts';
+import { withCluster } from '../../../src/init/config-text.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
@@ -103,4 +104,46 @@ test('the rules that init chose for one small store are kept, and printed', asyn
   edit(/^ {4}path: .*\n(?: {4}.*\n)*/m, '$&    retention:\n      keepLast: 3\n      keepDaily: 7\n');
   await expectKept();
   expect((await init()).json()).toMatchObject({ retention: [{ rules: 'keepLast 3, keepDaily 7' }] });
+});
+
+describe('a further cluster', () => {
+  const RULES = 'retention: { keepLast: 1 }';
+  const add = (flags: readonly string[] = []) => init(['--endpoints', first, '--cluster', 'billing', ...flags]);
+
+  function writeOthers({ top = '', store = '', endpoint = 'http://127.0.0.1:1' } = {}): void {
+    const stores = `stores:\n  local:\n    type: local\n    path: ${join(directory, 'store')}\n    ${store}\n`;
+    writeFileSync(file, `${top}\nclusters:\n  main: { endpoints: ['${endpoint}'] }\n${stores}`);
+  }
+
+  test('gets the rules of init, unless clusterDefaults has rules', async () => {
+    writeOthers();
+    expect((await add()).json()).toMatchObject({ retention: [{ rules: expect.stringContaining('keepMonthly 12') }] });
+    writeOthers({ top: 'clusterDefaults: { retention: { keepMonthly: 84 } }' });
+    expect((await add()).json()).toMatchObject({ retention: [{ rules: 'keepMonthly 84' }] });
+  });
+
+  test('is refused if the file has another member of the same etcd', async () => {
+    writeOthers({ endpoint: cluster.endpoints[1]! });
+    expect(await add()).toMatchObject({ code: 14, stdout: expect.stringContaining('already has this etcd as main') });
+  });
+
+  test('is refused if rules of the file would remove the backups that are stored under its name', async () => {
+    const backup = ['backup', '--endpoints', first, '--cluster', 'billing', '--to', join(directory, 'store'), '--no-proof'];
+    expect((await runInProcess(backup)).code).toBe(0);
+    const refusal = { code: 14, stdout: expect.stringContaining('would remove 1 of the 1 backup') };
+    writeOthers({ top: `clusterDefaults: { ${RULES} }` });
+    expect(await add()).toMatchObject(refusal);
+    expect((await add(['--keep-last', '5'])).code).toBe(0);
+    writeOthers({ store: RULES });
+    expect(await add(['--keep-last', '5'])).toMatchObject(refusal);
+  });
+
+  test('is kept by the same command, and other flags do not advise to move the file aside', async () => {
+    writeOthers();
+    const section = (await add()).json<Plan>().files.at(-1)!.content!;
+    writeFileSync(file, withCluster(readFileSync(file, 'utf8'), section));
+    expect((await add()).json<Plan>().files.at(-1)).toMatchObject({ existed: true });
+    const refused = await add(['--schedule', '7 * * * *']);
+    expect([refused.code, refused.stdout.includes('mv ')]).toEqual([14, false]);
+  });
 });

@@ -4,7 +4,7 @@ import { hintLine } from '../../output/hint.ts';
 import { type Text, verbatim } from '../../output/text.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterText } from '../../../util/names.ts';
-import { PROBE_VARIABLE } from '../../../installed/probe-protocol.ts';
+import { PROBE_SCOPES, PROBE_VARIABLE } from '../../../installed/probe-protocol.ts';
 import type { ServiceProbe } from '../../../installed/prove-service.ts';
 import { probeText } from '../../output/service-probe.ts';
 
@@ -17,7 +17,10 @@ type ConfigInvocation = Invocation<typeof FLAGS>;
 export const definition = defineCommand({
   description:
     'Validates, prints or documents the configuration.\ncheck: validates the configuration and lists all errors.\nprint: prints every effective value and its source. Secrets are masked.\ndocs: prints the reference of all options, flags and environment variables.\nEvery command accepts the flags below, and warns about those that it does not act on. With a configuration file, set the options of clusters and stores in that file; `config docs` has their names.',
-  exitCodes: { 1: 'with --connect: a store failed the test', 2: 'the configuration has errors' },
+  exitCodes: {
+    1: 'with --connect: a store failed the test, or the installed service could not start or could not write',
+    2: 'the configuration has errors',
+  },
   examples: [
     ['etcd-warden config check --config ./config.yaml', 'before a restart'],
     ['etcd-warden config check --connect', 'also test each store; as root, from the installed service too'],
@@ -32,10 +35,10 @@ export const definition = defineCommand({
   ignoresConfig: ([action]) => action === 'docs',
   async run(invocation) {
     const { arguments: args, loaded, options } = invocation;
-    const scope = process.env[PROBE_VARIABLE];
-    if (scope === 'all' || scope === 'receivers') {
+    const scope = PROBE_SCOPES.find((each) => each === process.env[PROBE_VARIABLE]);
+    if (scope !== undefined) {
       const { checkSelf } = await import('../../../installed/self-check.ts');
-      return { json: { probe: await checkSelf(scope, invocation.context) } };
+      return { json: { probe: await checkSelf(scope, loaded.selected.cluster, invocation.context) } };
     }
     if (args[0] === 'check') return check(invocation);
     if (args[0] === 'docs') {
@@ -88,11 +91,12 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   let probes: readonly ServiceProbe[] = [];
   // The service opens every store.
   if (!isNarrowed && tried?.every(({ done }) => done.includes('list')) === true) {
-    const { probeServicesInUse } = await import('../../../installed/prove-service.ts');
-    probes = await probeServicesInUse(file, context);
+    const { listUnitsToProbe, probeUnits } = await import('../../../installed/prove-service.ts');
+    probes = await probeUnits(await listUnitsToProbe(file, context.signal), 'all', context);
   }
+  const broken = probes.filter(({ isBroken }) => isBroken);
   return {
-    exitCode: tried?.some(({ error }) => error !== undefined) === true ? 1 : 0,
+    exitCode: tried?.some(({ error }) => error !== undefined) === true || broken.length > 0 ? 1 : 0,
     json: {
       file: file ?? null,
       clusters,
@@ -100,6 +104,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       schedules,
       windows,
       tried,
+      probes,
       notes,
       warnings: [...loaded.warnings, ...probes.flatMap(({ problems }) => problems)],
     },
@@ -111,6 +116,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       file !== undefined && 'a running daemon applies changes to this file only after a reload',
       tried?.map(storeTestText),
       probes.map(probeText),
+      broken.map(({ unit }) => `${unit}: FAILED: it could not start, or could not write`),
       tried && probes.length === 0 && 'etcd was not contacted; use `etcd-warden status` to check it',
     ],
   };

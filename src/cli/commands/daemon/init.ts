@@ -3,7 +3,7 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    'Sets up this host for the systemd service. Finds the etcd, prompts for the store and tests it, and offers encryption and, on Kubernetes, a backup of the files of the control plane. Takes the first backup, and writes the configuration, the credentials and a drop-in for the service. Then probes the service in its sandbox, and warns about what fails there. The service also compacts and defragments etcd (docs/maintenance.md).\nOverwrites nothing but its record of the settings of etcd, and can run again after a failure. Options that you give as flags or environment variables go into the configuration. Object store keys come from the environment or from ~/.aws.\nWith --yes, nothing is prompted for: the store is /var/lib/etcd-warden/backups unless you add --to, and backups are encrypted only if a flag asks for it.',
+    'Sets up this host for the systemd service. Finds the etcd, prompts for the store and tests it, and offers encryption and, on Kubernetes, a backup of the files of the control plane. Takes the first backup, and writes the configuration, the credentials and a drop-in for the service. Then probes the service in its sandbox, and warns about what fails there. The service also compacts and defragments etcd (docs/maintenance.md).\nOn a host that has a configuration, a new --cluster NAME with new --endpoints adds that cluster, with the stores and keys that the others share, and restarts the service. After a failure, the service and its file are as before (docs/clusters.md).\nOverwrites nothing but its record of the settings of etcd, and can run again after a failure. Options that you give as flags or environment variables go into the configuration. Object store keys come from the environment or from ~/.aws.\nWith --yes, nothing is prompted for: the store is /var/lib/etcd-warden/backups unless you add --to, and backups are encrypted only if a flag asks for it.',
   exitCodes: {
     3: 'the host is set up, but some stores lack the first backup',
     13: 'the host is set up, but the first backup is suspect',
@@ -13,6 +13,10 @@ export const definition = defineCommand({
     ['etcd-warden init', 'as root on a host with etcd'],
     ['etcd-warden init --to s3://bucket/prefix --encrypt --dry-run', 'show the files that it would write'],
     ['etcd-warden init --to s3://bucket/prefix --identity-file identity.txt --yes', 'a further host, with the key of the first'],
+    [
+      'etcd-warden init --cluster billing --endpoints https://10.0.1.5:2379 --cacert ca.pem --cert client.pem --key client-key.pem',
+      'add a cluster to the daemon of this host',
+    ],
   ],
   options: [
     ['--encrypt', 'generate an age key, and encrypt the backups with it'],
