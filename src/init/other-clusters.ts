@@ -151,7 +151,7 @@ function entriesOf(option: SharedOption, existing: ExistingFile): (Entry | undef
 function sharedListOf(option: SharedOption, draft: Draft, existing: ExistingFile): string[] {
   if (draft.decides(option)) return [];
   const lists = entriesOf(option, existing).map((entry) =>
-    String(entry?.given ?? entry?.value ?? '')
+    String(entry?.given ?? (entry?.value as readonly string[] | undefined) ?? '')
       .split(/[,\n]/)
       .flatMap((item) => item.trim() || []),
   );

@@ -15,6 +15,7 @@ import type { InitContext, InitPlan } from '../init/plan.ts';
 import { word } from '../init/units.ts';
 import { runHostCommand } from '../platform/service/run-command.ts';
 import { showUnits } from '../platform/start/tools.ts';
+import { command } from '../util/quote.ts';
 import { listUnitsToProbe, probeUnits, type ServiceProbe } from './prove-service.ts';
 import { RUNTIME_UNITS } from './run-probe.ts';
 import { type InstalledUnit, isRunning, listUnitsInUse } from './units.ts';
@@ -40,7 +41,7 @@ export async function findServices({ draft }: InitPlan, signal: AbortSignal): Pr
   if (forOne !== undefined)
     throw refused(
       `${forOne.name} would fail with several clusters, because its --metrics-file is for one`,
-      `add --cluster with the name of that cluster: \`systemctl edit ${forOne.name}\``,
+      `add --cluster with the name of that cluster: \`${command('systemctl', 'edit', forOne.name)}\``,
     );
   const daemon = units.some(({ name }) => name === DAEMON_UNIT) ? await showUnits([DAEMON_UNIT], signal) : [];
   const inUse = units.length === 0 ? [] : await listUnitsInUse(draft.path, signal);
@@ -119,7 +120,7 @@ async function probeWith(text: string, plan: InitPlan, context: InitContext): Pr
     if (broken === undefined) return probes;
     throw refused(
       `the service could not back up ${cluster}, so nothing was changed: ${broken.problems.join('; ').replaceAll(candidate, path)}`,
-      `fix that, and run init again. \`systemctl cat ${broken.unit}\` shows its sandbox`,
+      `fix that, and run init again. \`${command('systemctl', 'cat', broken.unit)}\` shows its sandbox`,
     );
   } finally {
     await rm(candidate, { force: true });

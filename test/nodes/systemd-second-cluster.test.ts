@@ -54,7 +54,9 @@ async function countBackups(cluster: string): Promise<number> {
 async function attemptWith(settings: string, command: string, service = 'etcd-warden'): ReturnType<SystemdHost['attempt']> {
   const path = `/etc/systemd/system/${service}.service.d/test.conf`;
   await central.write(path, `[Service]\n${settings}\n`);
-  return central.attempt(command).finally(() => central.sh(['rm', path]));
+  const result = await central.attempt(command);
+  await central.sh(['rm', path]);
+  return result;
 }
 
 test('a failure before the restart leaves the service, its files and the store as they were', async () => {
@@ -106,7 +108,7 @@ test('one command adds the cluster to the running daemon, and leaves the rest of
   expect(output).not.toContain('Start the service');
   await untilReady(central);
   expect(await central.sh('curl -s localhost:9378/metrics')).toContain('cluster="billing"');
-  await central.sh('etcd-warden verify --cluster billing; ls /srv/backups/billing/*.age');
+  await central.sh('etcd-warden drill --cluster billing; ls /srv/backups/billing/*.age');
 });
 
 test('repeating either command changes nothing', async () => {
