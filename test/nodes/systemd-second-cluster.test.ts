@@ -76,6 +76,13 @@ test('a failure before the restart leaves the service, its files and the store a
   expect(await readState()).toBe(before);
 });
 
+test('an interruption removes the new files', async () => {
+  const before = await central.sh(FILES);
+  const whenProbing = 'until ls /run/systemd/system | grep -q probe-; do sleep 0.02; done';
+  expect(await central.attempt(`${addBilling} & ${whenProbing}; kill $!; wait $!`)).toMatchObject({ code: 130 });
+  expect(await central.sh(FILES)).toBe(before);
+});
+
 test('a timer that would fail with several clusters is named', async () => {
   await central.sh('systemctl enable etcd-warden-once.timer');
   const start = 'ExecStart=\nExecStart=etcd-warden run --once --metrics-file /var/lib/etcd-warden/main.prom';
