@@ -1,5 +1,6 @@
 /** Builds the chart's values.schema.json from values.yaml and the option table. */
 import { FORMATS } from '../../src/config/formats/value-formats.ts';
+import { canBeOff } from '../../src/config/load/cluster-defaults.ts';
 import { type FormatName, LISTS, type Option } from '../../src/config/options/option.ts';
 import { OPTIONS } from '../../src/config/options/table.ts';
 import { AMOUNT_SYNTAX } from './chart-amounts.ts';
@@ -86,9 +87,14 @@ function storeSchema(): Schema {
 type Entry = readonly [path: string, schema: Schema];
 
 function entryOf(option: Option): Entry {
-  if (Object.hasOwn(DEFINITIONS, option.format)) return [option.path, { description: option.doc, $ref: `#/definitions/${option.format}` }];
-  const isList = Array.isArray(option.default) || LISTS.has(option.format);
-  const type = isList ? ['array', 'string'] : option.format === 'boolean' ? 'boolean' : ['string', 'number', 'boolean'];
+  // Helm reads an unquoted `off` as false.
+  const orOff = (schema: Schema): Schema => ({
+    description: option.doc,
+    ...(canBeOff(option) ? { if: { enum: ['off', false] }, else: schema } : schema),
+  });
+  if (Object.hasOwn(DEFINITIONS, option.format)) return [option.path, orOff({ $ref: `#/definitions/${option.format}` })];
+  if (Array.isArray(option.default) || LISTS.has(option.format)) return [option.path, orOff({ type: ['array', 'string'] })];
+  const type = option.format === 'boolean' ? 'boolean' : ['string', 'number', 'boolean'];
   return [option.path, { description: option.doc, ...(option.choices === undefined ? { type } : { enum: option.choices }) }];
 }
 

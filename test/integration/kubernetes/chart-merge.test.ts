@@ -59,3 +59,18 @@ test.each([1, 2, 3, 4])('generated defaults and clusters give the same options i
   expect(Object.keys(ofFile as Values)).toHaveLength(own.length);
   expect(ofChart).toEqual(ofFile);
 });
+
+test.each(['off', false])('%s ends what a cluster inherits', async (off) => {
+  const inherited = { user: 'root', password: 'env:PASSWORD', changes: { keep: '7d' }, encryption: { recipients: RECIPIENTS } };
+  const clusterDefaults = { ...inherited, backup: { heartbeatUrl: 'credential:ping' }, retention: { keepDaily: 7 } };
+  const own = { user: off, changes: { keep: off }, encryption: { recipients: off }, backup: { heartbeatUrl: off } };
+  const clusters = { main: { ...own, endpoints: ['https://10.0.0.1:2379'] } };
+  const { manifests } = await render({ mode: 'deployment', clusterDefaults, config: { clusters, stores } });
+  expect(loadText(configFileOf(manifests)).config.clusters['main']).toMatchObject({
+    user: undefined,
+    changes: { keepMs: undefined },
+    encryption: { recipients: [] },
+    // In this test every file exists, also the cluster's own credential.
+    backup: { heartbeatUrl: { origin: 'credential main.heartbeat-url' } },
+  });
+});

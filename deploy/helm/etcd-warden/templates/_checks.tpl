@@ -26,7 +26,7 @@
 {{- $values := dict -}}
 {{- include "etcd-warden.flatten" (list $values "" (index . 1)) -}}
 {{- range $path, $value := $values -}}
-  {{- if and (hasKey $limits $path) (not (kindIs "invalid" $value)) -}}
+  {{- if and (hasKey $limits $path) (not (has (toString $value) (list "<nil>" "off" "false"))) -}}
     {{- $limit := get $limits $path -}}
     {{- $text := kindIs "string" $value | ternary $value (toJson $value) | trim -}}
     {{- $amount := include "etcd-warden.amountOf" (list $text $units) -}}

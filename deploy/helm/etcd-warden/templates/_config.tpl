@@ -49,11 +49,11 @@
   {{- include "etcd-warden.refuseUnchosenRetention" (list $name $merged $config.stores) -}}
   {{- $_ := set $merged "retention" (include "etcd-warden.retention" $merged.retention | fromYaml) -}}
   {{- if $.Values.controlPlane.backupFiles -}}
-    {{- if not ($merged.encryption).recipients -}}
+    {{- if not (include "etcd-warden.isOn" ($merged.encryption).recipients) -}}
     {{- fail "controlPlane.backupFiles stores private keys, so it needs encryption: generate a key with age-keygen, and add --set 'clusterDefaults.encryption.recipients={age1...}'" -}}
     {{- end -}}
     {{- $platform := include "etcd-warden.platform" $ | fromYaml -}}
-    {{- $own := ($merged.backup).files | default list -}}
+    {{- $own := include "etcd-warden.isOn" ($merged.backup).files | empty | ternary list ($merged.backup).files -}}
     {{- $pki := and (eq $platform.name "kubeadm") $.Values.controlPlane.certificates | empty | ternary "" (dir $platform.folder) -}}
     {{- $files := concat (list $platform.name $pki $.Values.controlPlane.encryptionConfig) (kindIs "string" $own | ternary (toString $own | splitList ",") $own) -}}
     {{- $merged = mergeOverwrite $merged (dict "backup" (dict "files" ($files | compact | uniq))) -}}
@@ -85,6 +85,7 @@ option replaces its default, also a list. A secret `X` and its `XFile` count as 
 */ -}}
 {{- define "etcd-warden.mergeOptions" -}}
 {{- $merged := deepCopy (first .) -}}
+{{- if has (toString (get (last .) "user")) (list "off" "false") }}{{ $merged = omit $merged "password" "passwordFile" }}{{ end -}}
 {{- range $key, $value := last . -}}
   {{- if kindIs "map" $value -}}
     {{- $value = include "etcd-warden.mergeOptions" (list (get $merged $key | default dict) $value) | fromYaml -}}
