@@ -185,8 +185,8 @@ export function readDraft(
   const ofStores = existing === undefined ? {} : { ETCD_WARDEN_TO: undefined, ETCD_WARDEN_FROM: undefined };
   // `backup.files` is valid only with recipients, which may not exist yet.
   const given = loadConfig({
-    flags: { ...flags, config: undefined, backupFiles: undefined },
-    env: { ...env, ...ofStores, ETCD_WARDEN_CONFIG: undefined, ETCD_WARDEN_BACKUP_FILES: undefined, STATE_DIRECTORY: undefined },
+    flags: { ...flags, config: undefined, noConfig: true, backupFiles: undefined },
+    env: { ...env, ...ofStores, ETCD_WARDEN_BACKUP_FILES: undefined, STATE_DIRECTORY: undefined },
     files,
     createsStores: true,
   });

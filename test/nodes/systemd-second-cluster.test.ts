@@ -161,8 +161,8 @@ test('a third cluster gets its password, and certificates that others renew', as
   await copyCertificates('/etc/search');
   await central.write('/root/password', 'hidden\n', '600');
 
-  const flags = `--cluster search --endpoints ${url} --cacert /etc/search/ca.pem --user root --password-file /root/password`;
-  expect(await central.sh(`etcd-warden init --yes --json ${flags}`)).not.toContain('hidden');
+  const flags = `--cluster search --cacert /etc/search/ca.pem --user root --password-file /root/password`;
+  expect(await central.sh(`ETCDCTL_ENDPOINTS=${url} etcd-warden init --yes --json ${flags}`)).not.toContain('hidden');
   expect(await central.sh(`stat -c %a /etc/credstore/etcd-warden.search.etcd-password; cat ${CONFIG}`)).toMatch(/^600\n(?!.*hidden)/s);
   await untilReady(central);
 
