@@ -104,7 +104,7 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
       schedules,
       windows,
       tried,
-      probes,
+      probes: probes.length === 0 ? undefined : probes,
       notes,
       warnings: [...loaded.warnings, ...probes.flatMap(({ problems }) => problems)],
     },
