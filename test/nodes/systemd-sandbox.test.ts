@@ -206,7 +206,7 @@ test("with the steps of the manual, the timer writes its metrics, and leaves the
   expect(await host.sh(`stat -c '%U:%G %a' ${collector}`)).toBe('daemon:daemon 775\n');
 
   await host.sh(`rm -r ${collector}`);
-  expect(await runUnit(host)).toMatch(/cannot write the metrics.*Finished/s);
+  expect(await runUnit(host)).toMatch(/backup.*complete.*status=19/s);
 });
 
 test('a dynamic user that has neither a home directory nor an entry in the user database reaches a bucket', async () => {
