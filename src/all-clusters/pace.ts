@@ -1,6 +1,6 @@
 /** Limits how many clusters a command works on at a time. */
 
-/** `heavy` work streams snapshots or changes stores. */
+/** `heavy` work streams snapshots, changes stores, or needs much memory. */
 export type Load = 'light' | 'heavy';
 
 /** A hundred unreachable clusters take four timeouts. Each cluster in progress holds its list of backups in memory. */

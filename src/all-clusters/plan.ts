@@ -4,12 +4,15 @@ import type { LoadedConfig } from '../config/load/load.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import type { Load } from './pace.ts';
+import type { ClusterState } from './ranking.ts';
 
 /** How a command covers all clusters. */
 export interface Coverage {
   readonly load: Load;
   /** `overview`: a line for each cluster, and details only where something is wrong. `each`: the whole output of each cluster. */
   readonly output: 'overview' | 'each';
+  /** The overview has these words for the states, and the details of every cluster. A cluster whose command fails is `unknown`. */
+  readonly verdicts?: Readonly<Record<ClusterState, string>>;
   /** The command skips clusters with `backup.enabled: false`. */
   readonly needsBackups?: true;
   /** The command skips clusters that do not use this store. */

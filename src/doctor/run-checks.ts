@@ -107,7 +107,7 @@ export async function runDoctor(cluster: ClusterConfig, options: DoctorOptions, 
     const checkContext = { ...checkContextOf(view, samples), succession };
     const reports = await Promise.all(checks.map((check) => check.run(checkContext)));
     if (by === 'schedule') pushAll(reports, await checkForRollback(checkContext));
-    const daemon = work && { elected: work.elected, hasAlarm: view.alarms.length > 0 };
+    const daemon = work && { ...work, hasAlarm: view.alarms.length > 0 };
     return { ...(await finish(reports, host, checkContext)), daemon };
   } finally {
     await stored.close();

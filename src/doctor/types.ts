@@ -3,7 +3,7 @@ import type { EmptiedCluster } from '../catalog/generations/emptied-advice.ts';
 import type { NewestPoint } from '../changes/newest-point.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import type { Holder } from '../etcd/coordination/leased-key.ts';
+import type { WorkReport } from './holders.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import type { MaintenanceReport } from '../maintenance/status.ts';
 import type { Step } from '../step.ts';
@@ -88,7 +88,7 @@ export interface DoctorRun {
   /** The next steps, in order. */
   readonly steps?: readonly Step[];
   /** Only a manual run that reaches etcd reads the active daemon. Not part of the JSON output. */
-  readonly daemon?: { readonly elected: Holder | undefined; readonly hasAlarm: boolean } | undefined;
+  readonly daemon?: (WorkReport & { readonly hasAlarm: boolean }) | undefined;
   /** The state for the next run. */
   readonly memory: DoctorState;
 }

@@ -2,7 +2,7 @@
  * The objects of the record of runs. They lie outside the directory of their cluster, which every command lists:
  *
  *     _runs/<cluster>/<day>/<UTC>-<random>.json       a batch: the entries that one process wrote at that time
- *     _runs/<cluster>/days/<UTC>-<random>.json.gz     a bundle: the batches of one day, up to that time
+ *     _runs/<cluster>/days/<UTC>-<random>.json.gz     a bundle: batches of one day, up to that time
  *
  * The day is that of the write, so an entry that is recorded late never belongs to a finished day.
  */
@@ -12,13 +12,11 @@ import * as json from '../format/json-readers.ts';
 import { RUNS_DIRECTORY } from '../format/object-keys.ts';
 import { signerOfJson, signJson } from '../format/signed-json.ts';
 import type { Signer } from '../format/sshsig.ts';
-import { DAY_MS } from '../util/units.ts';
-import type { BackupRun, CheckRun, Pause, Run, RunSchedule, StoreOutcome } from './types.ts';
+import type { BackupRun, CheckRun, CopyRun, Pause, Run, RunSchedule, StoreOutcome } from './types.ts';
 
 const SCHEMA = 1;
 export const MAX_BATCH_RUNS = 3_000;
 export const MAX_BATCH_BYTES = 4 * 2 ** 20;
-/** Enough for a backup every five seconds. Further batches of the day stay as they are. */
 export const MAX_BUNDLE_BATCHES = 20_000;
 export const MAX_BUNDLE_BYTES = 64 * 2 ** 20;
 const MAX_STORES = 100;
@@ -44,17 +42,22 @@ export function dayOf(ms: number): string {
   return stampOf(new Date(ms)).slice(0, 8);
 }
 
-export function dayAfter(day: string): string {
-  return dayOf(timeOfStamp(`${day}T000000000Z`)! + DAY_MS);
+export function startOf(day: string): number {
+  return timeOfStamp(`${day}T000000000Z`)!;
 }
 
 export function recordPrefix(cluster: string): string {
   return `${RUNS_DIRECTORY}/${cluster}/`;
 }
 
-/** Days start with the year, so the default skips the bundles. */
-export function batchesPrefix(cluster: string, day?: string): string {
-  return `${recordPrefix(cluster)}${day === undefined ? '2' : `${day}/`}`;
+/** Days start with the year, so this skips the bundles. */
+export function batchesPrefix(cluster: string): string {
+  return `${recordPrefix(cluster)}2`;
+}
+
+/** It sorts before the batches of that day. */
+export function dayPrefix(cluster: string, day: string): string {
+  return `${recordPrefix(cluster)}${day}/`;
 }
 
 export function bundlesPrefix(cluster: string): string {
@@ -62,7 +65,7 @@ export function bundlesPrefix(cluster: string): string {
 }
 
 export function batchKey(cluster: string, name: string): string {
-  return `${batchesPrefix(cluster, name.slice(0, 8))}${name}.json`;
+  return `${dayPrefix(cluster, name.slice(0, 8))}${name}.json`;
 }
 
 export function bundleKey(cluster: string, lastBatch: string, suffix: string): string {
@@ -71,7 +74,7 @@ export function bundleKey(cluster: string, lastBatch: string, suffix: string): s
 
 /** Returns a key that sorts after the batches that this bundle covers. */
 export function endOfBundle(cluster: string, { day, name }: RecordObject): string {
-  return `${batchesPrefix(cluster, day)}${stampOfName(name)}~`;
+  return `${dayPrefix(cluster, day)}${stampOfName(name)}~`;
 }
 
 function stampOfName(name: string): string {
@@ -110,6 +113,8 @@ const readCheck = json.record<CheckRun>({
   recoveryMs: optional(json.integer),
 });
 
+const readPause = json.record<Pause>({ kind: json.oneOf('pause', 'stop'), ...ENTRY });
+
 const RUN_READERS = new Map<string, json.Reader<Run>>([
   [
     'backup',
@@ -131,7 +136,9 @@ const RUN_READERS = new Map<string, json.Reader<Run>>([
   ],
   ['verify', readCheck],
   ['drill', readCheck],
-  ['pause', json.record<Pause>({ kind: json.oneOf('pause'), ...ENTRY })],
+  ['copy', json.record<CopyRun>({ kind: json.oneOf('copy'), ...ENTRY, store: json.text, backup: json.id })],
+  ['pause', readPause],
+  ['stop', readPause],
 ]);
 
 const readKind = json.record<{ kind: string }>({ kind: code });

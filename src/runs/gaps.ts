@@ -1,16 +1,20 @@
-/** Finds the times without a backup. Pure. */
-import { type Attempt, type History, overlaps, type TimeRange, UNCONFIRMED } from './history.ts';
-import type { Slot, SlotAccount } from './slots.ts';
+/** Finds the times without a backup, and compares each with `backup.maxAge`. Pure. */
+import { timeOfId } from '../format/ids.ts';
+import { maximum, minimum } from '../util/arrays.ts';
+import { type Attempt, COPIED, type History, type Period, type TimeRange, TimeRanges, UNCONFIRMED } from './history.ts';
+import type { CountedSchedule, Slot, SlotAccount } from './slots.ts';
 
 /** From one backup to the next. Times are in RFC 3339. */
 export interface Interval {
   readonly from: string;
   readonly to: string;
   readonly durationMs: number;
-  /** No backup has ended it yet. */
+  /** No backup has ended it within the period. */
   readonly ongoing: boolean;
-  /** The error codes of its failed runs, or `overrun` or `paused`. Empty if the cause is unknown. */
+  /** The error codes of its failed runs, or `overrun`, `paused`, `stopped` or `suspect`. Empty if the cause is unknown. */
   readonly causes: readonly string[];
+  /** The limit that applied. Absent if none is known. */
+  readonly maxAgeMs: number | undefined;
 }
 
 export interface Gap extends Interval {
@@ -21,148 +25,226 @@ export interface Gap extends Interval {
 export interface StoreGaps {
   readonly store: string;
   readonly backups: number;
-  /** Absent if no interval is known for certain. */
+  /** Absent if no interval is known for certain, or if the store gets only copies. */
   readonly longest: Interval | undefined;
   /** Set if the history is incomplete, and the longest time may have been longer than `longest`. */
   readonly atMostMs: number | undefined;
 }
 
-interface Period {
-  readonly sinceMs: number;
-  readonly nowMs: number;
+/** Why it is unknown whether the limit was met. */
+export type Doubt =
+  | 'before-record'
+  | 'incomplete-record'
+  | 'no-limit'
+  | 'schedule-changed'
+  | 'paused'
+  | 'store-left-out'
+  | 'unread'
+  | 'unsigned';
+
+export interface GapRules extends Period {
+  /** `backup.maxAge`, if the user has set it. */
+  readonly givenMaxAgeMs: number | undefined;
+  /** Its default under the schedule of the configuration, for the runs that name none. */
+  readonly defaultMaxAgeMs: number | undefined;
+}
+
+export interface Gaps {
+  readonly isExceeded: boolean;
+  readonly doubts: readonly Doubt[];
+  /** The longest time that has exceeded its limit, or else the longest of all. `store` is set if only that store had no backup. */
+  readonly longest: (Interval & { readonly store: string | undefined; readonly isUpperBound: boolean }) | undefined;
+  readonly gaps: readonly Gap[];
+  /** The longest other intervals for which no limit is known, oldest first. */
+  readonly intervals: readonly Gap[];
+  readonly stores: readonly StoreGaps[];
+}
+
+/** An attempt or a copy, as the cluster or one of its stores has seen it. */
+interface Event {
+  readonly timeMs: number;
+  /** Why it does not count as a backup. */
+  readonly code: string | undefined;
 }
 
 interface Span extends TimeRange {
-  readonly before: Attempt | undefined;
-  readonly after: Attempt | undefined;
-  /** The attempts that stored nothing in between. */
-  readonly between: readonly Attempt[];
+  readonly store: string | undefined;
+  readonly ongoing: boolean;
+  readonly codes: readonly string[];
+  /** It may have had a backup that is not known. */
+  readonly isUpperBound: boolean;
+  readonly maxAgeMs: number | undefined;
+  readonly verdict: 'met' | 'exceeded' | Doubt;
 }
 
-/** Without a schedule, an interval is a gap if a usual run is missing in it. Timers start a little early or late. */
-const GAP_FACTOR = 1.5;
-const MIN_DELAY_MS = 2_000;
-/** The usual interval is that of this many neighbors on each side, because a timer can be changed. */
-const NEIGHBORS = 5;
-/** Backups are evenly spaced if the longer intervals exceed the usual one by no more than this. */
-const EVEN_FACTOR = 1.2;
-
-export function gapsOf(history: History, { slots, unscheduled }: SlotAccount, period: Period): Gap[] {
-  const spans = spansOf(history.attempts, ({ outcome }) => outcome !== 'failed', period.nowMs);
-  const lost = slots.filter(({ outcome }) => outcome === 'missed' || outcome === 'failed');
-  const gaps: Gap[] = [];
-  let next = 0;
-  for (const [index, span] of spans.entries()) {
-    if (span.toMs <= period.sinceMs) continue;
-    const first = next;
-    while (next < lost.length && lost[next]!.timeMs < span.toMs) next += 1;
-    const own = lost.slice(first, next);
-    // Under a schedule, only the slots decide. A weekend without slots is no gap.
-    const isSuspicious = overlaps(unscheduled, span) && (span.between.length > 0 || isUnusuallyLong(spans, index));
-    const isGap = own.length > 0 || (isSuspicious && !history.mayLackBackupIn(span));
-    if (isGap) gaps.push(gapOf(span, own, history));
-  }
-  return gaps;
+interface Facts extends GapRules {
+  readonly history: History;
+  readonly schedules: readonly CountedSchedule[];
 }
 
-function gapOf(span: Span, lost: readonly Slot[], { pausesMs }: History): Gap {
-  const failures = span.between.map(({ run }) => run?.code);
-  const isOverrun = lost.some((slot) => slot.isOverrun);
-  const isPaused = pausesMs.some((ms) => ms > span.fromMs && ms < span.toMs);
-  const causes = [...failures, isOverrun ? 'overrun' : undefined, isPaused ? 'paused' : undefined];
-  const missedSlots = lost.filter(({ outcome }) => outcome === 'missed').length;
-  return { ...intervalOf(span, causes), failedRuns: failures.length, missedSlots };
-}
+const MAX_INTERVALS = 6;
+const SUSPECT = 'suspect';
 
-function isUnusuallyLong(spans: readonly Span[], index: number): boolean {
-  const lengthMs = lengthOf(spans[index]!);
-  const exceeds = (ms: number): boolean => lengthMs > Math.max(ms * GAP_FACTOR, ms + MIN_DELAY_MS);
-  const endedWithin = (distance: number): Span[] =>
-    spans.slice(Math.max(0, index - distance), index + distance + 1).filter(({ after }) => after !== undefined);
-  const neighbors = endedWithin(NEIGHBORS);
-  const usualMs = medianOf(neighbors.map(lengthOf));
-  if (!exceeds(usualMs)) return false;
+export function gapsOf(history: History, { schedules, uncounted }: SlotAccount, rules: GapRules): Gaps {
+  const facts = { ...rules, history, schedules };
+  const events = history.attempts.map((attempt) =>
+    eventOf(attempt, attempt.outcome === 'failed' ? (attempt.run?.code ?? 'failed') : undefined),
+  );
+  const spans = spansOf(events, undefined, rules.untilMs, facts);
+  const lostIn = lostSlotsOf(spans, schedules);
+  const toGap = (span: Span): Gap => gapOf(span, lostIn.get(span) ?? [], history);
+  // Under a schedule, a failure that a retry has made up for is no gap.
+  const unscheduled = new TimeRanges(uncounted);
+  const hasFailure = (span: Span): boolean => span.codes.length > 0 && !span.isUpperBound && unscheduled.overlaps(span);
+  const isGap = (span: Span): boolean => lostIn.has(span) || span.verdict === 'exceeded' || hasFailure(span);
+  const unjudged = spans.filter((span) => span.verdict !== 'met' && !span.isUpperBound && !isGap(span));
 
-  // Hourly timers on three hosts back up at 10:01, 10:02, 10:04 and 11:01. Only the intervals of each host show that schedule.
-  const hostCount = new Set(neighbors.map(({ after }) => after?.host)).size;
-  const rounds = endedWithin(NEIGHBORS * hostCount);
-  // One CronJob that moves between the nodes has long intervals on each node too, but its backups are evenly spaced.
-  if (usualLongestOfRound(rounds, hostCount) <= usualMs * EVEN_FACTOR) return true;
-  const ofHostsMs = intervalsOfEachHost(rounds);
-  // The pods of a CronJob have a new hostname for each run.
-  return ofHostsMs.length === 0 || exceeds(medianOf(ofHostsMs));
-}
-
-/** In a round, each host takes one backup. */
-function usualLongestOfRound(spans: readonly Span[], hostCount: number): number {
-  const longestFirst = spans.map(lengthOf).sort((a, b) => b - a);
-  return medianOf(longestFirst.slice(0, Math.floor(spans.length / hostCount)));
-}
-
-function intervalsOfEachHost(spans: readonly Span[]): number[] {
-  const backups = [spans[0]?.before, ...spans.map(({ after }) => after)].filter((backup) => backup !== undefined);
-  const byHost = Map.groupBy(backups, ({ host }) => host);
-  return [...byHost.values()].flatMap((own) => own.slice(1).map(({ timeMs }, index) => timeMs - own[index]!.timeMs));
-}
-
-export function storeGapsOf(history: History, period: Period): StoreGaps[] {
-  const attempts = history.attempts.filter(({ stores }) => stores.length > 0);
-  const names = new Set(attempts.flatMap(({ stores }) => stores.map(({ store }) => store)));
-  // A manual backup may leave out stores that the schedule still fills.
-  const latest = [attempts.at(-1), attempts.findLast(({ run }) => run?.by === 'schedule')];
-  return [...names].sort().flatMap((store) => {
-    const outcomeOf = ({ stores }: Attempt): Attempt['stores'][number] | undefined => stores.find((each) => each.store === store);
-    const isStored = (attempt: Attempt): boolean => outcomeOf(attempt)!.code === undefined;
-    const own = attempts.filter((attempt) => outcomeOf(attempt) !== undefined);
-    const isInUse = latest.includes(own.at(-1));
-    const spans = spansOf(own, isStored, isInUse ? period.nowMs : own.at(-1)!.timeMs).filter(({ toMs }) => toMs > period.sinceMs);
-    if (spans.length === 0) return [];
-
-    const longestFirst = spans.toSorted((a, b) => lengthOf(b) - lengthOf(a));
-    const isUnconfirmed = (attempt: Attempt): boolean => outcomeOf(attempt)!.code === UNCONFIRMED;
-    const certain = longestFirst.find((span) => !history.mayLackBackupIn(span) && !span.between.some(isUnconfirmed));
-    const codes = certain?.between.map((attempt) => outcomeOf(attempt)!.code) ?? [];
-    const backups = new Set(own.filter((attempt) => attempt.timeMs >= period.sinceMs && isStored(attempt)).map(({ backup }) => backup))
-      .size;
-    const atMostMs = certain === longestFirst[0] ? undefined : lengthOf(longestFirst[0]!);
-    return [{ store, backups, longest: certain && intervalOf(certain, codes), atMostMs }];
-  });
-}
-
-/** Splits the time from the first attempt to `endMs` at each success. */
-function spansOf(attempts: readonly Attempt[], isSuccess: (attempt: Attempt) => boolean, endMs: number): Span[] {
-  const spans: Span[] = [];
-  let before: Attempt | undefined;
-  let between: Attempt[] = [];
-  function close(after: Attempt | undefined, toMs: number): void {
-    const fromMs = (before ?? between[0])?.timeMs;
-    if (fromMs !== undefined && toMs > fromMs) spans.push({ fromMs, toMs, before, after, between });
-    before = after;
-    between = [];
-  }
-  for (const attempt of attempts) {
-    if (isSuccess(attempt)) close(attempt, attempt.timeMs);
-    else between.push(attempt);
-  }
-  close(undefined, endMs);
-  return spans;
-}
-
-function intervalOf(span: Span, causes: readonly (string | undefined)[]): Interval {
+  const stores = storeNamesOf(history).flatMap((store) => storeGapsOf(store, facts));
+  const endsMs = new Map(spans.map(({ fromMs, toMs }) => [fromMs, toMs]));
+  const all = [...spans, ...stores.flatMap((each) => each.spans.filter(({ fromMs, toMs }) => endsMs.get(fromMs) !== toMs))];
+  const exceeded = all.filter(({ verdict }) => verdict === 'exceeded');
+  const [longest] = longestFirst(exceeded.length > 0 ? exceeded : all);
+  const doubts = new Set(all.flatMap(({ verdict }) => (verdict === 'met' || verdict === 'exceeded' ? [] : verdict)));
+  const firstBackupMs = events.find(({ code }) => code === undefined)?.timeMs ?? rules.untilMs;
+  const startsLate = spans.length === 0 || firstBackupMs - rules.sinceMs > (spans[0]!.maxAgeMs ?? 0);
   return {
-    from: new Date(span.fromMs).toISOString(),
-    to: new Date(span.toMs).toISOString(),
-    durationMs: lengthOf(span),
-    ongoing: span.after === undefined,
-    causes: [...new Set(causes)].filter((cause) => cause !== undefined),
+    isExceeded: exceeded.length > 0,
+    doubts: startsLate ? ['before-record', ...doubts] : [...doubts],
+    longest: longest && { ...intervalOf(longest, longest.codes), store: longest.store, isUpperBound: longest.isUpperBound },
+    gaps: spans.filter(isGap).map(toGap),
+    intervals: longestFirst(unjudged)
+      .slice(0, MAX_INTERVALS)
+      .sort((a, b) => a.fromMs - b.fromMs)
+      .map(toGap),
+    stores: stores.map(({ summary }) => summary),
   };
 }
 
-function lengthOf({ fromMs, toMs }: Span): number {
-  return toMs - fromMs;
+function eventOf({ timeMs, isSuspect }: Attempt, code: string | undefined): Event {
+  return { timeMs, code: code ?? (isSuspect ? SUSPECT : undefined) };
 }
 
-/** Returns the lower one of two middle values, and Infinity for an empty list. */
-function medianOf(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) / 2)] ?? Infinity;
+/** Splits the time from the first event to `endMs` at each backup, and returns the parts that reach into the period. */
+function spansOf(events: readonly Event[], store: string | undefined, endMs: number, facts: Facts): Span[] {
+  const spans: Span[] = [];
+  let fromMs = events[0]?.timeMs ?? Infinity;
+  let codes: string[] = [];
+  function close(toMs: number, ongoing: boolean): void {
+    if (toMs > fromMs && toMs > facts.sinceMs) spans.push(judge({ fromMs, toMs, store, ongoing, codes }, facts));
+    fromMs = toMs;
+    codes = [];
+  }
+  for (const { timeMs, code } of events) {
+    if (code === undefined) close(timeMs, false);
+    else codes.push(code);
+  }
+  close(endMs, endMs === facts.untilMs);
+  return spans;
+}
+
+function judge(span: Omit<Span, 'isUpperBound' | 'maxAgeMs' | 'verdict'>, facts: Facts): Span {
+  const { holes, pauses } = facts.history;
+  const isUpperBound = holes.overlaps(span) || span.codes.some((code) => code === UNCONFIRMED || code === COPIED);
+  const limitsMs = limitsOf(span, facts);
+  const knownMs = limitsMs.filter((ms) => ms !== undefined);
+  const hasFailure = span.codes.length > 0;
+  function verdictOf(): Span['verdict'] {
+    if (knownMs.length > 0 && lengthOf(span) <= minimum(knownMs)) return 'met';
+    if (knownMs.length < limitsMs.length) return 'no-limit';
+    if (isUpperBound) return 'incomplete-record';
+    if (lengthOf(span) <= maximum(knownMs)) return 'schedule-changed';
+    // Another host may have taken the backups into its own directories.
+    if (!hasFailure && pauses.overlaps(span)) return 'paused';
+    return span.store !== undefined && !hasFailure ? 'store-left-out' : 'exceeded';
+  }
+  const verdict = verdictOf();
+  const maxAgeMs = knownMs.length === 0 ? undefined : (verdict === 'exceeded' ? maximum : minimum)(knownMs);
+  return { ...span, isUpperBound, maxAgeMs, verdict };
+}
+
+/** Returns one limit, or those of the start and of the end if no schedule has lasted throughout. The strictest schedule counts. */
+function limitsOf({ fromMs, toMs }: TimeRange, { schedules, givenMaxAgeMs, defaultMaxAgeMs }: Facts): (number | undefined)[] {
+  if (givenMaxAgeMs !== undefined) return [givenMaxAgeMs];
+  function limitDuring(startMs: number, endMs: number): number | undefined {
+    const applying = schedules.filter((schedule) => schedule.fromMs <= startMs && schedule.toMs >= endMs);
+    return applying.length === 0 ? undefined : minimum(applying.map(({ maxAgeMs }) => maxAgeMs));
+  }
+  const throughoutMs = limitDuring(fromMs, toMs);
+  return throughoutMs === undefined ? [fromMs, toMs].map((ms) => limitDuring(ms, ms) ?? defaultMaxAgeMs) : [throughoutMs];
+}
+
+function lostSlotsOf(spans: readonly Span[], schedules: readonly CountedSchedule[]): Map<Span | undefined, Slot[]> {
+  const lost = schedules.flatMap(({ slots }) => slots.filter(({ outcome }) => outcome === 'missed' || outcome === 'failed'));
+  lost.sort((a, b) => a.timeMs - b.timeMs);
+  let index = 0;
+  return Map.groupBy(lost, ({ timeMs }) => {
+    while (index < spans.length && spans[index]!.toMs <= timeMs) index += 1;
+    return spans[index];
+  });
+}
+
+function gapOf(span: Span, lost: readonly Slot[], { pauses, stops }: History): Gap {
+  const causes = [...span.codes];
+  if (lost.some((slot) => slot.isOverrun)) causes.push('overrun');
+  if (pauses.overlaps(span)) causes.push('paused');
+  if (stops.overlaps(span)) causes.push('stopped');
+  const failedRuns = span.codes.filter((code) => code !== SUSPECT).length;
+  return { ...intervalOf(span, causes), failedRuns, missedSlots: lost.filter(({ outcome }) => outcome === 'missed').length };
+}
+
+function storeNamesOf({ attempts, copies }: History): string[] {
+  return [...new Set([...attempts.flatMap(({ stores }) => stores), ...copies].map(({ store }) => store))].sort();
+}
+
+/** Returns nothing for a store that was not in use in the period. */
+function storeGapsOf(store: string, facts: Facts): { summary: StoreGaps; spans: Span[] }[] {
+  const attempts = facts.history.attempts.filter(({ stores }) => stores.length > 0);
+  const outcomeOf = ({ stores }: Attempt): Attempt['stores'][number] | undefined => stores.find((each) => each.store === store);
+  const own = attempts.filter((attempt) => outcomeOf(attempt) !== undefined);
+  const copies = facts.history.copies.filter((copy) => copy.store === store);
+  const arrivals = [
+    ...own.map((attempt) => ({ ...eventOf(attempt, outcomeOf(attempt)!.code), backup: attempt.backup })),
+    ...copies.map(({ time, backup }) => ({ timeMs: Date.parse(time), code: undefined, backup })),
+  ].sort((a, b) => a.timeMs - b.timeMs);
+  const stored = arrivals.filter(
+    ({ timeMs, code }) => timeMs >= facts.sinceMs && (code === undefined || code === COPIED || code === SUSPECT),
+  );
+
+  // A manual backup may leave out stores that the schedule still fills.
+  const isInUse = [attempts.at(-1), attempts.findLast(({ run }) => run?.by === 'schedule')].includes(own.at(-1));
+  const events = withoutOlderCopies(arrivals);
+  const spans = own.length === 0 ? [] : spansOf(events, store, isInUse ? facts.untilMs : events.at(-1)!.timeMs, facts);
+  if (spans.length === 0 && stored.length === 0) return [];
+
+  const sorted = longestFirst(spans);
+  const certain = sorted.find(({ isUpperBound }) => !isUpperBound);
+  const atMostMs = certain === sorted[0] ? undefined : lengthOf(sorted[0]!);
+  const backups = new Set(stored.map(({ backup }) => backup)).size;
+  return [{ summary: { store, backups, longest: certain && intervalOf(certain, certain.codes), atMostMs }, spans }];
+}
+
+/** A copy ends a time without a backup only if the store had no newer backup. */
+function withoutOlderCopies(arrivals: readonly (Event & { readonly backup: string | undefined })[]): Event[] {
+  const events: Event[] = [];
+  let newestMs = -Infinity;
+  for (const arrival of arrivals) {
+    const takenMs = timeOfId(arrival.backup ?? '') ?? Infinity;
+    if (takenMs > newestMs) events.push(arrival);
+    if (arrival.code === undefined) newestMs = Math.max(newestMs, Math.min(takenMs, arrival.timeMs));
+  }
+  return events;
+}
+
+function intervalOf(span: Span, causes: readonly string[]): Interval {
+  const { fromMs, toMs, ongoing, maxAgeMs } = span;
+  const [from, to] = [new Date(fromMs).toISOString(), new Date(toMs).toISOString()];
+  return { from, to, durationMs: lengthOf(span), ongoing, causes: [...new Set(causes)], maxAgeMs };
+}
+
+function longestFirst(spans: readonly Span[]): Span[] {
+  return spans.toSorted((a, b) => lengthOf(b) - lengthOf(a));
+}
+
+function lengthOf({ fromMs, toMs }: TimeRange): number {
+  return toMs - fromMs;
 }

@@ -1,5 +1,5 @@
 /** Lists and reads the objects of the record in one store. */
-import { asError, WardenError } from '../errors.ts';
+import { asError, errorDetails } from '../errors.ts';
 import type { Trust } from '../catalog/types.ts';
 import { signerOfJson } from '../format/signed-json.ts';
 import { readBudget } from '../store/read/budget.ts';
@@ -10,7 +10,7 @@ import * as format from './format.ts';
 import type { RecordObject } from './format.ts';
 import type { Recorded } from './types.ts';
 
-export type ListedObject = RecordObject & Pick<ObjectInfo, 'modified' | 'size'>;
+export type ListedObject = RecordObject & Pick<ObjectInfo, 'size'>;
 
 export interface ObjectContent {
   readonly key: string;
@@ -23,8 +23,9 @@ export interface ObjectContent {
   readonly problem?: string | undefined;
 }
 
-/** These concern one object. After any other error, the store counts as unreachable. */
-const OBJECT_FAULTS: ReadonlySet<string> = new Set(['object-frozen', 'verification-failed', 'refused']);
+/** After more faults that may pass, the store counts as unreachable. Each of them has taken its retries. */
+const MAX_PASSING_FAULTS = 8;
+const PASSING_FAULTS: ReadonlySet<string> = new Set(['store-unavailable', 'store-missing', 'timeout']);
 
 export class StoredRecord {
   readonly store: Store;
@@ -33,6 +34,7 @@ export class StoredRecord {
   readonly #signal: AbortSignal;
   readonly #onResponse: (() => void) | undefined;
   readonly #requests = new Semaphore(readBudget().requests);
+  #passingFaults = 0;
 
   constructor(store: Store, cluster: string, options: { trust: Trust | undefined; signal: AbortSignal; onResponse?: () => void }) {
     this.store = store;
@@ -48,22 +50,8 @@ export class StoredRecord {
   }
 
   /** Yields the batches after this key, oldest first. */
-  batchesAfter(startAfter: string | undefined, day?: string): AsyncGenerator<ListedObject> {
-    return this.#list(format.batchesPrefix(this.cluster, day), startAfter);
-  }
-
-  /** Lists the batches from the start of one day to the start of another. An empty `fromDay` means the first. */
-  async listBatches(fromDay: string, endDay?: string): Promise<ListedObject[]> {
-    const batches: ListedObject[] = [];
-    for await (const batch of this.batchesFrom(fromDay)) {
-      if (endDay !== undefined && batch.day >= endDay) break;
-      batches.push(batch);
-    }
-    return batches;
-  }
-
-  batchesFrom(day: string): AsyncGenerator<ListedObject> {
-    return this.batchesAfter(day === '' ? undefined : format.batchesPrefix(this.cluster, day));
+  batchesAfter(startAfter: string | undefined): AsyncGenerator<ListedObject> {
+    return this.#list(format.batchesPrefix(this.cluster), startAfter);
   }
 
   /** Runs a request when the limit for this store allows it. */
@@ -73,30 +61,33 @@ export class StoredRecord {
     return result;
   }
 
-  /** @throws the error of the store, also `object-missing` */
-  readBytes({ key }: RecordObject): Promise<Buffer> {
+  /**
+   * @returns the error, if it concerns only this object
+   * @throws the error of the store, also `object-missing`
+   */
+  async readBytes({ key }: RecordObject): Promise<Buffer | Error> {
     const maxLength = isBundle(key) ? format.MAX_BUNDLE_BYTES : format.MAX_BATCH_BYTES;
-    return this.request((signal) => this.store.get(key, { signal, maxLength }));
+    try {
+      return await this.request((signal) => this.store.get(key, { signal, maxLength }));
+    } catch (error) {
+      this.#signal.throwIfAborted();
+      const { code } = errorDetails(error);
+      if (PASSING_FAULTS.has(code)) this.#passingFaults += 1;
+      if (code === 'object-missing' || this.#passingFaults > MAX_PASSING_FAULTS) throw error;
+      return asError(error);
+    }
   }
 
   /** @throws the error of the store, also `object-missing` */
   async read(object: RecordObject): Promise<ObjectContent> {
     const { key, name } = object;
-    const unreadable = (error: unknown): ObjectContent => ({
-      key,
-      runs: [],
-      batches: [],
-      isUntrusted: false,
-      problem: asError(error).message,
-    });
-    const bytes = await this.readBytes(object).catch(asError);
-    if (bytes instanceof WardenError && OBJECT_FAULTS.has(bytes.code)) return unreadable(bytes);
-    if (bytes instanceof Error) throw bytes;
+    const bytes = await this.readBytes(object);
     try {
+      if (bytes instanceof Error) throw bytes;
       if (isBundle(key)) return this.#openBundle(key, bytes);
       return { key, runs: this.#runsOf(bytes.toString(), () => signerOfJson(bytes)), batches: [name], isUntrusted: false };
     } catch (error) {
-      return unreadable(error);
+      return { key, runs: [], batches: [], isUntrusted: false, problem: asError(error).message };
     }
   }
 
@@ -129,10 +120,10 @@ export class StoredRecord {
   }
 
   async *#list(prefix: string, startAfter: string | undefined): AsyncGenerator<ListedObject> {
-    for await (const { key, modified, size } of this.store.list(prefix, { signal: this.#signal, ...(startAfter && { startAfter }) })) {
+    for await (const { key, size } of this.store.list(prefix, { signal: this.#signal, startAfter, onResponse: this.#onResponse })) {
       this.#onResponse?.();
       const object = format.parseRecordKey(key);
-      if (object !== undefined) yield { ...object, modified, size };
+      if (object !== undefined) yield { ...object, size };
     }
   }
 }

@@ -7,9 +7,11 @@ import { stateFile } from '../disk/state-file.ts';
 import { asError } from '../errors.ts';
 import * as json from '../format/json-readers.ts';
 import type { Store } from '../store/types.ts';
+import { maximum, minimum } from '../util/arrays.ts';
 import { raceTimeout } from '../util/timeouts.ts';
+import { DAY_MS } from '../util/units.ts';
 import { combineDays, type RunDay, startOfDay } from './day.ts';
-import { dayAfter, dayOf, MAX_BUNDLE_BATCHES } from './format.ts';
+import { dayOf, dayPrefix, endOfBundle, MAX_BUNDLE_BATCHES, startOf } from './format.ts';
 import { type ListedObject, StoredRecord } from './objects.ts';
 import type { Recorded } from './types.ts';
 
@@ -31,7 +33,20 @@ const readDay = record<RunDay>({
 });
 const readCache = list(record<Counted>({ key: text, days: list(readDay, MAX_BUNDLE_BATCHES) }), MAX_BUNDLE_BATCHES);
 
-type DaysContext = Pick<JobContext, 'config' | 'logger' | 'signal'>;
+type DaysContext = Pick<JobContext, 'config' | 'logger' | 'signal' | 'now'>;
+
+export interface RecordedDays {
+  readonly days: readonly RunDay[];
+  /** From this day on, the record exists and was read completely. Infinity if there is no such day. */
+  readonly knownSinceMs: number;
+}
+
+interface StoreDays {
+  /** By object key. */
+  readonly counted: Map<string, Counted>;
+  /** Undefined until the store has been listed. */
+  listed?: { readonly firstMs: number; readonly objects: readonly ListedObject[] };
+}
 
 /**
  * Never rejects. A store that does not respond contributes what was read before.
@@ -42,9 +57,9 @@ export async function readRunDays(
   cluster: string,
   { sinceMs, unlisted }: { readonly sinceMs: number; readonly unlisted: readonly string[] },
   context: DaysContext,
-): Promise<RunDay[]> {
-  const { config, logger } = context;
-  async function readStore(store: Store): Promise<RunDay[]> {
+): Promise<RecordedDays> {
+  const { config, logger, now } = context;
+  async function readStore(store: Store): Promise<StoreDays> {
     const path = join(config.stateDir, 'cache', '_runs', `${cluster}.${storeIdOf(config.stores[store.name])}.json`);
     const file = stateFile<readonly Counted[]>(path, {
       empty: [],
@@ -53,40 +68,58 @@ export async function readRunDays(
       decode: (value) => readCache(value, ''),
     });
     const { state: before } = await file.read();
-    const counted = new Map(before.map((each) => [each.key, each]));
+    const found: StoreDays = { counted: new Map(before.map((each) => [each.key, each])) };
     const trust = trustOf(settingsOf(config, cluster));
     const update = (signal: AbortSignal): Promise<void> =>
-      updateCounts(new StoredRecord(store, cluster, { trust, signal }), sinceMs, counted);
+      updateCounts(new StoredRecord(store, cluster, { trust, signal }), dayOf(Math.max(0, sinceMs)), dayOf(now().getTime()), found);
     const noteFailure = (error: unknown): void => logger.debug({ store: store.name, error: asError(error) }, 'cannot update the timeline');
     if (!unlisted.includes(store.name)) await raceTimeout(READ_TIMEOUT_MS, context.signal, update).catch(noteFailure);
 
-    const after = [...counted.values()];
+    const after = [...found.counted.values()];
     const hasChanged = after.length !== before.length || after.some((each, index) => each !== before[index]);
     if (hasChanged) await file.write(after).catch(noteFailure);
-    return combineDays(
-      after.flatMap(({ days }) => days),
+    return found;
+  }
+  const results = await Promise.all(stores.map(readStore));
+  const daysOf = ({ counted }: StoreDays): RunDay[] =>
+    combineDays(
+      [...counted.values()].flatMap(({ days }) => days),
       (a, b) => a + b,
     );
-  }
+  const firstMs = minimum(results.map(({ listed }) => listed?.firstMs ?? Infinity));
   // Most runs are in every store.
-  return combineDays((await Promise.all(stores.map(readStore))).flat(), Math.max);
+  return { days: combineDays(results.flatMap(daysOf), Math.max), knownSinceMs: maximum([firstMs, ...results.map(readSinceMsOf)]) };
 }
 
-async function updateCounts(stored: StoredRecord, sinceMs: number, counted: Map<string, Counted>): Promise<void> {
-  const sinceDay = dayOf(Math.max(0, sinceMs));
-  const bundles = (await stored.listBundles()).filter(({ day }) => day >= sinceDay);
-  // Two hosts may have bundled the same day. A further bundle may also hold only a few late batches.
-  const largest = Array.from(Map.groupBy(bundles, ({ day }) => day).values(), (ofDay) => ofDay.toSorted((a, b) => b.size - a.size)[0]!);
-  const newestDay = bundles.at(-1)?.day;
-  const objects: ListedObject[] = [...largest, ...(await stored.listBatches(newestDay === undefined ? sinceDay : dayAfter(newestDay)))];
+function readSinceMsOf({ listed, counted }: StoreDays): number {
+  if (listed === undefined) return Infinity;
+  return maximum([0, ...listed.objects.filter(({ key }) => !counted.has(key)).map(({ day }) => startOf(day) + DAY_MS)]);
+}
+
+async function updateCounts(stored: StoredRecord, sinceDay: string, today: string, found: StoreDays): Promise<void> {
+  const { counted } = found;
+  // A wrong clock may have left bundles in the future.
+  const all = (await stored.listBundles()).filter(({ day }) => day <= today);
+  // Two hosts may have bundled the same batches.
+  const bundles = new Map(all.filter(({ day }) => day >= sinceDay).map((bundle) => [endOfBundle(stored.cluster, bundle), bundle]));
+  const batches = await Array.fromAsync(stored.batchesAfter([...bundles.keys()].at(-1) ?? dayPrefix(stored.cluster, sinceDay)));
+  const objects = [...bundles.values(), ...batches.filter(({ day }) => day <= today)];
+  const first = all[0] ?? objects[0];
+  found.listed = { firstMs: first === undefined ? Infinity : startOf(first.day), objects };
 
   const keys = new Set(objects.map(({ key }) => key));
   for (const key of counted.keys()) if (!keys.has(key)) counted.delete(key);
   async function count(object: ListedObject): Promise<void> {
-    const { key, runs } = await stored.read(object);
-    counted.set(key, { key, days: combineDays(runs.flatMap(dayOfRun), (a, b) => a + b) });
+    const { key, runs, problem } = await stored.read(object);
+    if (problem === undefined) counted.set(key, { key, days: combineDays(runs.flatMap(dayOfRun), (a, b) => a + b) });
   }
-  await Promise.all(objects.filter(({ key }) => !counted.has(key)).map(count));
+  // The newest days matter most, and the time may not suffice for all.
+  await Promise.all(
+    objects
+      .filter(({ key }) => !counted.has(key))
+      .reverse()
+      .map(count),
+  );
 }
 
 function dayOfRun(run: Recorded): RunDay[] {

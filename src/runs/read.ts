@@ -3,8 +3,9 @@ import type { Catalog, Trust } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { queryStores } from '../store/grace-period.ts';
 import type { Store } from '../store/types.ts';
-import { dayAfter, dayOf, endOfBundle } from './format.ts';
-import { type ListedObject, type ObjectContent, StoredRecord } from './objects.ts';
+import { pushAll } from '../util/arrays.ts';
+import { dayOf, dayPrefix, parseRecordKey } from './format.ts';
+import { type ObjectContent, StoredRecord } from './objects.ts';
 import type { Recorded } from './types.ts';
 
 export interface ObjectNote {
@@ -15,7 +16,7 @@ export interface ObjectNote {
 }
 
 export interface RunRecord {
-  /** Oldest first. It starts with the last recorded day before the period, in which a gap may have begun. */
+  /** Oldest first. It starts with the last day before the period that has a backup, because a gap may have begun then. */
   readonly runs: readonly Recorded[];
   readonly anomalies: readonly ObjectNote[];
   readonly unreachable: Catalog['unreachable'];
@@ -23,6 +24,8 @@ export interface RunRecord {
 
 interface ReadOptions {
   readonly sinceMs: number;
+  /** Later objects are read too, because an entry can arrive late. Their problems are not reported. */
+  readonly untilMs: number;
   readonly trust: Trust | undefined;
   readonly signal: AbortSignal;
 }
@@ -31,7 +34,8 @@ interface ReadOptions {
 const IDLE_TIMEOUT_MS = 15_000;
 
 /** @throws only when the signal aborts */
-export async function readRecord(stores: readonly Store[], cluster: string, { sinceMs, trust, signal }: ReadOptions): Promise<RunRecord> {
+export async function readRecord(stores: readonly Store[], cluster: string, options: ReadOptions): Promise<RunRecord> {
+  const { sinceMs, untilMs, trust, signal } = options;
   let respondedMs = 0;
   const onResponse = (): void => {
     respondedMs = performance.now();
@@ -48,17 +52,18 @@ export async function readRecord(stores: readonly Store[], cluster: string, { si
   const unreachable: RunRecord['unreachable'][number][] = [];
   for (const opened of stores) {
     const store = opened.name;
-    const result = results.get(opened) ?? new WardenError('store-slow', `${store} did not respond for ${IDLE_TIMEOUT_MS / 1000} s`);
+    const result = results.get(opened) ?? new WardenError('store-unavailable', `${store} did not respond for ${IDLE_TIMEOUT_MS / 1000} s`);
     if (result instanceof Error) {
       unreachable.push({ store, error: result });
       continue;
     }
     for (const { key, runs: found, problem, isUntrusted } of result) {
+      // A forged copy of an entry must not replace the signed one.
+      for (const run of found) if (runs.get(run.id)?.signed !== true) runs.set(run.id, run);
+      if (parseRecordKey(key)!.day > dayOf(untilMs)) continue;
       if (problem !== undefined) anomalies.push({ store, key, kind: 'unreadable', detail: problem });
       if (isUntrusted)
         anomalies.push({ store, key, kind: 'not-signed', detail: 'no trusted key has signed this bundle, so it may omit runs' });
-      // A forged copy of an entry must not replace the signed one.
-      for (const run of found) if (runs.get(run.id)?.signed !== true) runs.set(run.id, run);
     }
   }
   return { runs: [...runs.values()].sort((a, b) => (a.id < b.id ? -1 : 1)), anomalies, unreachable };
@@ -75,31 +80,26 @@ async function readStore(record: StoredRecord, sinceDay: string): Promise<Object
 }
 
 async function readDays(record: StoredRecord, sinceDay: string): Promise<ObjectContent[]> {
-  const bundles = Map.groupBy(await record.listBundles(), ({ day }) => day);
-  const firstDay = [...bundles.keys()].findLast((day) => day < sinceDay) ?? '';
-  const days = [...bundles.keys()].filter((day) => day >= firstDay);
+  const contents: ObjectContent[] = [];
+  let firstDay: string | undefined;
+  const earlier = Map.groupBy(
+    (await record.listBundles()).filter(({ day }) => day < sinceDay),
+    ({ day }) => day,
+  );
+  for (const [day, ofDay] of [...earlier].reverse()) {
+    const found = await Promise.all(ofDay.map((bundle) => record.read(bundle)));
+    pushAll(contents, found);
+    firstDay = day;
+    if (found.some(({ runs }) => runs.some((run) => run.kind === 'backup' && run.backup !== undefined))) break;
+  }
 
-  const reads = days.map((day) => readBundledDay(record, day, bundles.get(day)!));
-  // The days without a bundle lie before, between and after those.
-  const starts = firstDay === '' ? ['', ...days.map(dayAfter)] : days.map(dayAfter);
-  const ends = firstDay === '' ? days : days.slice(1);
-  const unbundled = starts.flatMap((fromDay, index) => (fromDay === ends[index] ? [] : [readUnbundledDays(record, fromDay, ends[index])]));
-  return (await Promise.all([...reads, ...unbundled])).flat();
-}
+  // A batch is removed only after its bundle is stored. In this order, each is in one of the two listings.
+  const batches = await Array.fromAsync(record.batchesAfter(firstDay && dayPrefix(record.cluster, firstDay)));
+  const earlierKeys = new Set([...earlier.values()].flat().map(({ key }) => key));
+  const recent = (await record.listBundles()).filter(({ key }) => !earlierKeys.has(key));
+  pushAll(contents, await Promise.all(recent.map((bundle) => record.read(bundle))));
 
-/** An append-only store keeps the batches of a bundle. Only those that came after it are listed. */
-async function readBundledDay(record: StoredRecord, day: string, bundles: readonly ListedObject[]): Promise<ObjectContent[]> {
-  const contents = await Promise.all(bundles.map((bundle) => record.read(bundle)));
-  const intact = bundles.filter((_, index) => contents[index]!.problem === undefined);
-  const trusted = bundles.filter((bundle, index) => intact.includes(bundle) && !contents[index]!.isUntrusted);
-  const covering = trusted.at(-1) ?? intact.at(-1);
-  const startAfter = covering && endOfBundle(record.cluster, covering);
-  const later = await record.request(() => Array.fromAsync(record.batchesAfter(startAfter, day)));
-  return [...contents, ...(await Promise.all(later.map((batch) => record.read(batch))))];
-}
-
-/** @param endDay the first day that is left out */
-async function readUnbundledDays(record: StoredRecord, fromDay: string, endDay: string | undefined): Promise<ObjectContent[]> {
-  const batches = await record.request(() => record.listBatches(fromDay, endDay));
-  return Promise.all(batches.map((batch) => record.read(batch)));
+  // An append-only store keeps the batches of its bundles.
+  const bundled = new Set(contents.flatMap((content) => content.batches));
+  return [...contents, ...(await Promise.all(batches.filter(({ name }) => !bundled.has(name)).map((batch) => record.read(batch))))];
 }

@@ -1,31 +1,46 @@
 import { describe, expect, test } from 'vitest';
 import { seedBackup } from '../../test/support/backups/backups.ts';
 import { HOURLY, idAt, sampleRun } from '../../test/support/backups/runs.ts';
+import { seeded } from '../../test/support/random.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../catalog/read.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
-import { HOUR_MS } from '../util/units.ts';
-import { reportOf, type RunReport } from './report.ts';
-import type { SlotRules } from './slots.ts';
-import type { BackupRun, Recorded } from './types.ts';
+import { DAY_MS, HOUR_MS } from '../util/units.ts';
+import { bundleKey } from './format.ts';
+import type { RunRecord } from './read.ts';
+import { reportOf, type ReportRules, type RunReport } from './report.ts';
+import type { BackupRun, CopyRun, Recorded } from './types.ts';
 
 const at = (clock: string): string => new Date(clock.includes('T') ? clock : `2026-11-20T${clock}Z`).toISOString();
 const run = (clock: string, fields?: Partial<BackupRun>): BackupRun => sampleRun(at(clock), fields);
 const UNSCHEDULED = { by: 'command', schedule: undefined, slot: undefined } as const;
 const failure = (code: string) => ({ outcome: 'failed', code, backup: undefined, stores: [{ store: 'disk', code }] }) as const;
 
-interface Scenario extends Partial<Pick<Catalog, 'backups' | 'facts' | 'unreachable'>>, Partial<Pick<SlotRules, 'configured'>> {
+const DAILY = { cron: '0 0 * * *', timeZone: 'UTC' };
+const LIMIT_MS = 2.25 * HOUR_MS;
+const BOTH = { stores: [{ store: 'disk' }, { store: 's3' }] };
+const WITHOUT_S3 = { outcome: 'partial', stores: [{ store: 'disk' }, { store: 's3', code: 'store-unavailable' }] } as const;
+
+interface Scenario extends Partial<Pick<Catalog, 'backups' | 'facts' | 'unreachable'>>, Partial<ReportRules> {
+  /** By default, the period starts with the first run. */
   readonly since?: string;
+  readonly anomalies?: RunRecord['anomalies'];
 }
 
-function report(runs: readonly Recorded[], now: string, { since = '2026-01-01T00:00Z', configured, ...stored }: Scenario = {}): RunReport {
-  const catalog = { cluster: 'prod', backups: [], drills: [], facts: [], unreachable: [], ...stored };
+function report(runs: readonly Recorded[], now: string, scenario: Scenario = {}): RunReport {
+  const { since = runs[0]?.time ?? '00:00', anomalies = [] } = scenario;
+  const nowMs = Date.parse(at(now));
+  const unset = { configured: undefined, givenMaxAgeMs: undefined, defaultMaxAgeMs: undefined };
   return reportOf(
-    catalog,
-    { runs, anomalies: [], unreachable: [] },
-    { sinceMs: Date.parse(at(since)), nowMs: Date.parse(at(now)), configured },
+    { cluster: 'prod', backups: [], drills: [], facts: [], unreachable: [], ...scenario },
+    { runs: runs.toSorted((a, b) => (a.id < b.id ? -1 : 1)), anomalies, unreachable: [] },
+    { ...unset, sinceMs: Date.parse(at(since)), untilMs: nowMs, nowMs, ...scenario },
   );
+}
+
+function copyOf(backup: string, clock: string): CopyRun {
+  return { kind: 'copy', id: idAt(at(clock), 'cccccc'), time: at(clock), host: 'cp1', store: 's3', backup: idAt(at(backup)) };
 }
 
 async function storedBackups(...manifests: readonly { clock: string; parent?: string }[]): Promise<Catalog['backups']> {
@@ -47,6 +62,7 @@ describe('slots', () => {
         durationMs: 4 * HOUR_MS,
         ongoing: false,
         causes: ['unreachable'],
+        maxAgeMs: LIMIT_MS,
         failedRuns: 1,
         missedSlots: 2,
       },
@@ -97,28 +113,34 @@ describe('slots', () => {
 });
 
 describe('no slot is reported as missed', () => {
-  const daily = { cron: '0 0 * * *', timeZone: 'UTC' };
   const hours = [run('08:00'), run('09:00'), run('10:00')];
 
-  test('between two schedules, because the time of the change is unknown', () => {
-    expect(report([...hours, run('2026-11-21T00:00Z', { schedule: daily })], '2026-11-21T20:00Z').slots).toMatchObject({
-      due: 4,
-      taken: 4,
+  test('after the last run of a replaced schedule, whose time is named and unknown', () => {
+    expect(report([...hours, run('2026-11-21T00:00Z', { schedule: DAILY })], '2026-11-21T20:00Z')).toMatchObject({
+      verdict: 'unknown',
+      doubts: ['schedule-changed'],
+      slots: { due: 4, taken: 4 },
+      schedules: [
+        { ...HOURLY, to: at('11:00'), replaced: true, due: 3 },
+        { ...DAILY, replaced: false, due: 1 },
+      ],
+      uncounted: [{ from: at('11:00'), to: at('2026-11-21T00:00Z') }],
+      intervals: [{ from: at('10:00'), durationMs: 14 * HOUR_MS }],
     });
   });
 
   test('after the last run, if this host has another schedule or none', () => {
-    for (const configured of [daily, 'off'] as const) expect(report(hours, '20:00', { configured }).slots?.missed).toBe(0);
+    for (const configured of [DAILY, 'off'] as const) expect(report(hours, '20:00', { configured }).slots?.missed).toBe(0);
     expect(report(hours, '20:00', { configured: HOURLY }).slots?.missed).toBe(9);
   });
 
-  test('after a timer may have replaced the daemon, but the time shows as a gap', () => {
-    const { slots, gaps } = report([...hours, run('18:00', UNSCHEDULED)], '18:10');
-    expect([slots?.missed, gaps]).toMatchObject([0, [{ from: at('10:00'), to: at('18:00') }]]);
+  test('after a timer may have replaced the daemon, but the interval is shown', () => {
+    const { verdict, slots, intervals } = report([...hours, run('18:00', UNSCHEDULED)], '18:10');
+    expect([verdict, slots?.missed, intervals[0]]).toMatchObject(['unknown', 0, { from: at('10:00'), to: at('18:00') }]);
   });
 
   test('before the first run, which has caught up on a slot just as it ended', () => {
-    const { slots, gaps } = report([run('10:00:01', { slot: at('09:00') }), run('11:00')], '11:30');
+    const { slots, gaps } = report([run('10:00:01', { slot: at('09:00') }), run('11:00')], '11:30', { since: '08:00' });
     expect([slots, gaps]).toMatchObject([{ due: 2, taken: 2 }, []]);
   });
 
@@ -147,56 +169,204 @@ describe('no slot is reported as missed', () => {
     expect([slots?.taken, slots?.due, unrecordedBackups]).toEqual([5, 5, [backups[0]!.id]]);
   });
 
+  test('on a day whose object cannot be read', () => {
+    const anomalies = [{ store: 'disk', key: bundleKey('prod', idAt(at('13:00')), 'aaaaaa'), kind: 'unreadable', detail: '' }] as const;
+    expect(report([run('2026-11-19T23:00Z')], '14:30', { anomalies })).toMatchObject({
+      verdict: 'unknown',
+      slots: { missed: 0, unknown: 14 },
+    });
+  });
+
+  test.each([
+    ['two years ahead', 730],
+    ['three days ahead, and that time has passed', 3],
+    ['three days behind', -3],
+    ['two years behind', -730],
+  ])('because the clock was %s for two backups', (_, days) => {
+    const startMs = Date.parse(at('00:00'));
+    const runs: BackupRun[] = [];
+    for (let hour = 0; hour < 240; hour += 1) {
+      const time = new Date(startMs + hour * HOUR_MS + (hour === 100 || hour === 101 ? days * DAY_MS + 60_000 : 0)).toISOString();
+      const previous = runs.findLast((earlier) => earlier.time < time)?.backup;
+      runs.push(sampleRun(time, { previous, slot: `${time.slice(0, 14)}00:00.000Z` }));
+    }
+    const { verdict, slots, gaps } = report(runs, '2026-11-29T23:30Z', { since: '2026-09-01T00:00Z' });
+    expect([verdict, slots?.missed, gaps]).toEqual(['unknown', 0, []]);
+    expect(slots?.unknown).toBeGreaterThanOrEqual(2);
+  });
+
   test('for a schedule that is not valid', () => {
     expect(report([run('10:00', { schedule: { cron: '0 * * * *', timeZone: 'Nowhere' } })], '20:00').slots).toBeUndefined();
   });
 });
 
-test('without a schedule there are no slots, and an interval without its usual run is a gap', () => {
-  const { slots, gaps } = report(
-    ['08:04', '09:01', '10:05', '12:02', '13:03'].map((clock) => run(clock, UNSCHEDULED)),
-    '13:30',
-  );
-  expect([slots, gaps]).toMatchObject([undefined, [{ from: at('10:05'), to: at('12:02'), causes: [] }]]);
+describe('a second writer with its own schedule', () => {
+  const nightly = (time: string): BackupRun => run(time, { schedule: DAILY, host: 'cp2' });
+
+  test('hides no outage of the first', () => {
+    const runs = [run('2026-11-19T19:00Z'), nightly('00:00'), run('05:00')];
+    expect(report(runs, '05:30')).toMatchObject({ verdict: 'not-met', slots: { missed: 8 }, longest: { maxAgeMs: LIMIT_MS } });
+  });
+
+  test('does not replace the first when that stops for good', () => {
+    const runs = [run('2026-11-18T23:00Z'), nightly('2026-11-19T00:00Z'), run('2026-11-19T01:00Z'), nightly('00:00')];
+    expect(report(runs, '00:30')).toMatchObject({ verdict: 'not-met', slots: { missed: 22 }, uncounted: [] });
+  });
 });
 
-test.each([2, 3, 5])('with an hourly timer on each of %i hosts, only an hour that all have missed is a gap', (hosts) => {
-  const runs = ['08', '09', '10', '11', '13', '14', '15'].flatMap((hour) =>
-    Array.from({ length: hosts }, (_, index) => run(`${hour}:0${index}`, { ...UNSCHEDULED, host: `cp${index}` })),
-  );
-  expect(report(runs, '15:50').gaps).toMatchObject([{ from: at(`11:0${hosts - 1}`), to: at('13:00') }]);
+describe('the verdict', () => {
+  const hours = [run('08:00'), run('09:00'), run('11:00')];
+
+  test.each<[string, Recorded[], Scenario, Partial<RunReport>]>([
+    ['is met although a slot was missed', hours, {}, { verdict: 'met', doubts: [] }],
+    ['is met after a manual backup', [...hours, run('11:10', UNSCHEDULED)], {}, { verdict: 'met' }],
+    ['follows a backup.maxAge that is set', hours, { givenMaxAgeMs: HOUR_MS }, { verdict: 'not-met' }],
+    [
+      'does not count a suspect backup',
+      [run('08:00'), run('09:00', { shortfalls: ['suspect'] }), run('11:00')],
+      {},
+      { verdict: 'not-met' },
+    ],
+    ['is unknown before the record', hours, { since: '01:00' }, { verdict: 'unknown', doubts: ['before-record'] }],
+    ['is unknown without a run', [], {}, { verdict: 'unknown', longest: undefined }],
+    ['is unknown with an unsigned entry', [...hours, { ...run('10:00'), signed: false }], {}, { doubts: ['unsigned'] }],
+    ['is unknown without a store', hours, { unreachable: [{ store: 's3', error: new Error('down') }] }, { doubts: ['unread'] }],
+    ['is unknown if runs left out a store', [run('08:00', BOTH), run('09:00'), run('11:00', BOTH)], {}, { doubts: ['store-left-out'] }],
+  ])('%s', (_, runs, scenario, expected) => {
+    expect(report(runs, '11:30', scenario)).toMatchObject(expected);
+  });
+
+  test('judges each time by the schedule that it had', () => {
+    const days = ['2026-11-18T00:00Z', '2026-11-19T00:00Z', '00:00'].map((time) => run(time, { schedule: DAILY }));
+    expect(report([...days, ...hours], '11:30', { configured: HOURLY, defaultMaxAgeMs: LIMIT_MS }).verdict).toBe('met');
+  });
+
+  test('without a schedule is unknown, with the longest intervals and the failed runs, unless backup.maxAge is set', () => {
+    const runs = [
+      ...['08:04', '09:01', '12:02', '13:03'].map((clock) => run(clock, UNSCHEDULED)),
+      run('08:30', { ...UNSCHEDULED, ...failure('locked') }),
+    ];
+    expect(report(runs, '13:30')).toMatchObject({
+      verdict: 'unknown',
+      slots: undefined,
+      longest: { from: at('09:01'), maxAgeMs: undefined },
+      gaps: [{ from: at('08:04'), failedRuns: 1 }],
+      intervals: [{ from: at('09:01') }, { from: at('12:02') }, { ongoing: true }],
+    });
+    expect(report(runs, '13:30', { givenMaxAgeMs: 4 * HOUR_MS })).toMatchObject({ verdict: 'met', intervals: [] });
+    expect(report(runs, '13:30', { givenMaxAgeMs: 2 * HOUR_MS })).toMatchObject({ verdict: 'not-met', gaps: [{}, { from: at('09:01') }] });
+  });
 });
 
-test('a CronJob whose pods have different hostnames has its gaps too', () => {
-  const runs = ['08', '09', '11', '12'].map((hour) => run(`${hour}:00`, { ...UNSCHEDULED, host: `pod-${hour}` }));
-  expect(report(runs, '12:10').gaps).toMatchObject([{ from: at('09:00'), to: at('11:00') }]);
+test('a gap after a clean stop of the daemon names that cause, and its slots are missed', () => {
+  const stop = { kind: 'stop', id: idAt(at('10:20')), time: at('10:20'), host: 'cp1' } as const;
+  expect(report([run('10:00'), stop], '13:30').gaps).toMatchObject([{ causes: ['stopped'], missedSlots: 2 }]);
 });
 
-test('a CronJob on the host network has its gaps too, although it moves between the nodes', () => {
-  const hours = ['06', '07', '08', '09', '12', '13', '14', '15'];
-  const runs = hours.map((hour, index) => run(`${hour}:00`, { ...UNSCHEDULED, host: `cp${index % 3}` }));
-  const ongoing = { from: at('15:00'), ongoing: true };
-  expect(report(runs, '18:30').gaps).toMatchObject([{ from: at('09:00'), to: at('12:00') }, ongoing]);
+describe('a copy', () => {
+  const runs = [run('10:00', BOTH), run('11:00', WITHOUT_S3), run('12:00', WITHOUT_S3)];
+
+  test('counts for its store at the time of the copy', () => {
+    const { verdict, stores } = report([...runs, copyOf('12:00', '12:10'), copyOf('11:00', '12:11')], '12:50');
+    expect([verdict, stores[1]]).toMatchObject(['met', { backups: 3, longest: { to: at('12:10'), ongoing: false } }]);
+    expect(report(runs, '12:50')).toMatchObject({ verdict: 'not-met', longest: { store: 's3', ongoing: true } });
+  });
+
+  test('of an older backup ends no time without a backup', () => {
+    expect(report([...runs, copyOf('09:00', '11:30')], '12:50').stores[1]).toMatchObject({
+      backups: 2,
+      longest: { from: at('10:00'), ongoing: true },
+    });
+  });
+
+  test('without an entry counts at an unknown time', async () => {
+    const [disk, s3] = [memoryStore('disk'), memoryStore('s3')];
+    seedBackup([disk, s3], { id: idAt(at('12:00')), time: at('12:00') });
+    const { backups } = await readCatalog([disk, s3], 'prod', { signal: new AbortController().signal });
+    const { verdict, stores } = report(runs, '12:50', { backups });
+    expect([verdict, stores[1]]).toMatchObject(['unknown', { backups: 2, longest: undefined, atMostMs: 170 * 60_000 }]);
+  });
 });
 
-test('rare manual backups from another host hide no gap of a CronJob', () => {
-  const hours = Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).filter((hour) => hour !== '11');
-  const pods = hours.map((hour) => run(`${hour}:00`, { ...UNSCHEDULED, host: `pod-${hour}` }));
-  const manual = ['08:10', '15:50'].map((clock) => run(clock, { ...UNSCHEDULED, host: 'laptop' }));
-  expect(report([...pods, ...manual], '23:10').gaps).toMatchObject([{ from: at('10:00'), to: at('12:00') }]);
+test('each restore and each recovery is listed once, although it has several records', () => {
+  const restore = (clock: string) => ({
+    kind: 'restore',
+    clusterId: 'b',
+    time: at(clock),
+    record: { source: { backup: 'ID' }, revision: '900', raisedFrom: '40' },
+  });
+  const record = { successor: 'c', time: at('10:30'), source: { kind: 'disk', revision: '950' } };
+  const facts = [
+    restore('10:10'),
+    restore('10:12'),
+    { kind: 'restore-without-record', clusterId: 'c', time: at('10:31') },
+    { kind: 'succession', clusterId: 'c', time: at('10:31'), record },
+    { kind: 'succession', clusterId: 'c', time: at('10:50'), record: { ...record, withdrawn: true } },
+  ] as unknown as Catalog['facts'];
+  expect(report([run('10:00')], '11:00', { facts }).restores).toEqual([
+    { kind: 'restore', time: at('10:10'), clusterId: 'b', source: 'ID', revision: '40' },
+    { kind: 'recovery', time: at('10:30'), clusterId: 'c', source: 'disk', revision: '950', undone: true },
+  ]);
+  expect(report([run('10:00')], '10:40', { facts }).restores[1]?.undone).toBeUndefined();
 });
 
-test.each([2, 3, 5])('hourly timers on %i hosts have no gap in their second hour', (hosts) => {
-  const runs = ['08', '09'].flatMap((hour) =>
-    Array.from({ length: hosts }, (_, index) => run(`${hour}:0${index}`, { ...UNSCHEDULED, host: `cp${index}` })),
-  );
-  expect(report(runs, '09:50').gaps).toEqual([]);
-});
+describe('of random weeks', () => {
+  const startMs = Date.parse(at('00:00'));
+  const timeOf = (hour: number): string => new Date(startMs + hour * HOUR_MS).toISOString();
+  const FAULTS = ['down', 'failing', 's3 away', 'unrecorded'] as const;
 
-test('rare manual backups from another host hide no gap of a timer', () => {
-  const timer = ['08:00', '09:00', '10:00', '12:00', '13:00', '14:00'].map((clock) => run(clock, UNSCHEDULED));
-  const manual = ['08:10', '13:50'].map((clock) => run(clock, { ...UNSCHEDULED, host: 'laptop' }));
-  expect(report([...timer, ...manual], '14:10').gaps).toMatchObject([{ from: at('10:00'), to: at('12:00') }]);
+  /** Returns the record of an hourly daemon with a few faults, and the hours in which each store has really got a backup. */
+  function simulate(seed: number): { runs: Recorded[]; disk: number[]; s3: number[] } {
+    const random = seeded(seed);
+    const faults = Array.from({ length: random.below(4) }, () => ({
+      kind: FAULTS[random.below(4)],
+      from: 1 + random.below(160),
+      hours: 1 + random.below(4),
+    }));
+    const world = { runs: [] as Recorded[], disk: [] as number[], s3: [] as number[] };
+    for (let hour = 0; hour < 168; hour += 1) {
+      const fault = faults.find(({ from, hours }) => hour >= from && hour < from + hours)?.kind;
+      const previous = world.disk.length === 0 ? undefined : idAt(timeOf(world.disk.at(-1)!));
+      if (fault === 'failing') world.runs.push(sampleRun(timeOf(hour), { previous, ...failure('unreachable') }));
+      if (fault === 'down' || fault === 'failing') continue;
+      world.disk.push(hour);
+      if (fault !== 's3 away') world.s3.push(hour);
+      if (fault !== 'unrecorded') world.runs.push(sampleRun(timeOf(hour), { previous, ...(fault === 's3 away' ? WITHOUT_S3 : BOTH) }));
+    }
+    return world;
+  }
+
+  const hasLongSilence = (hours: readonly number[]): boolean => hours.some((hour, index) => hour - (hours[index - 1] ?? hour) > 2);
+
+  test('the verdict is never better than the details or the truth, and no miss is invented', () => {
+    const verdicts = new Set<string>();
+    for (let seed = 0; seed < 200; seed += 1) {
+      const { runs, disk, s3 } = simulate(seed);
+      const { verdict, slots, gaps, stores, doubts } = report(runs, timeOf(167.5));
+      verdicts.add(verdict);
+      if (verdict !== 'unknown') expect([seed, verdict]).toEqual([seed, hasLongSilence(disk) || hasLongSilence(s3) ? 'not-met' : 'met']);
+      const shownMs = [
+        ...gaps.map(({ durationMs }) => durationMs),
+        ...stores.flatMap(({ longest, atMostMs }) => [longest?.durationMs ?? 0, atMostMs ?? 0]),
+      ];
+      const hasFlaw = shownMs.some((ms) => ms > LIMIT_MS) || doubts.length > 0;
+      expect([seed, verdict !== 'met']).toEqual([seed, hasFlaw]);
+      const lost = slots!.missed + slots!.failed;
+      expect(lost, `seed ${seed}`).toBeLessThanOrEqual(168 - disk.length);
+      expect(lost + slots!.unknown, `seed ${seed}`).toBeGreaterThanOrEqual(168 - disk.length);
+    }
+    expect(verdicts.size).toBe(3);
+  });
+
+  test('the report of a period that has ended stays the same, whatever happens later', () => {
+    for (let seed = 0; seed < 50; seed += 1) {
+      const { runs } = simulate(seed);
+      const untilMs = Date.parse(timeOf(100));
+      const soon = runs.filter(({ time }) => time < timeOf(120));
+      const later = [...runs, sampleRun(timeOf(192), { schedule: DAILY }), copyOf(timeOf(99), timeOf(193))];
+      expect(report(later, timeOf(300), { untilMs }), `seed ${seed}`).toEqual(report(soon, timeOf(120), { untilMs }));
+    }
+  });
 });
 
 test('each store has its own longest time without a backup', () => {
@@ -234,7 +404,7 @@ test('before the record, a time that retention has thinned is no gap, but a know
     { clock: '11:00', parent: '10:00' },
     { clock: '14:00', parent: '11:00' },
   );
-  expect(report([], '14:10', { backups })).toMatchObject({
+  expect(report([], '14:10', { backups, givenMaxAgeMs: LIMIT_MS })).toMatchObject({
     recordSince: null,
     slots: undefined,
     gaps: [{ from: at('11:00'), to: at('14:00') }],

@@ -1,4 +1,5 @@
 /** Builds the report of one cluster from its record and from the backups that exist. docs/json.md describes the fields. */
+import { collectGarbage } from '../archive/free-memory.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import { settingsOf, trustOf } from '../catalog/signing/settings.ts';
 import type { Catalog } from '../catalog/types.ts';
@@ -7,24 +8,29 @@ import type { JobContext } from '../context.ts';
 import { errorDetails } from '../errors.ts';
 import type { StoredCheck } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
+import { minimum } from '../util/arrays.ts';
 import { runScheduleOf } from './entries.ts';
-import { type Gap, gapsOf, storeGapsOf, type StoreGaps } from './gaps.ts';
-import { History } from './history.ts';
+import { type Doubt, type GapRules, type Gaps, gapsOf } from './gaps.ts';
+import { History, type TimeRange } from './history.ts';
 import { pendingRunsOf } from './pending.ts';
 import { type ObjectNote, readRecord, type RunRecord } from './read.ts';
 import { type Slot, SLOT_OUTCOMES, type SlotOutcome, type SlotRules, slotsOf } from './slots.ts';
-import type { CheckRun, Recorded } from './types.ts';
+import type { CheckRun, Recorded, RunSchedule } from './types.ts';
 
-export interface RunReport {
+export interface RunReport extends Omit<Gaps, 'isExceeded'> {
   readonly cluster: string;
   readonly since: string;
   readonly until: string;
+  /** Whether the cluster and each of its stores always had a backup that was younger than `backup.maxAge`. */
+  readonly verdict: 'met' | 'not-met' | 'unknown';
   /** The first backup run of the record, if that began in the period. Null if the record has no backup run. */
   readonly recordSince: string | null | undefined;
-  /** Absent without a known schedule. `unsigned` counts the slots that rest on unsigned entries. */
-  readonly slots: (Readonly<Record<'due' | SlotOutcome | 'unsigned', number>> & { readonly since: string }) | undefined;
-  readonly gaps: readonly Gap[];
-  readonly stores: readonly StoreGaps[];
+  /** Absent without a known schedule. */
+  readonly slots: (SlotCounts & { readonly since: string }) | undefined;
+  readonly schedules: readonly (RunSchedule & Times & SlotCounts & { readonly replaced: boolean })[];
+  /** The times in which no slots are counted. */
+  readonly uncounted: readonly Times[];
+  readonly restores: readonly Restore[];
   readonly runs: readonly Recorded[];
   /** The backups that exist, but are not in the record. */
   readonly unrecordedBackups: readonly string[];
@@ -34,18 +40,53 @@ export interface RunReport {
   readonly unreachable: readonly { readonly store: string; readonly code: string; readonly message: string }[];
 }
 
+/** `unsigned` counts the slots that rest on unsigned entries. */
+export type SlotCounts = Readonly<Record<'due' | SlotOutcome | 'unsigned', number>>;
+
+interface Times {
+  readonly from: string;
+  readonly to: string;
+  readonly durationMs: number;
+}
+
+export interface Restore {
+  readonly kind: 'restore' | 'recovery';
+  readonly time: string;
+  /** The ID of the cluster that it has created. */
+  readonly clusterId: string;
+  /** A backup ID, or the kind of another source. Absent like `revision` if the record has no details. */
+  readonly source?: string | undefined;
+  readonly revision?: string | undefined;
+  readonly undone?: true | undefined;
+  readonly signed?: boolean | undefined;
+}
+
+export interface ReportRequest {
+  readonly sinceMs: number;
+  /** By default, the period lasts until now. */
+  readonly untilMs: number | undefined;
+}
+
 export type EarlierCheck = Omit<CheckRun, 'id' | 'host'>;
 
 /** A check and its entry are written one after the other, by the same clock. */
 const CHECK_MARGIN_MS = 60_000;
 
 /** @throws the error of the first store if no store can be read */
-export async function buildReport(stores: readonly Store[], cluster: string, sinceMs: number, context: JobContext): Promise<RunReport> {
+export async function buildReport(
+  stores: readonly Store[],
+  cluster: string,
+  request: ReportRequest,
+  context: JobContext,
+): Promise<RunReport> {
   const { config, signal, now } = context;
+  // V8 would keep the records of several earlier clusters before it collects them.
+  collectGarbage();
   const settings = settingsOf(config, cluster);
+  const period = { sinceMs: request.sinceMs, untilMs: request.untilMs ?? now().getTime() };
   const [catalog, record, pending] = await Promise.all([
     loadCatalog(stores, cluster, context, { timeoutMs: SLOW_STORE_TIMEOUT_MS }),
-    readRecord(stores, cluster, { sinceMs, trust: trustOf(settings), signal }),
+    readRecord(stores, cluster, { ...period, trust: trustOf(settings), signal }),
     Promise.all(stores.map(({ name }) => pendingRunsOf(name, cluster, context).read())),
   ]);
   if (record.unreachable.length === stores.length) throw record.unreachable[0]!.error;
@@ -55,7 +96,15 @@ export async function buildReport(stores: readonly Store[], cluster: string, sin
   const unsigned = trustOf(settings) && { signed: false };
   const undelivered = new Map(pending.flat().flatMap((run) => (known.has(run.id) ? [] : [[run.id, { ...run, ...unsigned }]])));
   const runs = [...record.runs, ...undelivered.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-  return reportOf(catalog, { ...record, runs }, { sinceMs, nowMs: now().getTime(), configured: configuredScheduleOf(settings) });
+  const rules = {
+    ...period,
+    nowMs: now().getTime(),
+    // Today's schedule says nothing about the end of an earlier period.
+    configured: request.untilMs === undefined ? configuredScheduleOf(settings) : undefined,
+    givenMaxAgeMs: settings?.backup.isAgeGiven === true ? settings.backup.maxAgeMs : undefined,
+    defaultMaxAgeMs: settings?.backup.isAgeKnown === true ? settings.backup.maxAgeMs : undefined,
+  };
+  return reportOf(catalog, { ...record, runs }, rules);
 }
 
 function configuredScheduleOf(settings: ClusterConfig | undefined): SlotRules['configured'] {
@@ -64,50 +113,108 @@ function configuredScheduleOf(settings: ClusterConfig | undefined): SlotRules['c
   return isGiven ? (runScheduleOf(settings.backup.schedule) ?? 'off') : undefined;
 }
 
+type Stored = Pick<Catalog, 'cluster' | 'backups' | 'drills' | 'facts' | 'everyRestore' | 'unreachable'>;
+export type ReportRules = SlotRules & GapRules & { readonly nowMs: number };
+
 /** Pure. */
-export function reportOf(
-  catalog: Pick<Catalog, 'cluster' | 'backups' | 'drills' | 'facts' | 'unreachable'>,
-  record: RunRecord,
-  rules: Omit<SlotRules, 'isDismissed'>,
-): RunReport {
-  const { sinceMs, nowMs } = rules;
-  const since = new Date(sinceMs).toISOString();
-  const history = new History(record.runs, catalog, nowMs);
-  const newest = history.attempts.findLast(({ backup }) => backup !== undefined)?.backup;
-  const isDismissed = catalog.facts.some((fact) => fact.kind === 'dismissal' && fact.backup === newest);
-  const account = slotsOf(history, { ...rules, isDismissed });
-  const firstRun = record.runs.find(({ kind }) => kind === 'backup')?.time ?? null;
-  const unrecorded = history.attempts.filter(({ run, timeMs }) => run === undefined && timeMs >= sinceMs);
+export function reportOf(catalog: Stored, record: RunRecord, rules: ReportRules): RunReport {
+  const { from: since, to: until } = timesOf({ fromMs: rules.sinceMs, toMs: rules.untilMs });
+  const isInPeriod = ({ time }: { readonly time: string }): boolean => time >= since && time < until;
+  const history = new History(record, catalog, rules, rules.nowMs);
+  const expected = { ...rules, untilMs: Math.min(rules.untilMs, dismissedMsOf(catalog, history)) };
+  const account = slotsOf(history, expected);
+  const { isExceeded, doubts: ofGaps, ...gaps } = gapsOf(history, account, expected);
+
+  const runs = record.runs.filter(isInPeriod);
   const unreachable = new Map([...catalog.unreachable, ...record.unreachable].map(({ store, error }) => [store, errorDetails(error)]));
+  const doubts: Doubt[] = [...ofGaps];
+  if (unreachable.size > 0 || record.anomalies.some(({ kind }) => kind === 'unreadable')) doubts.push('unread');
+  const isUnsigned = runs.some(({ kind, signed }) => signed === false && (kind === 'backup' || kind === 'copy'));
+  if (isUnsigned || record.anomalies.some(({ kind }) => kind === 'not-signed')) doubts.push('unsigned');
+  const unlessExceeded = doubts.length > 0 ? 'unknown' : 'met';
+
+  const firstRun = record.runs.find(({ kind, time }) => kind === 'backup' && time < until)?.time ?? null;
+  const unrecorded = history.attempts.filter(({ run, timeMs }) => run === undefined && timeMs >= rules.sinceMs);
+  const slots = account.schedules.flatMap((each) => each.slots);
   return {
     cluster: catalog.cluster,
     since,
-    until: new Date(nowMs).toISOString(),
+    until,
+    verdict: isExceeded ? 'not-met' : unlessExceeded,
+    doubts,
     recordSince: firstRun === null || firstRun > since ? firstRun : undefined,
-    slots: countsOf(account.slots),
-    gaps: gapsOf(history, account, rules),
-    stores: storeGapsOf(history, rules),
-    runs: record.runs.filter(({ time }) => time >= since),
+    slots:
+      slots.length === 0 ? undefined : { since: new Date(minimum(slots.map(({ timeMs }) => timeMs))).toISOString(), ...countsOf(slots) },
+    schedules: account.schedules
+      .filter(({ toMs }) => toMs > rules.sinceMs)
+      .map(({ schedule, fromMs, toMs, isReplaced, slots: own }) => ({
+        ...schedule,
+        ...timesOf({ fromMs: Math.max(fromMs, rules.sinceMs), toMs }),
+        replaced: isReplaced && toMs < expected.untilMs,
+        ...countsOf(own),
+      })),
+    uncounted: account.uncounted.map(timesOf),
+    ...gaps,
+    restores: restoresOf(catalog, until).filter(isInPeriod),
+    runs,
     unrecordedBackups: unrecorded.flatMap(({ backup }) => backup ?? []),
-    earlierChecks: earlierChecksOf(catalog, record.runs).filter(({ time }) => time >= since),
+    earlierChecks: earlierChecksOf(catalog, record.runs).filter(isInPeriod),
     anomalies: record.anomalies,
     unreachable: Array.from(unreachable, ([store, { code, message }]) => ({ store, code, message })),
   };
 }
 
-function countsOf(slots: readonly Slot[]): RunReport['slots'] {
-  const [first] = slots;
-  if (first === undefined) return undefined;
+/** No backup is expected after an operator has decommissioned the cluster. */
+function dismissedMsOf({ facts }: Stored, { attempts }: History): number {
+  const newest = attempts.findLast(({ backup }) => backup !== undefined)?.backup;
+  const dismissal = facts.find((fact) => fact.kind === 'dismissal' && fact.backup === newest);
+  return dismissal === undefined ? Infinity : Math.max(Date.parse(dismissal.time), (attempts.at(-1)?.timeMs ?? 0) + 1);
+}
+
+function timesOf({ fromMs, toMs }: TimeRange): Times {
+  return { from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), durationMs: toMs - fromMs };
+}
+
+function countsOf(slots: readonly Slot[]): SlotCounts {
   const counts = Object.fromEntries(SLOT_OUTCOMES.map((outcome) => [outcome, slots.filter((slot) => slot.outcome === outcome).length]));
-  const unsigned = slots.filter(({ isUnsigned }) => isUnsigned).length;
-  return { since: new Date(first.timeMs).toISOString(), due: slots.length, ...(counts as Record<SlotOutcome, number>), unsigned };
+  return { due: slots.length, ...(counts as Record<SlotOutcome, number>), unsigned: slots.filter(({ isUnsigned }) => isUnsigned).length };
+}
+
+/** Each member and each store has a record, and a recovery has one for each of its states. They are merged by the new cluster. */
+function restoresOf({ facts, everyRestore }: Stored, until: string): Restore[] {
+  const trusted = new Set(facts.map(({ kind, clusterId, time }) => `${kind} ${clusterId} ${time}`));
+  const found = (everyRestore ?? facts).flatMap((fact): Restore[] => {
+    const { kind, clusterId, time } = fact;
+    const common = { time, clusterId, signed: everyRestore && trusted.has(`${kind} ${clusterId} ${time}`) };
+    if (time >= until) return [];
+    if (kind === 'restore-without-record') return [{ kind: 'restore', ...common }];
+    if (kind === 'succession-without-record') return [{ kind: 'recovery', ...common }];
+    if (kind === 'restore') {
+      const { source, raisedFrom, revision } = fact.record;
+      return [{ kind, ...common, source: source.backup ?? 'file', revision: raisedFrom ?? revision }];
+    }
+    if (kind !== 'succession') return [];
+    const { successor, source, withdrawn } = fact.record;
+    const details = { clusterId: successor, source: source.backup ?? source.kind, revision: source.revision, undone: withdrawn };
+    return [{ kind: 'recovery', ...common, time: fact.record.time, ...details }];
+  });
+  const byCluster = Map.groupBy(found, ({ clusterId }) => clusterId);
+  return [...byCluster.values()].flatMap(distinctRestoresOf).sort((a, b) => (a.time < b.time ? -1 : 1));
+}
+
+/** A restore with the same token repeats the ID of the cluster, so the source tells two apart. */
+function distinctRestoresOf(ofCluster: readonly Restore[]): Restore[] {
+  const recoveries = ofCluster.filter(({ kind }) => kind === 'recovery');
+  const bySource = Map.groupBy(recoveries.length > 0 ? recoveries : ofCluster, ({ source, revision }) => `${source} ${revision}`);
+  return Array.from(bySource.values(), (same) => ({ ...same[0]!, undone: same.find(({ undone }) => undone)?.undone }));
 }
 
 function earlierChecksOf({ backups, drills }: Pick<Catalog, 'backups' | 'drills'>, runs: readonly Recorded[]): EarlierCheck[] {
   const recordSinceMs = runs[0] === undefined ? Infinity : Date.parse(runs[0].time);
+  const first = runs.filter(({ time }) => Date.parse(time) < recordSinceMs + CHECK_MARGIN_MS);
   const isRecorded = ({ kind, id, time }: StoredCheck): boolean =>
     Date.parse(time) >= recordSinceMs ||
-    runs.some((run) => run.kind === kind && run.backup === id && Date.parse(run.time) - Date.parse(time) < CHECK_MARGIN_MS);
+    first.some((run) => run.kind === kind && run.backup === id && Date.parse(run.time) - Date.parse(time) < CHECK_MARGIN_MS);
   const checks = [...backups.flatMap(({ copies }) => copies.flatMap(({ check }) => check ?? [])), ...drills.map(({ check }) => check)];
   return checks
     .filter((check) => !isRecorded(check))

@@ -1,15 +1,15 @@
 /**
- * Decides what became of each time of the schedule. Pure.
+ * Decides what became of each time of each schedule. Pure.
  *
- * A slot lasts until the next one, and a backup that starts in that time serves it. Each run names its schedule, so a
- * slot without a run is known to be due only between two runs with the same schedule:
+ * A slot lasts until the next one, and any backup that starts in that time serves it. Each run names its schedule, and
+ * a schedule is counted between its own runs. After its last run, it is counted unless it was replaced:
  *
- *     hourly   hourly                       hourly            daily
- *     10:00    11:00    12:00    13:00      14:00    15:00    00:00
- *     taken    failed   missed   missed     taken    -        taken
+ *     hourly   hourly                       hourly                   daily
+ *     10:00    11:00    12:00    13:00      14:00    15:00 to 00:00  00:00
+ *     taken    failed   missed   missed     taken    not counted     taken
  */
-import { checkCron, isTimeZone, runGaps, runsBetween } from '../config/formats/cron.ts';
-import type { Attempt, History, TimeRange } from './history.ts';
+import { checkCron, defaultMaxAgeMs, isTimeZone, runGaps, runsBetween } from '../config/formats/cron.ts';
+import { type Attempt, type History, type Period, type TimeRange, TimeRanges } from './history.ts';
 import type { RunSchedule } from './types.ts';
 
 export const SLOT_OUTCOMES = ['taken', 'partial', 'failed', 'missed', 'unknown'] as const;
@@ -25,48 +25,117 @@ export interface Slot {
   readonly isOverrun: boolean;
 }
 
-export interface SlotRules {
-  readonly sinceMs: number;
-  readonly nowMs: number;
+export interface SlotRules extends Period {
   /** The schedule that the configuration of this host sets. */
   readonly configured: RunSchedule | 'off' | undefined;
-  /** An operator has decommissioned the cluster. */
-  readonly isDismissed: boolean;
 }
 
-/** Bounds the memory. A year of one-minute slots fits. */
-const MAX_SLOTS = 600_000;
-
-interface Anchor {
-  readonly slotMs: number;
+/** The range lasts from the first run to the end of the last slot, or to the end of the period. */
+export interface CountedSchedule extends TimeRange {
   readonly schedule: RunSchedule;
-}
-
-interface DueSlot {
-  readonly slotMs: number;
-  /** The next slot, or the first run with another schedule. */
-  readonly endMs: number;
+  /** The default of `backup.maxAge` under this schedule. */
+  readonly maxAgeMs: number;
+  readonly isReplaced: boolean;
+  /** Those of the period, oldest first. */
+  readonly slots: readonly Slot[];
 }
 
 export interface SlotAccount {
-  readonly slots: readonly Slot[];
-  /** The times for which no schedule is known. */
-  readonly unscheduled: readonly TimeRange[];
+  readonly schedules: readonly CountedSchedule[];
+  /** The parts of the period in which no schedule is known to have applied. */
+  readonly uncounted: readonly TimeRange[];
 }
 
+/** Bounds the memory and the time for the slots without a run. A year of one-minute slots fits. */
+const MAX_SLOTS = 600_000;
+
 export function slotsOf(history: History, rules: SlotRules): SlotAccount {
-  const { due, unscheduled } = calendarOf(history, rules);
+  const end = new Date(rules.untilMs);
+  const schedules: CountedSchedule[] = [];
+  const counted: TimeRange[] = [];
+  let slotCount = 0;
+  for (const own of Map.groupBy(history.attempts, scheduleNameOf).values()) {
+    const schedule = own[0]!.run?.schedule;
+    const isValid =
+      schedule !== undefined && isTimeZone(schedule.timeZone, end) && checkCron(schedule.cron, schedule.timeZone, end) === undefined;
+    if (!isValid) continue;
+
+    const { shortestMs, longestMs } = runGaps(schedule.cron, end);
+    const isReplaced = isReplacedAfter(own, history, rules);
+    const fromMs = own[0]!.timeMs;
+    const due: TimeRange[] = [];
+    let toMs = fromMs;
+    const servedMs = [...new Set(own.map(({ run, timeMs }) => (run!.slot === undefined ? timeMs : Date.parse(run!.slot))))].sort(
+      (a, b) => a - b,
+    );
+    for (const [index, slotMs] of servedMs.entries()) {
+      const nextMs = servedMs[index + 1] ?? Infinity;
+      // Almost always, the next run is that of the next slot. Asking the cron library each time would take a minute.
+      const endMs = nextMs - slotMs <= shortestMs ? nextMs : Math.min(nextMs, slotAfter(schedule, slotMs));
+      due.push({ fromMs: slotMs, toMs: endMs });
+      toMs = nextMs === Infinity && isReplaced ? endMs : nextMs;
+      const pausedMs = Math.max(endMs, history.pauses.nextMs(slotMs));
+      const silence = { fromMs: Math.max(endMs, rules.sinceMs), toMs: Math.min(toMs, pausedMs, rules.untilMs) };
+      counted.push({ fromMs: Math.max(slotMs, fromMs), toMs: addEndedSlots(due, schedule, silence, MAX_SLOTS - slotCount) });
+    }
+    const slots = outcomesOf(due, history).filter(({ timeMs }) => timeMs >= rules.sinceMs);
+    slotCount += slots.length;
+    schedules.push({ schedule, fromMs, toMs: Math.min(toMs, rules.untilMs), maxAgeMs: defaultMaxAgeMs(longestMs), isReplaced, slots });
+  }
+  return { schedules, uncounted: new TimeRanges(counted).restOf(rules) };
+}
+
+function scheduleNameOf({ run }: Pick<Attempt, 'run'>): string | undefined {
+  return run?.schedule && nameOf(run.schedule);
+}
+
+function nameOf({ cron, timeZone }: RunSchedule): string {
+  return `${timeZone} ${cron}`;
+}
+
+/**
+ * A schedule that has run beside this one is that of a second writer, and does not replace it. A later run without a
+ * schedule may be that of a new timer.
+ */
+function isReplacedAfter(own: readonly Attempt[], { attempts }: History, { configured }: SlotRules): boolean {
+  if (configured !== undefined) return configured === 'off' || nameOf(configured) !== scheduleNameOf(own[0]!);
+  const [first, last] = [attempts.indexOf(own[0]!), attempts.lastIndexOf(own.at(-1)!)];
+  const beside = new Set(attempts.slice(first, last).flatMap((attempt) => scheduleNameOf(attempt) ?? []));
+  return attempts.slice(last + 1).some((attempt) => !beside.has(scheduleNameOf(attempt) ?? ''));
+}
+
+function slotAfter({ cron, timeZone }: RunSchedule, ms: number): number {
+  const [next = Infinity] = runsBetween(cron, timeZone, ms, Infinity);
+  return next;
+}
+
+/**
+ * Leaves out a slot that has not ended, because its backup may still come.
+ * @returns up to when the slots are counted
+ */
+function addEndedSlots(due: TimeRange[], { cron, timeZone }: RunSchedule, { fromMs, toMs }: TimeRange, maxSlots: number): number {
+  if (fromMs >= toMs) return toMs;
+  let slotMs: number | undefined;
+  for (const ms of runsBetween(cron, timeZone, fromMs - 1, toMs)) {
+    if (due.length >= maxSlots) return slotMs ?? fromMs;
+    if (slotMs !== undefined) due.push({ fromMs: slotMs, toMs: ms });
+    slotMs = ms;
+  }
+  return toMs;
+}
+
+function outcomesOf(due: readonly TimeRange[], history: History): Slot[] {
   const { attempts } = history;
   const slots: Slot[] = [];
   let first = 0;
-  for (const { slotMs, endMs } of due) {
-    while (first < attempts.length && attempts[first]!.timeMs < slotMs) first += 1;
+  for (const { fromMs, toMs } of due) {
+    while (first < attempts.length && attempts[first]!.timeMs < fromMs) first += 1;
     let end = first;
-    while (end < attempts.length && attempts[end]!.timeMs < endMs) end += 1;
+    while (end < attempts.length && attempts[end]!.timeMs < toMs) end += 1;
     const precedesFirstRun = end === 0;
-    if (slotMs >= rules.sinceMs && !precedesFirstRun) slots.push(slotOf(slotMs, attempts.slice(first, end), attempts[first - 1], history));
+    if (!precedesFirstRun) slots.push(slotOf(fromMs, attempts.slice(first, end), attempts[first - 1], history));
   }
-  return { slots, unscheduled };
+  return slots;
 }
 
 function slotOf(timeMs: number, inSlot: readonly Attempt[], before: Attempt | undefined, history: History): Slot {
@@ -80,103 +149,11 @@ function slotOf(timeMs: number, inSlot: readonly Attempt[], before: Attempt | un
   const deciding = attempts.filter((attempt) => attempt.outcome === outcome);
   const isUnsigned = deciding.length > 0 && deciding.every(({ isUnsigned: lacks }) => lacks);
   const hasBackup = outcome === 'taken' || outcome === 'partial';
-  const isKnown = hasBackup || !history.mayLackBackupAfter(timeMs);
+  const isKnown = hasBackup || !history.holes.overlaps({ fromMs: timeMs - 1, toMs: timeMs });
   return {
     timeMs,
     outcome: isKnown ? (outcome ?? 'missed') : 'unknown',
     isUnsigned,
     isOverrun: attempts.length === 0 && running !== undefined,
   };
-}
-
-/** Lists the slots that were due, and the times for which no schedule is known. */
-function calendarOf(history: History, rules: SlotRules): { due: DueSlot[]; unscheduled: TimeRange[] } {
-  const schedules = new Schedules(rules.nowMs);
-  const anchors = anchorsOf(history, schedules);
-  const due: DueSlot[] = [];
-  const unscheduled: TimeRange[] = [{ fromMs: -Infinity, toMs: anchors[0]?.slotMs ?? Infinity }];
-  for (const [index, anchor] of anchors.entries()) {
-    const { slotMs, schedule } = anchor;
-    const next = anchors[index + 1];
-    const nextMs = next?.slotMs ?? Infinity;
-    // Almost always, the next run is that of the next slot. Asking the cron library each time would take a minute.
-    const isAdjacent = nextMs - slotMs <= schedules.shortestGapMs(schedule);
-    const endMs = isAdjacent ? nextMs : Math.min(nextMs, schedules.slotAfter(schedule, slotMs));
-    due.push({ slotMs, endMs });
-    if (endMs === nextMs) continue;
-
-    const isContinued = next === undefined ? continuesToday(anchor, history, rules) : isSame(schedule, next.schedule);
-    const knownUntilMs = isContinued ? Math.min(nextMs, history.pausesMs.find((ms) => ms > slotMs) ?? Infinity) : endMs;
-    if (knownUntilMs < nextMs) unscheduled.push({ fromMs: knownUntilMs, toMs: nextMs });
-    const range = { fromMs: Math.max(endMs, rules.sinceMs), toMs: Math.min(knownUntilMs, rules.nowMs) };
-    for (const slot of endedSlotsOf(schedule, range)) {
-      if (due.length >= MAX_SLOTS) break;
-      due.push(slot);
-    }
-  }
-  return { due, unscheduled };
-}
-
-/** Leaves out a slot that has not ended, because its backup may still come. */
-function* endedSlotsOf({ cron, timeZone }: RunSchedule, { fromMs, toMs }: TimeRange): Generator<DueSlot> {
-  let slotMs: number | undefined;
-  for (const ms of runsBetween(cron, timeZone, fromMs - 1, toMs)) {
-    if (slotMs !== undefined) yield { slotMs, endMs: ms };
-    slotMs = ms;
-  }
-}
-
-/** Returns the slots that have a run, in order. */
-function anchorsOf({ attempts }: History, schedules: Schedules): Anchor[] {
-  const bySlot = new Map<number, Anchor>();
-  for (const { run } of attempts) {
-    if (run?.slot === undefined || run.schedule === undefined || !schedules.isValid(run.schedule)) continue;
-    const slotMs = Date.parse(run.slot);
-    bySlot.set(slotMs, { slotMs, schedule: run.schedule });
-  }
-  return [...bySlot.values()].sort((a, b) => a.slotMs - b.slotMs);
-}
-
-/** Whether the last recorded schedule still applies. Later runs without a schedule may be those of a new timer. */
-function continuesToday({ schedule }: Anchor, { attempts }: History, { configured, isDismissed }: SlotRules): boolean {
-  if (isDismissed || configured === 'off') return false;
-  if (configured !== undefined) return isSame(configured, schedule);
-  return attempts.at(-1)?.run?.schedule !== undefined;
-}
-
-function isSame(one: RunSchedule, other: RunSchedule): boolean {
-  return one.cron === other.cron && one.timeZone === other.timeZone;
-}
-
-/** A record has few schedules, and repeats them in every entry. */
-class Schedules {
-  readonly #now: Date;
-  /** Undefined for an invalid schedule. */
-  readonly #shortestGapsMs = new Map<string, number | undefined>();
-
-  constructor(nowMs: number) {
-    this.#now = new Date(nowMs);
-  }
-
-  isValid(schedule: RunSchedule): boolean {
-    return this.#lookUp(schedule) !== undefined;
-  }
-
-  shortestGapMs(schedule: RunSchedule): number {
-    return this.#lookUp(schedule) ?? 0;
-  }
-
-  slotAfter({ cron, timeZone }: RunSchedule, ms: number): number {
-    const [next = Infinity] = runsBetween(cron, timeZone, ms, Infinity);
-    return next;
-  }
-
-  #lookUp({ cron, timeZone }: RunSchedule): number | undefined {
-    const name = `${timeZone} ${cron}`;
-    if (!this.#shortestGapsMs.has(name)) {
-      const isValid = isTimeZone(timeZone, this.#now) && checkCron(cron, timeZone, this.#now) === undefined;
-      this.#shortestGapsMs.set(name, isValid ? runGaps(cron, this.#now).shortestMs : undefined);
-    }
-    return this.#shortestGapsMs.get(name);
-  }
 }

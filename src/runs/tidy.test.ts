@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { batchOf, sampleRun } from '../../test/support/backups/runs.ts';
 import { OPENSSH_KEY, OPENSSH_PUBLIC, PEM_KEY } from '../../test/support/backups/signing-keys.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
+import { temporaryDirectory } from '../../test/support/watchdog.ts';
 import { parsePrivateKey } from '../config/formats/signing-keys.ts';
 import type { Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
@@ -12,6 +13,7 @@ import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { DAY_MS } from '../util/units.ts';
 import { bundleKey, encodeBundle } from './format.ts';
+import { readRunDays } from './read-days.ts';
 import { readRecord } from './read.ts';
 import { tidyRecord } from './tidy.ts';
 import type { Run } from './types.ts';
@@ -42,17 +44,22 @@ function tidy(
 }
 
 const read = (store: Store, checksSignatures = false, sinceMs = 0) =>
-  readRecord([store], 'prod', { sinceMs, signal, trust: checksSignatures ? { keys: new Set([OPENSSH_PUBLIC]), except: [] } : undefined });
+  readRecord([store], 'prod', {
+    sinceMs,
+    untilMs: Date.parse(NOW),
+    signal,
+    trust: checksSignatures ? { keys: new Set([OPENSSH_PUBLIC]), except: [] } : undefined,
+  });
 const directories = ({ objects }: MemoryStore): string[] => [...objects.keys()].map((key) => key.split('/')[2]!).sort();
 
 describe('tidying', () => {
-  test('replaces the batches of each finished day with one bundle, and then costs one listing', async () => {
+  test('replaces the batches of each finished day with one bundle, and then costs two listings', async () => {
     const store = seeded();
     await tidy(store);
     expect([directories(store), (await read(store)).runs]).toEqual([['20261122', 'days', 'days'], RUNS]);
     store.calls.length = 0;
     await tidy(store);
-    expect(store.calls).toEqual(['list _runs/prod/days/']);
+    expect(store.calls).toEqual(['list _runs/prod/days/', 'list _runs/prod/2']);
   });
 
   test('loses and repeats nothing if two hosts do it at once', async () => {
@@ -82,24 +89,93 @@ describe('tidying', () => {
     ]);
   });
 
-  test('removes the days after 400, but not because the clock of this host is ahead', async () => {
-    const store = seeded();
-    await tidy(store);
-    await tidy(store, { now: '2030-01-01T12:00Z' });
-    expect((await read(store)).runs).toEqual(RUNS);
+  test('removes the days after 400', async () => {
+    const store = memoryStore('disk');
+    const runs = Array.from({ length: 405 }, (_, age) => sampleRun(new Date(Date.parse(NOW) - (405 - age) * DAY_MS).toISOString()));
+    for (const run of runs) add(store, run);
+    for (const _ of ['bundles', 'expires']) await tidy(store);
+    expect((await read(store)).runs).toEqual(runs.slice(4));
+  });
 
-    store.now = new Date('2027-12-25T12:00Z');
-    const recent = sampleRun('2027-12-24T10:00Z');
-    add(store, recent);
-    for (const _ of ['bundles', 'expires']) await tidy(store, { now: '2027-12-25T12:00Z' });
-    expect((await read(store)).runs).toEqual([...RUNS.slice(2), recent]);
+  test('removes nothing because a clock jumps ahead, also if it stays wrong, dates the files, and jumps again', async () => {
+    const store = seeded();
+    for (const now of ['2028-11-22T12:00Z', '2028-11-23T12:00Z', '2028-11-24T12:00Z', '2033-01-01T12:00Z', '2033-01-02T12:00Z']) {
+      store.now = new Date(now);
+      add(store, sampleRun(now));
+      for (const _ of ['bundles', 'would expire']) await tidy(store, { now });
+    }
+    expect((await read(store)).runs.slice(0, RUNS.length)).toEqual(RUNS);
+  });
+
+  test.each([false, true])('continues a long day where an interrupted run has stopped (append-only: %s)', async (isAppendOnly) => {
+    const store = memoryStore('disk');
+    const runs = Array.from({ length: 700 }, (_, minute) => sampleRun(new Date(Date.parse('2026-11-21') + minute * 60_000).toISOString()));
+    for (const run of runs) add(store, run);
+    const get = store.get.bind(store);
+    let left = 0;
+    store.get = (...args) => ((left -= 1) < 0 ? Promise.reject(new WardenError('timeout', 'too far')) : get(...args));
+    for (const _ of ['first', 'second', 'rest']) {
+      left = 320;
+      await tidy(isAppendOnly ? appendOnly(store) : store);
+    }
+    left = 3;
+    expect([store.objects.size, (await read(store)).runs]).toEqual([isAppendOnly ? 703 : 3, runs]);
   });
 });
 
-test('a period is read with the last recorded day before it', async () => {
+test.each([
+  ['store-denied', false],
+  ['store-denied', true],
+  ['store-unavailable', false],
+] as const)(
+  'an object that fails with %s costs only itself, also when its day is bundled (append-only: %s)',
+  async (code, isAppendOnly) => {
+    const store = seeded();
+    const { key } = batchOf('prod', RUNS[0]!);
+    const get = store.get.bind(store);
+    store.get = (name, options) => (name === key ? Promise.reject(new WardenError(code, 'no')) : get(name, options));
+    await tidy(isAppendOnly ? appendOnly(store) : store);
+    expect(directories(store).filter((name) => name === 'days')).toHaveLength(2);
+    expect(await read(store)).toMatchObject({ runs: RUNS.slice(1), anomalies: [{ key, kind: 'unreadable' }], unreachable: [] });
+    store.get = get;
+    expect((await read(store)).runs).toEqual(RUNS);
+  },
+);
+
+test('a batch that cannot be deleted keeps no other from being deleted', async () => {
+  const store = seeded();
+  const { key } = batchOf('prod', RUNS[0]!);
+  const remove = store.delete.bind(store);
+  store.delete = (name, options) => (name === key ? Promise.reject(new WardenError('store-denied', 'denied')) : remove(name, options));
+  await tidy(store);
+  expect(directories(store)).toEqual(['20261118', '20261122', 'days', 'days']);
+});
+
+test('the days for the status page are known only from where the record was read completely', async () => {
   const store = seeded();
   await tidy(store);
+  const config = {
+    stateDir: temporaryDirectory('days'),
+    clusters: {},
+    stores: { disk: { type: 'local', path: '/disk' } },
+  } as unknown as Config;
+  const readDays = (unlisted: string[] = []) =>
+    readRunDays([store], 'prod', { sinceMs: 0, unlisted }, { config, logger: silentLogger, signal, now: () => new Date(NOW) });
+  const get = store.get.bind(store);
+  store.get = (key, options) => (key.includes('20261118') ? Promise.reject(new WardenError('store-denied', 'denied')) : get(key, options));
+  expect(await readDays()).toMatchObject({ days: [{}, {}], knownSinceMs: Date.parse('2026-11-19') });
+  store.get = get;
+  expect(await readDays()).toMatchObject({ days: [{ backups: 2 }, {}, {}], knownSinceMs: Date.parse('2026-11-18') });
+  expect(await readDays(['disk'])).toMatchObject({ days: [{}, {}, {}], knownSinceMs: Infinity });
+});
+
+test('a period is read with the last day before it that has a backup', async () => {
+  const store = seeded();
+  const failed = sampleRun('2026-11-20T10:00Z', { outcome: 'failed', backup: undefined });
+  add(store, failed);
+  await tidy(store);
   expect((await read(store, false, Date.parse('2026-11-22T05:00Z'))).runs).toEqual(RUNS.slice(2));
+  expect((await read(store, false, Date.parse('2026-11-21T05:00Z'))).runs).toHaveLength(5);
 });
 
 test('a damaged object is named, and costs only its own runs', async () => {

@@ -3,7 +3,7 @@
 interface Entry {
   /** `<UTC>-<random>`, as a backup ID. An entry has the same ID in every store. */
   readonly id: string;
-  /** When the run started. For a verification or a drill, when it ended. */
+  /** When the run started. For a verification, a drill or a copy, when it ended. */
   readonly time: string;
   readonly host: string;
 }
@@ -53,12 +53,19 @@ export interface CheckRun extends Entry {
   readonly recoveryMs?: number | undefined;
 }
 
-/** A daemon stopped following its schedule, because it stands by or the schedule is off. */
-export interface Pause extends Entry {
-  readonly kind: 'pause';
+/** A store has got a backup from another store. */
+export interface CopyRun extends Entry {
+  readonly kind: 'copy';
+  readonly store: string;
+  readonly backup: string;
 }
 
-export type Run = BackupRun | CheckRun | Pause;
+/** A daemon has left its schedule. `pause`: it stands by, or the schedule is off. `stop`: it was shut down. */
+export interface Pause extends Entry {
+  readonly kind: 'pause' | 'stop';
+}
+
+export type Run = BackupRun | CheckRun | CopyRun | Pause;
 
 /** An entry as a reader sees it. `signed` is absent if signatures are not checked. */
 export type Recorded<Kind extends Run = Run> = Kind & { readonly signed?: boolean | undefined };

@@ -5,6 +5,7 @@ import { loadSignerIfReadable, settingsOf } from '../catalog/signing/settings.ts
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { newId } from '../format/ids.ts';
+import type { Manifest } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { raceTimeout } from '../util/timeouts.ts';
@@ -55,6 +56,13 @@ export function recordCheckRun(
   return recordRuns(stores, cluster, [{ ...fields, ...newEntry(context.now()) }], contactOf, context);
 }
 
+/** Like {@link recordRuns}, for a copy that has just ended. The source gets it too if its record says that the store lacks the backup. */
+export function recordCopy({ id, cluster, stores }: Manifest, from: Store, to: Store, context: WriteContext): Promise<void> {
+  const run: Run = { kind: 'copy', store: to.name, backup: id, ...newEntry(context.now()) };
+  const told = stores.includes(to.name) ? [to, from] : [to];
+  return recordRuns(told, cluster, [run], (store) => (store === to.name ? 'written' : 'unknown'), context);
+}
+
 /** A read-only store has not accepted the check, although this host has kept it. */
 export function contactAfter(outcomes: readonly FactOutcome[], name: string): StoreContact {
   return outcomes.some(({ store, error, onlyHere }) => store === name && error === undefined && onlyHere !== true) ? 'written' : 'failed';
@@ -75,11 +83,9 @@ async function tryToWrite(
     });
   } catch (error) {
     const isSurprise = contact === 'written' && !context.signal.aborted;
-    const fields = { store: store.name, error: asError(error) };
-    context.logger[isSurprise ? 'warn' : 'debug'](
-      fields,
-      'cannot add this run to the record of runs; a later run on this host tries again',
-    );
+    const message = `cannot add this run to the record of runs in store ${store.name}; a later run on this host tries again`;
+    const fields = { store: store.name, error: asError(error), notable: true };
+    context.logger[isSurprise ? 'warn' : 'debug'](fields, message);
     return false;
   }
 }

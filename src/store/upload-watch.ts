@@ -55,10 +55,10 @@ export class UploadWatch {
     const stall = `${location}: ${what} has had no response for ${formatDurationShort(requestTimeoutMs)}`;
     if (!this.#hasRetriedEarly) {
       this.#hasRetriedEarly = true;
-      logger.warn({ waiting: true }, `${stall}; sending it again`);
+      logger.warn({ notable: true }, `${stall}; sending it again`);
       request.abort();
     } else if (!this.#isLinkSlow) {
-      logger.warn({ waiting: true }, `${stall}, and times out after ${formatDurationShort(deadlineMs)}. ${STALL_CAUSES}`);
+      logger.warn({ notable: true }, `${stall}, and times out after ${formatDurationShort(deadlineMs)}. ${STALL_CAUSES}`);
     }
   }
 }

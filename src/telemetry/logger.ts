@@ -15,12 +15,12 @@ export const silentLogger: Logger = {
   child: () => silentLogger,
 };
 
-/** Returns the logger of a command without a log. It passes on only the warnings that explain a long wait, which have `waiting: true`. */
-export function waitLogger(print: (message: string) => void): Logger {
+/** Returns the logger of a command without a log. It passes on the warnings that no result repeats, which have `notable: true`. */
+export function notableLogger(print: (message: string) => void): Logger {
   const logger: Logger = {
     ...silentLogger,
-    warn(fields, message) {
-      if (fields['waiting'] === true) print(message);
+    warn({ notable, error }, message) {
+      if (notable === true) print(error instanceof Error ? `${message} (${error.message})` : message);
     },
     child: () => logger,
   };

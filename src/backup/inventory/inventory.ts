@@ -77,6 +77,8 @@ export interface BackupInventory {
   readonly unbrokenMs: number | undefined;
   /** The last 90 days, oldest first. */
   readonly days: readonly RunDay[];
+  /** From this day on, a day that `days` lacks had no backup. Absent if that is not known of any day. */
+  readonly daysKnownSinceMs?: number;
   readonly stores: readonly StoreInventory[];
   readonly verification: VerificationSummary;
   /** One entry for each store. */

@@ -65,7 +65,7 @@ export async function takeInventory(
   const nowMs = context.now().getTime();
   const unlisted = listing.catalog.unreachable.map(({ store }) => store);
   const recorded = await readRunDays(stores, cluster.name, { sinceMs: timelineStartOf(nowMs), unlisted }, context);
-  return { ...inventory, days: withRecordedDays(inventory.days, recorded, nowMs) };
+  return { ...inventory, ...withRecordedDays(inventory.days, recorded, listing.catalog, nowMs) };
 }
 
 /**

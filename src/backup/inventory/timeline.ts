@@ -1,8 +1,12 @@
 /** Summarizes the backups and drills of a cluster over the last 90 days, for the status page. */
 import { isFaulty } from '../../catalog/copies.ts';
 import { type Catalog, isProved } from '../../catalog/types.ts';
+import { timeOfId } from '../../format/ids.ts';
 import { combineDays, type RunDay, startOfDay } from '../../runs/day.ts';
+import type { RecordedDays } from '../../runs/read-days.ts';
+import { maximum } from '../../util/arrays.ts';
 import { DAY_MS } from '../../util/units.ts';
+import type { BackupInventory } from './inventory.ts';
 
 export const TIMELINE_DAYS = 90;
 
@@ -14,9 +18,20 @@ export function timelineStartOf(nowMs: number): number {
  * Adds the record of runs to the days of the existing backups. These still cover the time before the record, imports,
  * and later damage.
  */
-export function withRecordedDays(days: readonly RunDay[], recorded: readonly RunDay[], nowMs: number): RunDay[] {
-  const shown = recorded.filter(({ startMs }) => startMs >= timelineStartOf(nowMs) && startMs <= nowMs);
-  return combineDays([...days, ...shown], Math.max);
+export function withRecordedDays(
+  days: readonly RunDay[],
+  recorded: RecordedDays,
+  { backups }: Pick<Catalog, 'backups'>,
+  nowMs: number,
+): Pick<BackupInventory, 'days' | 'daysKnownSinceMs'> {
+  const shown = recorded.days.filter(({ startMs }) => startMs >= timelineStartOf(nowMs) && startMs <= nowMs);
+  const all = combineDays([...days, ...shown], Math.max);
+  // A manifest that names a backup of an empty day shows that its host does not write the record.
+  const filled = new Set(all.flatMap(({ startMs, backups: taken }) => (taken > 0 ? startMs : [])));
+  const parentDays = backups.map(({ manifest }) => startOfDay(timeOfId(manifest.parent ?? '') ?? 0));
+  const unrecorded = parentDays.filter((startMs) => startMs <= nowMs && !filled.has(startMs));
+  const knownSinceMs = maximum([recorded.knownSinceMs, ...unrecorded.map((startMs) => startMs + DAY_MS)]);
+  return { days: all, ...(knownSinceMs < Infinity && { daysKnownSinceMs: knownSinceMs }) };
 }
 
 /** Returns the days that have an existing backup or drill, oldest first. */

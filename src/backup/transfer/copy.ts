@@ -22,6 +22,7 @@ import { allBackupsPrefix, backupPrefix, dataKey, manifestKey } from '../../form
 import { countLaterFields } from '../../format/later-fields.ts';
 import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../../format/manifest.ts';
 import type { Manifest } from '../../format/types.ts';
+import { recordCopy } from '../../runs/write.ts';
 import { command } from '../../util/quote.ts';
 import { StoreFull } from '../../disk/store-full.ts';
 import { withStores } from '../../store/stores.ts';
@@ -160,6 +161,7 @@ export async function copyBackup(backup: Backup, stores: readonly Store[], to: S
       ]);
       await copyFacts(checks, stores, to, context.signal);
       await putManifest(manifest, body, to, context.signal);
+      await recordCopy(manifest, from, to, context);
       // The copy is valid without its key index, which the daemon builds later.
       const { copyIndex } = await import('../key-index.ts');
       await copyIndex(manifest, from, to, context).catch((error: unknown) => {

@@ -52,12 +52,12 @@ export async function runOnAllClusters(run: WholeRun, coverage: Coverage, onRefu
   return signal.aborted ? ERRORS.interrupted.exit : worstExitCode(exitCodes);
 }
 
-function viewOf(run: WholeRun, { output }: Coverage): View {
+function viewOf(run: WholeRun, { output, verdicts }: Coverage): View {
   const { request, config } = run;
   if (request.json) return jsonView(run);
   if (output === 'each') return eachView(run);
   const hasWatched = config.loaded.config.watched !== undefined;
-  return overviewView(run, hasWatched && 'to see the other clusters in the stores: `etcd-warden status --watched`');
+  return overviewView(run, hasWatched && 'to see the other clusters in the stores: `etcd-warden status --watched`', verdicts);
 }
 
 /** Each of these warnings has the path of its option, which names the cluster. */

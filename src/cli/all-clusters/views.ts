@@ -1,4 +1,5 @@
 /** The three ways to print a command that covers all clusters. Each keeps only what it prints later. */
+import type { Coverage } from '../../all-clusters/plan.ts';
 import { type ClusterState, worstFirst } from '../../all-clusters/ranking.ts';
 import { ERRORS } from '../../errors.ts';
 import { jsonText } from '../output/json.ts';
@@ -81,6 +82,7 @@ interface Row {
   readonly name: string;
   readonly exitCode: number;
   readonly state: ClusterState;
+  readonly label: string;
   readonly line: string;
   /** Already rendered, so that the facts behind it can be freed. */
   readonly details: string;
@@ -88,37 +90,41 @@ interface Row {
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'CLUSTER', value: 'name' },
-  { title: 'STATE', value: 'state' },
+  { title: 'STATE', value: 'label' },
   { title: 'SUMMARY', wrap: true, value: 'line' },
 ];
 
+const COLORS = { bad: 'red', warn: 'yellow', unknown: 'yellow', ok: 'green' } as const;
+
 /** Prints a line for each cluster, the worst first. Details and notes follow. */
-export function overviewView(run: WholeRun, footer: Text): View {
+export function overviewView(run: WholeRun, footer: Text, verdicts: Coverage['verdicts']): View {
   const { reporter, request } = run;
   const rows: Row[] = [];
   const notes: (readonly [name: string, text: string])[] = [];
   return {
     note: (name, text) => void notes.push([name, text]),
-    add: (outcome) => void rows.push(rowOf(outcome)),
+    add: (outcome) => void rows.push(rowOf(outcome, verdicts)),
     end() {
       const sorted = worstFirst(rows);
       request.output.out(reporter.render([table(COLUMNS, sorted), footer]));
       for (const { name, state, details } of sorted.filter((row) => row.details !== '')) {
         const heading = headingOf(name);
-        request.output.out(`\n${reporter.render(colored(state === 'bad' ? 'red' : 'yellow', heading, heading))}\n${details}`);
+        request.output.out(`\n${reporter.render(colored(COLORS[state], heading, heading))}\n${details}`);
       }
       for (const [name, text] of notes) printClusterNote(run, name, text);
     },
   };
 }
 
-function rowOf(outcome: ClusterOutcome): Row {
+function rowOf(outcome: ClusterOutcome, verdicts: Coverage['verdicts']): Row {
   const { name, exitCode, reporter } = outcome;
-  const row = { name, exitCode, line: headlineOf(outcome) };
-  if (outcome.kind === 'skipped') return { ...row, state: 'ok', details: '' };
-  if (exitCode === ERRORS.interrupted.exit) return { ...row, state: 'unknown', details: '' };
-  if (outcome.kind === 'failed') return { ...row, state: 'bad', details: `error: ${reporter.suggestions.addFlags(outcome.failure.text)}` };
+  const line = headlineOf(outcome);
+  const row = (state: ClusterState, details = ''): Row => ({ name, exitCode, line, state, label: verdicts?.[state] ?? state, details });
+  if (outcome.kind === 'skipped') return { ...row('ok'), label: 'skipped' };
+  if (exitCode === ERRORS.interrupted.exit) return row('unknown');
+  if (outcome.kind === 'failed')
+    return row(verdicts === undefined ? 'bad' : 'unknown', `error: ${reporter.suggestions.addFlags(outcome.failure.text)}`);
   const { summary, text } = outcome.result;
   const state = summary?.state ?? (exitCode === 0 ? 'ok' : 'bad');
-  return { ...row, state, details: state === 'ok' ? '' : reporter.render(summary?.details ?? text) };
+  return row(state, state === 'ok' && verdicts === undefined ? '' : reporter.render(summary?.details ?? text));
 }

@@ -4,7 +4,7 @@ import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { Suggestions } from '../../suggest/current-flags.ts';
 import { asError, ERRORS } from '../../errors.ts';
-import { type Logger, observeCreatedStores, silentLogger, waitLogger } from '../../telemetry/logger.ts';
+import { type Logger, notableLogger, observeCreatedStores, silentLogger } from '../../telemetry/logger.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { type CommandFailure, describeFailure, printFailure } from '../output/failure.ts';
 import { jsonText } from '../output/json.ts';
@@ -40,7 +40,7 @@ export class Reporter {
     this.#config = config;
     this.#log = logger;
     const hasLog = logger !== silentLogger;
-    const commandLogger = hasLog ? logger : waitLogger((message) => printNote(this.commandOutput(), message, 'warning'));
+    const commandLogger = hasLog ? logger : notableLogger((message) => printNote(this.commandOutput(), message, 'warning'));
     const onCreated = (path: string): void => void this.#created.add(`created the store directory ${path}`);
     this.logger = request.isDaemon ? logger : observeCreatedStores(commandLogger, onCreated);
     this.suggestions = suggestions;

@@ -1,7 +1,7 @@
-/** Prints the report of one cluster on one screen. `--json` has what the tables leave out. */
+/** Prints the report of one cluster. `--json` has what the tables leave out. */
 import { timeOfId } from '../../format/ids.ts';
-import type { Gap, Interval, StoreGaps } from '../../runs/gaps.ts';
-import type { EarlierCheck, RunReport } from '../../runs/report.ts';
+import type { Doubt, Gap, Interval, StoreGaps } from '../../runs/gaps.ts';
+import type { EarlierCheck, Restore, RunReport, SlotCounts } from '../../runs/report.ts';
 import { count, plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { type Column, table } from '../output/table.ts';
@@ -9,33 +9,76 @@ import { fields, labelled, type Text } from '../output/text.ts';
 
 const MAX_ROWS = 6;
 const MAX_NAMED = 3;
+const OFFLINE = 'offline (no etcd was started)';
 
 const CAUSES: Readonly<Record<string, string>> = {
   overrun: 'an earlier backup was still running',
   paused: 'the daemon stood by, or its schedule was off',
+  stopped: 'the daemon was stopped',
+  suspect: 'a suspect backup does not count',
 };
 
-export function reportText(report: RunReport): Text {
-  const { cluster, since, until, gaps, stores } = report;
+const DOUBTS: Readonly<Record<Doubt, string>> = {
+  'before-record': 'the period begins before the first known backup',
+  'incomplete-record': 'the record is incomplete, or a clock was wrong',
+  'no-limit': 'some runs name no schedule, and backup.maxAge is not set',
+  'schedule-changed': 'the schedule was changed at an unknown time',
+  paused: 'the daemon stood by, or its schedule was off',
+  'store-left-out': 'the runs left out a store for longer than backup.maxAge',
+  unread: 'not all of the record could be read',
+  unsigned: 'entries have no trusted signature',
+};
+
+/** Explains the verdict, and names what else has gone wrong. */
+export function headlineOf(report: RunReport): string {
+  const { longest, doubts, slots, runs } = report;
   const checks = checksOf(report);
-  const [verifications, drills] = [checks.filter(({ kind }) => kind === 'verify'), checks.filter(({ kind }) => kind === 'drill')];
-  const shownGaps = gaps.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, MAX_ROWS);
-  const shownChecks = notableChecksOf(checks);
+  const counts = {
+    'missed slot': slots?.missed,
+    'failed slot': slots?.failed,
+    'partial slot': slots?.partial,
+    'unknown slot': slots?.unknown,
+    shortfall: runs.filter((run) => run.kind === 'backup' && run.shortfalls !== undefined).length,
+    'failed verification': checks.filter(({ kind, outcome }) => kind === 'verify' && outcome === 'failed').length,
+    'failed drill': checks.filter(({ kind, outcome }) => kind === 'drill' && outcome === 'failed').length,
+  };
+  const faults = Object.entries(counts).flatMap(([name, number = 0]) => (number === 0 ? [] : count(number, name)));
+  if (longest === undefined)
+    return 'these stores show no run in this period; check the name of the cluster, and the path or prefix of each store';
+  const { durationMs, isUpperBound, store, maxAgeMs } = longest;
+  const time = `${isUpperBound ? 'at most ' : ''}${formatDurationShort(durationMs)}${store === undefined ? '' : ` in store ${store}`}`;
+  const limit = maxAgeMs === undefined ? 'unknown' : formatDurationShort(maxAgeMs);
+  const parts = [
+    `longest time without a backup ${time}, backup.maxAge ${limit}`,
+    faults.join(', '),
+    ...doubts.map((doubt) => DOUBTS[doubt]),
+  ];
+  return parts.filter(Boolean).join('; ');
+}
+
+export function reportText(report: RunReport): Text {
+  const { cluster, since, until, gaps, intervals, schedules, stores, restores } = report;
+  const checks = checksOf(report);
+  const longestGaps = gaps.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, MAX_ROWS);
   const sections = [
     fields([
       ['cluster', `${cluster}, ${timeText(since)} to ${timeText(until)} UTC`],
       ['slots', slotsText(report)],
+      ['not counted', uncountedText(report)],
       ['backups', backupsText(report)],
-      ['verifications', outcomesText(verifications)],
-      ['drills', outcomesText(drills)],
+      ['verifications', outcomesText(checks.filter(({ kind }) => kind === 'verify'))],
+      ['drills', outcomesText(checks.filter(({ kind }) => kind === 'drill'))],
+      ['restores', restores.length === 0 ? 'none that the stores know of' : String(restores.length)],
       ['gaps', gapsText(report)],
     ]),
+    table(SCHEDULE_COLUMNS, schedules),
     table(
       GAP_COLUMNS,
-      gaps.filter((gap) => shownGaps.includes(gap)),
+      [...longestGaps, ...intervals].sort((a, b) => (a.from < b.from ? -1 : 1)),
     ),
     table(STORE_COLUMNS, stores),
-    table(CHECK_COLUMNS, shownChecks),
+    table(RUN_COLUMNS, notableRunsOf(checks, report)),
+    table(RESTORE_COLUMNS, restores),
   ];
   const notes = [
     ...warningsOf(report).map((line) => labelled('warning', [line])),
@@ -47,17 +90,29 @@ export function reportText(report: RunReport): Text {
 }
 
 function slotsText({ slots }: RunReport): string {
-  if (slots === undefined) return 'not counted: no run in this period names its schedule';
-  const { due, taken, partial, failed, missed, unknown } = slots;
+  return slots === undefined ? 'not counted: no run in this period names its schedule' : countsText(slots);
+}
+
+function countsText({ due, taken, partial, failed, missed, unknown }: SlotCounts): string {
   const known = `${due} due: ${taken} taken, ${partial} partial, ${failed} failed, ${missed} missed`;
   return unknown === 0 ? known : `${known}, ${unknown} unknown`;
 }
 
-function gapsText({ gaps, recordSince, stores }: RunReport): string {
-  if (gaps.length > MAX_ROWS) return `${gaps.length}; the longest ${MAX_ROWS} follow, and --json has all`;
-  if (gaps.length > 0) return String(gaps.length);
-  const isEmpty = recordSince === null && stores.length === 0;
-  return isEmpty ? 'unknown: these stores show no run for this cluster; check its name, and the path or prefix of each store' : 'none';
+function uncountedText({ slots, uncounted }: RunReport): string | undefined {
+  if (slots === undefined || uncounted.length === 0) return undefined;
+  const shown = uncounted.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, MAX_NAMED);
+  const times = shown.map(({ from, to, durationMs }) => `${timeText(from)} to ${timeText(to)} (${formatDurationShort(durationMs)})`);
+  return `${times.join(', ')}${uncounted.length > shown.length ? `, and ${uncounted.length - shown.length} shorter times` : ''}`;
+}
+
+function gapsText({ gaps, intervals, doubts }: RunReport): string {
+  return [
+    doubts.length === 0 ? String(gaps.length || 'none') : `unknown: ${gaps.length} found`,
+    gaps.length > MAX_ROWS && `the longest ${MAX_ROWS} follow, and --json has all`,
+    intervals.length > 0 && 'the table also has the longest intervals that could not be judged',
+  ]
+    .filter(Boolean)
+    .join('; ');
 }
 
 function backupsText({ runs, unrecordedBackups }: RunReport): string {
@@ -78,25 +133,47 @@ function backupsText({ runs, unrecordedBackups }: RunReport): string {
 type Check = EarlierCheck & { readonly signed?: boolean | undefined };
 
 function checksOf({ runs, earlierChecks }: RunReport): Check[] {
-  return [...earlierChecks, ...runs.filter((run) => run.kind !== 'backup' && run.kind !== 'pause')];
+  return [...earlierChecks, ...runs.flatMap((run) => (run.kind === 'verify' || run.kind === 'drill' ? run : []))];
 }
 
+/** An offline drill has read the backup, but does not show that etcd starts on it, nor how long that takes. */
 function outcomesText(checks: readonly Check[]): string {
-  const byOutcome = Map.groupBy(checks, ({ outcome }) => outcome);
-  const counts = (['ok', 'failed', 'inconclusive'] as const).flatMap((outcome) => {
+  const isOffline = ({ kind, outcome, level }: Check): boolean => kind === 'drill' && outcome === 'ok' && level === 'offline';
+  const byOutcome = Map.groupBy(checks, (check) => (isOffline(check) ? OFFLINE : check.outcome));
+  const counts = (['ok', OFFLINE, 'failed', 'inconclusive'] as const).flatMap((outcome) => {
     const found = byOutcome.get(outcome);
     return found === undefined ? [] : [`${found.length} ${outcome}`];
   });
-  const times = checks.flatMap(({ outcome, recoveryMs }) => (outcome === 'ok' ? (recoveryMs ?? []) : [])).sort((a, b) => b - a);
+  const times = (byOutcome.get('ok') ?? []).flatMap(({ recoveryMs }) => recoveryMs ?? []).sort((a, b) => b - a);
   return `${counts.join(', ') || 'none'}${times[0] === undefined ? '' : `; the slowest restore took ${formatDurationShort(times[0])}`}`;
 }
 
-/** Returns the last check of each kind and store, and the latest failures. */
-function notableChecksOf(checks: readonly Check[]): Check[] {
+type RunRow = Omit<Check, 'kind'> & { readonly kind: string };
+
+/** Returns the last check of each kind and store, and the latest failures of checks and of backups. */
+function notableRunsOf(checks: readonly Check[], { runs }: RunReport): RunRow[] {
   const last = new Map(checks.map((check) => [`${check.kind} ${check.store}`, check]));
-  const shown = new Set([...last.values(), ...checks.filter(({ outcome }) => outcome === 'failed').slice(-MAX_ROWS)]);
-  return checks.filter((check) => shown.has(check));
+  const failedBackups = runs.flatMap((run) => (run.kind === 'backup' && run.outcome === 'failed' ? run : [])).slice(-MAX_ROWS);
+  return [
+    ...new Set([...last.values(), ...checks.filter(({ outcome }) => outcome === 'failed').slice(-MAX_ROWS)]),
+    ...failedBackups.map((run) => ({ ...run, outcome: 'failed' as const, store: run.stores.map(({ store }) => store).join(', ') })),
+  ].sort((a, b) => (a.time < b.time ? -1 : 1));
 }
+
+const SCHEDULE_COLUMNS: readonly Column<RunReport['schedules'][number]>[] = [
+  { title: 'SCHEDULE', value: ({ cron, timeZone }) => `${cron} (${timeZone})` },
+  { title: 'FROM', value: ({ from }) => timeText(from) },
+  { title: 'TO', value: ({ to, replaced }) => `${timeText(to)}${replaced ? ', replaced' : ''}` },
+  { title: 'SLOTS', wrap: true, value: countsText },
+];
+
+const RESTORE_COLUMNS: readonly Column<Restore>[] = [
+  { title: 'RESTORE', value: ({ kind, undone, signed }) => `${kind}${undone ? ', undone' : ''}${signed === false ? ', NOT SIGNED' : ''}` },
+  { title: 'TIME', value: ({ time }) => timeText(time) },
+  { title: 'SOURCE', value: 'source' },
+  { title: 'REVISION', value: 'revision' },
+  { title: 'NEW CLUSTER', value: 'clusterId' },
+];
 
 const GAP_COLUMNS: readonly Column<Gap>[] = [
   { title: 'NO BACKUP FROM', value: ({ from }) => timeText(from) },
@@ -111,8 +188,8 @@ const STORE_COLUMNS: readonly Column<StoreGaps>[] = [
   { title: 'LONGEST TIME WITHOUT A BACKUP', wrap: true, value: longestText },
 ];
 
-const CHECK_COLUMNS: readonly Column<Check>[] = [
-  { title: 'CHECK', value: 'kind' },
+const RUN_COLUMNS: readonly Column<RunRow>[] = [
+  { title: 'RUN', value: 'kind' },
   { title: 'TIME', value: ({ time }) => timeText(time) },
   { title: 'STORE', value: 'store' },
   { title: 'BACKUP', value: 'backup' },
@@ -120,7 +197,7 @@ const CHECK_COLUMNS: readonly Column<Check>[] = [
   { title: 'RESULT', wrap: true, value: resultText },
 ];
 
-function resultText({ outcome, code, level, signed }: Check): string {
+function resultText({ outcome, code, level, signed }: RunRow): string {
   const detail = outcome === 'ok' ? level : code;
   return `${outcome}${detail === undefined ? '' : ` (${detail})`}${signed === false ? ', NOT SIGNED' : ''}`;
 }
@@ -132,7 +209,7 @@ function gapCauseText({ causes, failedRuns, missedSlots }: Gap): string {
     failedRuns > 0 && `${count(failedRuns, 'failed run')} (${codes.join(', ')})`,
     missedSlots > 0 && `${count(missedSlots, 'slot')} without a run`,
     ...explained,
-    causes.length === 0 && 'cause unknown',
+    causes.length === 0 && (missedSlots > 0 ? 'cause unknown' : 'no run is recorded'),
   ]
     .filter(Boolean)
     .join('; ');
@@ -140,7 +217,7 @@ function gapCauseText({ causes, failedRuns, missedSlots }: Gap): string {
 
 function longestText({ longest, atMostMs }: StoreGaps): string {
   const limit = atMostMs === undefined ? undefined : `at most ${formatDurationShort(atMostMs)}`;
-  if (longest === undefined) return limit ?? '';
+  if (longest === undefined) return limit ?? 'not measured: no run names this store';
   const causes = longest.causes.length === 0 ? '' : ` (${longest.causes.join(', ')})`;
   const known = `${formatDurationShort(longest.durationMs)}, ${timeText(longest.from)} to ${endText(longest)}${causes}`;
   return limit === undefined ? known : `${known}; ${limit} where the record is incomplete`;
@@ -173,14 +250,12 @@ function notesOf({ recordSince, unrecordedBackups, earlierChecks, slots }: RunRe
   return [
     recordSince !== undefined && (earlier + earlierChecks.length === 0 ? start : `${start}. ${source}`),
     later > 0 && `${count(later, 'stored backup')} ${plural(later, 'is', 'are')} not in the record, for example from an earlier release`,
-    slots !== undefined &&
-      slots.unknown > 0 &&
-      'a slot is unknown if a backup was taken around that time that is neither recorded nor stored',
+    slots !== undefined && slots.unknown > 0 && 'a slot is unknown if the record is incomplete at that time, or a clock was wrong',
   ].filter((note) => note !== false);
 }
 
 function endText({ to, ongoing }: Interval): string {
-  return ongoing ? 'now' : timeText(to);
+  return `${timeText(to)}${ongoing ? ', ongoing' : ''}`;
 }
 
 function timeText(time: string): string {

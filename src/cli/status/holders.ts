@@ -36,6 +36,7 @@ export interface DaemonSetup {
   readonly isStopped?: boolean;
 }
 
+/** `recent` also means that no daemon is known to have stopped. */
 type BackupState = 'recent' | 'lacking' | 'off';
 
 /** @param setup undefined unless the configuration has a schedule */

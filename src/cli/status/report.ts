@@ -30,7 +30,7 @@ export interface StatusReport extends StatusFacts {
   /** Undefined unless the quota is at risk. */
   readonly largestWriter: { readonly json: unknown; readonly text: Text } | undefined;
   /** Undefined unless a daemon is expected to run. */
-  readonly daemon: (DaemonSetup & { readonly schedule: ScheduleView }) | undefined;
+  readonly daemon: (DaemonSetup & { readonly schedule: ScheduleView; readonly absence: string | undefined }) | undefined;
   readonly hasWatched: boolean;
 }
 
@@ -141,12 +141,13 @@ function standbyNotes({ facts }: ListedStores): string[] {
 
 function daemonText({ cluster, stores, daemon, work, nowMs }: StatusReport): Text {
   const followsTimer = daemon?.enabledUnit?.kind === 'timer' && work?.elected === undefined;
+  const recency = daemon?.absence === undefined ? recencyOf(stores, nowMs) : 'lacking';
   const schedule = followsTimer ? undefined : daemon?.schedule;
   const awaitsFirstBackup = stores.kind === 'listed' && stores.catalog.backups.length === 0 && stores.firstSinceMs === undefined;
   return [
     schedule?.runs && awaitsFirstBackup && 'the daemon takes the first backup as soon as it starts',
     schedule && scheduleText(schedule),
-    work && workText(work, daemon, cluster.backup.enabled ? recencyOf(stores, nowMs) : 'off'),
+    work && workText(work, daemon, cluster.backup.enabled ? recency : 'off'),
   ];
 }
 

@@ -2,6 +2,7 @@ import type { LoadedConfig } from '../../config/load/load.ts';
 import type { JobContext } from '../../context.ts';
 import { assessCluster, type Assessment } from '../../doctor/assessment/assess.ts';
 import { backupFaults, clusterFaults, type Fault } from '../../doctor/assessment/faults.ts';
+import { absenceOf } from '../../doctor/holders.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { WardenError } from '../../errors.ts';
 import { readStartAdvice } from '../../init/installed-service.ts';
@@ -81,7 +82,9 @@ async function describeDaemon(
   const schedule = await readScheduleView(loaded, cluster, inEtcd, new Date(nowMs));
   if (schedule === undefined) return undefined;
   const { file } = loaded.config;
-  return { schedule, startAdvice: await readStartAdvice(file), ...(await readSchedulingUnit(file, signal)) };
+  const unit = await readSchedulingUnit(file, signal);
+  const absence = work && absenceOf(work, { ...unit, maxAgeMs: cluster.backup.maxAgeMs, nowMs });
+  return { ...unit, schedule, absence, startAdvice: await readStartAdvice(file) };
 }
 
 function isOnlyWatched({ config: { clusters, watched }, selected: { cluster } }: LoadedConfig): boolean {

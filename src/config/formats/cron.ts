@@ -87,6 +87,11 @@ export function runGaps(expression: string, now: Date): { shortestMs: number; lo
   return { shortestMs: shortest * 1000, longestMs: longest * 1000, meanMs: (meanDays * DAY_S * 1000) / times.length };
 }
 
+/** One missed backup should not fail /readyz, hence twice the interval. The rest allows for the backup itself. */
+export function defaultMaxAgeMs(longestGapMs: number): number {
+  return 2 * longestGapMs + 15 * 60_000;
+}
+
 /** Returns undefined for a schedule that is off. */
 export function meanGapMs(expression: string | undefined, now: Date): number | undefined {
   return expression === undefined ? undefined : runGaps(expression, now).meanMs;

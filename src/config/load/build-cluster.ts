@@ -3,7 +3,7 @@ import { buildEncryption } from './build-encryption.ts';
 import { buildMaintenance } from './build-maintenance.ts';
 import { ambiguityOf, checkRetention, hasRule, type OwnRetention, withStoreRetention } from './build-retention.ts';
 import { buildSigning } from './build-signing.ts';
-import { runGaps } from '../formats/cron.ts';
+import { defaultMaxAgeMs, runGaps } from '../formats/cron.ts';
 import { isLoopback } from '../formats/endpoint.ts';
 import { CLUSTER_OPTIONS } from '../options/cluster.ts';
 import type { Schedule } from '../values.ts';
@@ -13,9 +13,6 @@ import { ambiguousZone } from '../formats/time-zone.ts';
 import { formatDuration } from '../../util/units.ts';
 import { isImageInPod } from '../../util/container.ts';
 import { secretKeyHint } from '../../util/pod-hints.ts';
-
-/** Allows for the duration of the backup itself. */
-const AGE_MARGIN_MS = 15 * 60_000;
 
 export const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
 
@@ -93,6 +90,7 @@ export function buildCluster(
        * between backups.
        */
       isAgeKnown,
+      ...(section.entry('backup.maxAge').origin.kind !== 'default' && { isAgeGiven: true }),
       /** Only a daemon follows the default schedule. One that the user has set also describes a timer. */
       ...(section.entry('backup.schedule').origin.kind !== 'default' && { isScheduleGiven: true }),
       /** A value of `--backup-files` is empty. */
@@ -143,8 +141,7 @@ function checkAge(section: Section): boolean {
   const isGiven = (path: string): boolean => section.entry(path).origin.kind !== 'default';
   // Without a configuration file, only the daemon itself knows that the default schedule applies.
   const isScheduled = gaps !== undefined && (!fileless || followsSchedule || isGiven('backup.schedule'));
-  // One missed backup should not fail /readyz, hence twice the interval.
-  section.setDefault('backup.maxAge', isScheduled ? 2 * gaps.longestMs + AGE_MARGIN_MS : AGE_WITHOUT_SCHEDULE_MS);
+  section.setDefault('backup.maxAge', isScheduled ? defaultMaxAgeMs(gaps.longestMs) : AGE_WITHOUT_SCHEDULE_MS);
   const [jitterMs, maxAgeMs] = [section.get<number>('backup.jitter'), section.get<number>('backup.maxAge')];
   if (gaps !== undefined && jitterMs >= gaps.shortestMs) {
     const value = formatDuration(jitterMs);

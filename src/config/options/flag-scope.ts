@@ -49,7 +49,7 @@ const COMMANDS_BY_OPTION: Readonly<Record<string, readonly CommandName[]>> = {
   'backup.files': [...TAKE_BACKUPS, ...ASSESS, ...PLAN_BACKUPS],
   'backup.schedule': [...RETAIN, 'report'],
   'backup.timeZone': [...RETAIN, ...MAINTAIN, 'report'],
-  'backup.maxAge': RETAIN,
+  'backup.maxAge': [...RETAIN, 'report'],
   'backup.jitter': ASSESS,
   'backup.retries': [],
   'backup.retryDelay': [],

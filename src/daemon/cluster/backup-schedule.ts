@@ -103,6 +103,8 @@ export class BackupSchedule {
   #crashedMs = -Infinity;
   /** The record of runs knows that this daemon does not follow the schedule. */
   #isPauseNoted = false;
+  /** At the last tick, the slots were this daemon's to serve. */
+  #isOnDuty = false;
 
   constructor(config: ClusterConfig, context: ScheduleContext) {
     this.#context = context;
@@ -155,12 +157,13 @@ export class BackupSchedule {
     if (this.#isFailureSuperseded(nowMs) || this.#isShortfallSuperseded()) this.#forgetFailure();
     if (this.#slots === undefined && this.#config.backup.stores.length > 0) this.#notePause(nowMs);
     if (this.#slots === undefined || postBackupTasks.inventoryDue || stopping.aborted) return Infinity;
+    this.#isOnDuty = isActive(leadership());
     const { schedule, catchUpMs } = this.#config.backup;
     const before = this.#state;
     const decision = decideSlot(this.#slots, before, {
       nowMs,
       running: this.#run !== undefined,
-      standby: !isActive(leadership()),
+      standby: !this.#isOnDuty,
       newestBackupMs: postBackupTasks.stored.newest?.timeMs,
       catchUpMs,
       jitterMs: schedule.jitterMs,
@@ -237,6 +240,7 @@ export class BackupSchedule {
   /** Waits for the running backup. */
   async close(): Promise<void> {
     await Promise.allSettled([this.#active?.error, this.#running]);
+    if (this.#isOnDuty && this.#slots !== undefined) this.#saveRunNote({ kind: 'stop', sinceMs: this.#context.clock.now() });
     const timer = setTimeout(() => this.#heartbeatTimeout.abort(), SHUTDOWN_HEARTBEAT_TIMEOUT_MS);
     await this.#heartbeat;
     clearTimeout(timer);

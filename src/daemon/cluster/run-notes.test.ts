@@ -21,12 +21,12 @@ async function start(options: Partial<Parameters<typeof runCluster>[1]>) {
   return { ...cluster, stopAndRead };
 }
 
-test('a backup job that has crashed is kept for the record of runs', async () => {
+test('a backup job that has crashed, and a clean stop, are kept for the record of runs', async () => {
   const { clock, jobs, stopAndRead } = await start({ config: clusterConfig({ backup: { retries: 0 } }) });
   await clock.advance(MINUTE_MS);
   jobs.backups()[0]!.reject(new WardenError('job-crashed', 'killed by SIGKILL'));
   await clock.advance(MINUTE_MS);
-  expect(await stopAndRead()).toMatchObject([{ kind: 'backup', outcome: 'failed', code: 'job-crashed', slot: SLOT }]);
+  expect(await stopAndRead()).toMatchObject([{ kind: 'backup', outcome: 'failed', code: 'job-crashed', slot: SLOT }, { kind: 'stop' }]);
 });
 
 test('a standby notes once from which slot on it leaves the backups to others', async () => {

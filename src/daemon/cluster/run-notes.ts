@@ -7,7 +7,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import type { StoreIds } from './state-files.ts';
 
 export type RunNote =
-  | { readonly kind: 'pause'; readonly sinceMs: number }
+  | { readonly kind: 'pause' | 'stop'; readonly sinceMs: number }
   /** A backup job has ended without a result. */
   | {
       readonly kind: 'lost-job';
@@ -29,8 +29,8 @@ export async function saveRunNote(
   ]);
   const since = new Date(note.sinceMs);
   const run =
-    note.kind === 'pause'
-      ? { kind: note.kind, ...newEntry(since) }
-      : failedRunOf(startedRunOf({ slot: note.slot }, cluster, since, new Date(note.endedMs)), cluster, note.code);
+    note.kind === 'lost-job'
+      ? failedRunOf(startedRunOf({ slot: note.slot }, cluster, since, new Date(note.endedMs)), cluster, note.code)
+      : { kind: note.kind, ...newEntry(since) };
   for (const storeId of storeIds?.() ?? []) await new PendingRuns(stateDir, cluster.name, storeId, logger).add([run]);
 }

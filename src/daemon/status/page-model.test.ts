@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { clusterStatus, inventoryResult } from '../../../test/support/daemon-fakes.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
+import { seeded } from '../../../test/support/random.ts';
+import { worst } from '../../doctor/report.ts';
 import { startOfDay } from '../../runs/day.ts';
-import type { DoctorRun } from '../../doctor/types.ts';
+import type { DoctorRun, Verdict } from '../../doctor/types.ts';
 import { summarize } from '../../http/page/summary.ts';
 import { renderPage } from '../../http/page/page.ts';
 import { DAY_MS } from '../../util/units.ts';
@@ -39,16 +41,65 @@ describe('the status page model', () => {
     expect(model([clusterStatus(NOW, { inventory: undefined })]).clusters[0]).toMatchObject({ verdict: 'unknown', stores: [] });
   });
 
+  test('of random clusters has a summary that is never better than a cluster, nor a cluster than its details', () => {
+    const storeOf = (part: object) => ({
+      inventory: inventoryResult(NOW, { stores: [{ store: 'local', newestVerifiedMs: NOW, missing: 0, ...part }] }),
+    });
+    const unchecked = {
+      ...doctorRun,
+      checks: [{ ...doctorRun.checks[0]!, verdict: 'unknown' as const, findings: [], gaps: ['unreadable'] }],
+    };
+    const flaws: [Partial<ClusterStatus>, Verdict][] = [
+      [{}, 'ok'],
+      [{ doctorRun }, 'bad'],
+      [{ doctorRun: unchecked }, 'unknown'],
+      [{ inventory: undefined, newest: undefined, newestComplete: undefined }, 'unknown'],
+      [storeOf({ missing: 3 }), 'warn'],
+      [storeOf({ error: { code: 'store-slow', message: 'too slow' } }), 'unknown'],
+      [storeOf({ error: { code: 'store-unavailable', message: 'refused' } }), 'warn'],
+      [{ inventory: inventoryResult(NOW, { backups: { complete: 1, partial: 0, damaged: 1 } }) }, 'warn'],
+    ];
+    for (let seed = 0; seed < 200; seed += 1) {
+      const random = seeded(seed);
+      const chosen = Array.from({ length: 1 + random.below(3) }, () => flaws[random.below(flaws.length)]!);
+      const page = model(chosen.map(([part], index) => clusterStatus(NOW, { ...part, cluster: `c${index}` })));
+      const verdicts = page.clusters.map(({ verdict }) => verdict);
+      expect(verdicts, `seed ${seed}`).toEqual(chosen.map(([, least], index) => worst([least, verdicts[index]!])));
+      expect(summarize(page).verdict, `seed ${seed}`).toBe(worst(verdicts));
+    }
+  });
+
+  test('of a standby expects its own directory to lack the backups of the active daemon', () => {
+    const inventory = inventoryResult(NOW, { directories: ['local'], stores: [{ store: 'local', newestVerifiedMs: NOW, missing: 3 }] });
+    expect(summarize(model([clusterStatus(NOW, { inventory, leadership: { role: 'standby', leader: 'cp2' } })])).verdict).toBe('ok');
+    expect(summarize(model([clusterStatus(NOW, { inventory })]))).toMatchObject({
+      verdict: 'warn',
+      headline: 'Not every store has the backups of prod',
+    });
+  });
+
+  test.each([
+    ['started', true],
+    ['offline', false],
+  ] as const)('has a drill in its headline only if that has started etcd: %s', (level, isCounted) => {
+    const drill = { atMs: NOW, outcome: 'ok', level } as const;
+    const drills = { ...clusterStatus(NOW).drills, stores: [{ store: 'local', firstMs: 0, last: drill, sound: drill, failed: undefined }] };
+    const page = JSON.stringify(renderPage(model([clusterStatus(NOW, { drills })])));
+    expect([page.includes('Last restore drill'), page.includes('no etcd was started')]).toEqual([isCounted, !isCounted]);
+  });
+
   test('has 90 days, including drills whose records were removed', () => {
     const days = [{ startMs: TODAY - DAY_MS, backups: 24, faulty: 1, proved: 20, drill: undefined }];
     const drill = { atMs: TODAY - 2 * DAY_MS + 5, outcome: 'ok' as const };
     const drills = { ...clusterStatus(NOW).drills, stores: [{ store: 'local', firstMs: 0, last: drill, sound: drill, failed: undefined }] };
-    const { backups } = model([clusterStatus(NOW, { inventory: inventoryResult(NOW, { days, oldestMs: 7 }), drills })]).clusters[0]!;
+    const { backups } = model([
+      clusterStatus(NOW, { inventory: inventoryResult(NOW, { days, daysKnownSinceMs: TODAY - DAY_MS, oldestMs: 7 }), drills }),
+    ]).clusters[0]!;
     expect(backups).toMatchObject({ oldestMs: 7, drilledMs: drill.atMs, newestMs: NOW });
     expect(backups.days).toHaveLength(90);
     expect(backups.days[0]!.startMs).toBe(TODAY - 89 * DAY_MS);
     expect(backups.days.slice(-3)).toEqual([
-      { startMs: TODAY - 2 * DAY_MS, backups: 0, faulty: 0, proved: 0, drill: 'ok' },
+      { startMs: TODAY - 2 * DAY_MS, backups: 0, faulty: 0, proved: 0, isUnknown: true, drill: 'ok' },
       days[0],
       { startMs: TODAY, backups: 0, faulty: 0, proved: 0, drill: undefined },
     ]);

@@ -1,7 +1,7 @@
 /** Builds the model of the status page. All data is in memory, so a request queries neither etcd nor a store. */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { TIMELINE_DAYS } from '../../backup/inventory/timeline.ts';
-import { type RunDay, startOfDay } from '../../runs/day.ts';
+import { startOfDay } from '../../runs/day.ts';
 import { worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { hex } from '../../etcd/ids.ts';
@@ -9,6 +9,7 @@ import { knownQuorum } from '../../etcd/cluster/quorum.ts';
 import { absentOf } from '../../etcd/cluster/cluster-view.ts';
 import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
 import type { PageCluster, PageDay, PageEtcd, PageJob, PageMember, PageModel, PageStore } from '../../http/page/model.ts';
+import { lacksCopies } from '../../http/page/summary.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { maximum } from '../../util/arrays.ts';
 import { DAY_MS } from '../../util/units.ts';
@@ -67,13 +68,17 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
   // Before the stores are listed, it is not known whether there is a backup.
   const findings = advise(worstFirst(assessment.findings), status).filter(({ code }) => !listing || code !== 'no-backup');
   const doctorVerdicts = doctorRun?.checks.map(({ verdict }) => (verdict === 'unknown' ? verdict : 'ok')) ?? [];
+  const stores = storesOf(inventory, leadership?.role === 'standby');
+  // No finding says so before the copies are overdue, but the details show it.
+  const hasFaultyCopies = stores.some(lacksCopies) || (inventory?.backups.damaged ?? 0) > 0;
+  const isRead = isKnown && stores.every(({ error }) => error === undefined);
   return {
     name: cluster,
     configured: !isDiscovered,
     ...(leadership?.role === 'watcher' ? { watched: true as const } : {}),
     ...(listing ? { listing } : {}),
     ...(backupsOff ? { backupsOff } : {}),
-    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, isKnown ? 'ok' : 'unknown']),
+    verdict: worst([...verdictsOf(findings), ...doctorVerdicts, hasFaultyCopies ? 'warn' : 'ok', isRead ? 'ok' : 'unknown']),
     sinceMs: status.protectionSinceMs,
     findings,
     doctorRunMs: doctorRun?.atMs,
@@ -85,7 +90,7 @@ function pageCluster(status: ClusterStatus, { jobs, nowMs, advise }: Required<Pi
       nextMs: status.nextSlotMs,
       recoveryWindow: recoveryWindowOf(status),
     },
-    stores: storesOf(inventory),
+    stores,
     etcd: etcdOf(status),
     running: jobs.filter((job) => job.cluster === cluster && isShown(job)).map(jobOf),
     role: leadership?.role ?? (isDiscovered ? undefined : 'undecided'),
@@ -114,22 +119,23 @@ function verdictsOf(findings: readonly Finding[]): Verdict[] {
 function backupsOf(inventory: BackupInventory | undefined, drills: DrillStatus['stores'], nowMs: number) {
   const { complete = 0, partial = 0, damaged = 0 } = inventory?.backups ?? {};
   const verified = inventory?.verification.sound ?? [];
-  const drilled = drills.flatMap(({ sound: lastSuccess }) => lastSuccess?.atMs ?? []);
+  const [drilled] = drills.flatMap(({ sound: lastSuccess }) => lastSuccess ?? []).sort((a, b) => b.atMs - a.atMs);
   return {
     complete,
     partial,
     damaged,
     oldestMs: inventory?.oldestMs,
     provedMs: inventory?.proof.newestProvedMs,
-    drilledMs: drilled.length === 0 ? undefined : maximum(drilled),
+    drilledMs: drilled?.atMs,
+    isDrillOffline: drilled?.level === 'offline',
     verifiedMs: verified.length === 0 ? undefined : maximum(verified.map(({ atMs }) => atMs)),
-    days: inventory === undefined ? [] : daysOf(inventory.days, drills, nowMs),
+    days: inventory === undefined ? [] : daysOf(inventory, drills, nowMs),
   };
 }
 
 /** Retention removes a drill's record along with its backup, but the daemon persists the latest drills. */
-function daysOf(known: readonly RunDay[], drills: DrillStatus['stores'], nowMs: number): PageDay[] {
-  const byStart = new Map(known.map((day) => [day.startMs, day]));
+function daysOf({ days, daysKnownSinceMs = Infinity }: BackupInventory, drills: DrillStatus['stores'], nowMs: number): PageDay[] {
+  const byStart = new Map(days.map((day) => [day.startMs, day]));
   const drilled = (outcome: 'sound' | 'failed'): Set<number> =>
     new Set(drills.flatMap((entry) => (entry[outcome] === undefined ? [] : [startOfDay(entry[outcome].atMs)])));
   const [succeeded, failed] = [drilled('sound'), drilled('failed')];
@@ -141,12 +147,13 @@ function daysOf(known: readonly RunDay[], drills: DrillStatus['stores'], nowMs: 
       backups,
       faulty,
       proved,
+      ...(backups === 0 && startMs < daysKnownSinceMs && { isUnknown: true as const }),
       drill: failed.has(startMs) ? 'failed' : (drill ?? (succeeded.has(startMs) ? 'ok' : undefined)),
     };
   });
 }
 
-function storesOf(inventory: BackupInventory | undefined): PageStore[] {
+function storesOf(inventory: BackupInventory | undefined, isStandby: boolean): PageStore[] {
   return (inventory?.stores ?? []).map(({ store, backups = 0, bytes = 0, newestVerifiedMs, oldestMs, rules, waiting, missing, error }) => ({
     name: store,
     backups,
@@ -156,6 +163,7 @@ function storesOf(inventory: BackupInventory | undefined): PageStore[] {
     rules,
     waiting,
     missing,
+    isIdle: isStandby && inventory?.directories?.includes(store) === true,
     error: error?.message,
   }));
 }

@@ -38,6 +38,6 @@ function row({ id, cluster }: ClusterEntry, nowMs: number): Html {
     <td>${complete + partial + damaged}</td>
     <td>${formatBytes(bytes)}</td>
     <td>${at(verifiedMs)}</td>
-    <td>${at(drilledMs)}</td>
+    <td>${at(drilledMs)}${backups.isDrillOffline === true && ', offline'}</td>
   </tr>`;
 }

@@ -74,6 +74,7 @@ function noBackupText(cluster: PageCluster, nowMs: number): string {
 
 function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
   const { newestMs, maxAgeMs, oldestMs, provedMs, drilledMs, verifiedMs, nextMs, needs = [], days, recoveryWindow } = cluster.backups;
+  const { isDrillOffline = false } = cluster.backups;
   const protection = protectionOf(cluster, nowMs);
   if (cluster.listing === true || protection === 'unlisted')
     return html`<section>
@@ -93,7 +94,8 @@ function backupSection(cluster: PageCluster, id: string, nowMs: number): Html {
       ${cluster.watched && maxAgeMs !== undefined && fact('Too old after', formatSpan(maxAgeMs))}
       ${fact('Confirmed by a member', at(provedMs, nowMs) ?? never, provedMs === undefined ? undefined : exactly(provedMs))}
       ${cluster.watched && fact('Verified', at(verifiedMs, nowMs) ?? never, verifiedMs === undefined ? undefined : exactly(verifiedMs))}
-      ${fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))} ${keptFact(cluster)}
+      ${isDrillOffline ? fact('Offline drill', at(drilledMs, nowMs), 'no etcd was started') : fact('Restore drill', at(drilledMs, nowMs) ?? never, drilledMs === undefined ? undefined : exactly(drilledMs))}
+      ${keptFact(cluster)}
     </dl>
     ${needs.length > 0 && html`<p class="note">API server encryption keys: ${needs.join('; ')}.</p>`} ${timeline(days, `${id}.days`)}
   </section>`;
@@ -122,16 +124,17 @@ function at(ms: number | undefined, nowMs: number): Html | undefined {
 }
 
 function storeTable(stores: readonly PageStore[], nowMs: number): Html {
-  const rows = stores.map(({ name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, error }) => {
-    const problem =
-      error === undefined ? missing > 0 && `missing ${count(missing, 'copy', 'copies')}` : error === '' ? 'cannot be read' : error;
+  const rows = stores.map(({ name: store, backups, bytes, newestMs, oldestMs, rules, waiting = 0, missing, isIdle = false, error }) => {
+    const lack = missing > 0 && `missing ${count(missing, 'copy', 'copies')}`;
+    const problem = error === undefined ? !isIdle && lack : error || 'cannot be read';
+    const idle = isIdle && lack && html`<small>${lack}, because another host takes the backups</small>`;
     const history = oldestMs !== undefined && html`, oldest ${ago(oldestMs, nowMs)}`;
     const retention =
       rules !== undefined && html`<small>${rules}${history}${waiting > 0 && `; ${waiting} waiting for another store`}</small>`;
     const isListed = error === undefined;
     const none = isListed ? 'none' : '–';
     return html`<tr>
-      <th scope="row">${name(store)}${retention}${problem && html`<small class="problem">${problem}</small>`}</th>
+      <th scope="row">${name(store)}${retention}${idle}${problem && html`<small class="problem">${problem}</small>`}</th>
       <td>${isListed ? backups : '–'}</td>
       <td>${isListed ? formatBytes(bytes) : '–'}</td>
       <td>${newestMs === undefined ? none : ago(newestMs, nowMs)}</td>

@@ -46,6 +46,8 @@ export interface PageCluster {
     readonly oldestMs: number | undefined;
     readonly provedMs: number | undefined;
     readonly drilledMs: number | undefined;
+    /** That drill has started no etcd. */
+    readonly isDrillOffline?: boolean | undefined;
     /** When a backup was last re-read and found intact. */
     readonly verifiedMs?: number | undefined;
     readonly nextMs: number | undefined;
@@ -69,7 +71,10 @@ export interface PageCluster {
 }
 
 /** The page has one for each day, oldest first. */
-export type PageDay = RunDay;
+export interface PageDay extends RunDay {
+  /** The day has no known backup, but the record does not cover it, or was not read. */
+  readonly isUnknown?: true;
+}
 
 export interface PageStore {
   readonly name: string;
@@ -83,6 +88,8 @@ export interface PageStore {
   readonly waiting?: number | undefined;
   /** The number of backups that the store should have but does not. */
   readonly missing: number;
+  /** A directory that is expected to lack backups, because another host takes them. */
+  readonly isIdle?: boolean | undefined;
   /** An empty string means that there is an error, but the page must not show it. */
   readonly error: string | undefined;
 }

@@ -119,7 +119,7 @@ function summaryFacts({ clusters: all, nowMs }: PageModel): Html | undefined {
   const reach = worstOf(known, ({ backups }) => backups.oldestMs, maximum);
   const broken = evaluated.filter((cluster) => ['exposed', 'unlisted'].includes(protectionOf(cluster, nowMs)));
   const since = worstOf(broken.length > 0 ? broken : evaluated, ({ sinceMs }) => sinceMs, broken.length > 0 ? minimum : maximum);
-  const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined)
+  const drilled = evaluated.every(({ backups }) => backups.drilledMs !== undefined && backups.isDrillOffline !== true)
     ? worstOf(evaluated, ({ backups }) => backups.drilledMs, minimum)
     : undefined;
   const newest = newestLabelOf(known);

@@ -102,7 +102,7 @@ h4, caption { font-size: .9375rem; font-weight: 650; text-align: left; margin: 0
 
 .timeline { margin-top: 1.125rem; }
 .timeline > svg { display: block; width: 100%; height: 3rem; }
-.proved { fill: var(--ok); } .plain { fill: var(--ok-soft); } .faulty { fill: var(--warn-fill); } .none { fill: var(--soft); opacity: .55; }
+.proved { fill: var(--ok); } .plain { fill: var(--ok-soft); } .faulty { fill: var(--warn-fill); } .none { fill: var(--soft); opacity: .55; } .unread { fill: var(--soft); opacity: .15; }
 .timeline .ok { fill: var(--link); } .timeline .failed { fill: var(--bad); }
 .axis { display: grid; grid-template-columns: repeat(3, 1fr) auto; font-size: .75rem; color: var(--soft); padding-top: .25rem; }
 .axis span:last-child { margin-left: -4rem; text-align: right; }

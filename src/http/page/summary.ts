@@ -1,6 +1,7 @@
 /** The summary at the top of the page: is everything protected? */
 import { endsProtection } from '../../doctor/assessment/assess.ts';
 import { isOutage } from '../../doctor/assessment/outage.ts';
+import { verdictOf, worst } from '../../doctor/report.ts';
 import type { Finding, Verdict } from '../../doctor/types.ts';
 import { BACKUP_FINDINGS, SHORTFALL_TEXT } from '../../telemetry/findings/backups.ts';
 import { FINDINGS, findingTextOf } from '../../telemetry/findings/findings.ts';
@@ -26,7 +27,15 @@ export function protectionOf({ backups, findings, verdict, listing, backupsOff }
   return backups.maxAgeMs !== undefined && nowMs - backups.newestMs > backups.maxAgeMs ? 'exposed' : 'protected';
 }
 
-export function summarize({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): PageSummary {
+/** The verdict is never better than that of a cluster. */
+export function summarize(model: PageModel): PageSummary {
+  const summary = explain(model);
+  const pending: Verdict = model.starting === true ? 'unknown' : 'ok';
+  const ofDaemon = model.findings.map(verdictOf);
+  return { ...summary, verdict: worst([summary.verdict, pending, ...ofDaemon, ...model.clusters.map(({ verdict }) => verdict)]) };
+}
+
+function explain({ clusters, findings, nowMs, starting = false, watching = false }: PageModel): PageSummary {
   const broken = findings.find(({ code }) => FINDINGS[code].verdict === 'bad');
   if (broken !== undefined) return { verdict: 'bad', headline: capitalize(findingTextOf(broken).title), detail: findingTextOf(broken).why };
   if (clusters.length === 0) {
@@ -47,23 +56,31 @@ export function summarize({ clusters, findings, nowMs, starting = false, watchin
   }
   if (unlisted.length > 0)
     return { verdict: 'bad', headline: `The backups of ${namesOf(unlisted)} cannot be listed`, detail: FINDINGS['backups-unknown'].why };
-  if (unknown.length > 0)
-    return { verdict: 'unknown', headline: 'Listing backups', detail: `The state of ${namesOf(unknown)} is not known yet.` };
-
   const unhealthy = clusters.filter(({ verdict }) => verdict === 'bad');
   const offText = off.length === 0 ? undefined : `Backups are off for ${namesOf(off)}.`;
+  const unknownText = unknown.length === 0 ? undefined : `The state of ${namesOf(unknown)} is not known yet.`;
   if (unhealthy.length > 0) {
-    const detail = backupProblemsText(clusters) ?? offText ?? backupsDetail(unhealthy);
+    const detail = backupProblemsText(clusters) ?? unknownText ?? offText ?? backupsDetail(unhealthy);
     return { verdict: 'bad', headline: unhealthyHeadline(unhealthy), detail };
   }
+  if (unknown.length > 0) return { verdict: 'unknown', headline: 'Listing backups', detail: unknownText };
   const failing = clusters.filter(({ findings: own }) => own.some(({ code }) => code === 'backup-failed'));
   if (failing.length > 0) return summarizeFailures(failing);
   const unprobed = off.filter(({ verdict, etcd }) => verdict === 'unknown' && etcd === undefined);
   if (unprobed.length > 0) return { verdict: 'unknown', headline: `The state of ${namesOf(unprobed)} is not known yet`, detail: offText };
   const headline = safe.length > 0 ? `${subject(safe, clusters)} protected` : `${subject(off, clusters)} available`;
   const warned = clusters.filter(({ verdict }) => verdict === 'warn');
-  if (warned.length === 0 && findings.length === 0) return { verdict: 'ok', headline, detail: offText };
-  return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
+  const behind = warned.filter(({ stores }) => stores.some(lacksCopies));
+  if (behind.length > 0) return { verdict: 'warn', headline: `Not every store has the backups of ${namesOf(behind)}`, detail: offText };
+  if (warned.length > 0 || findings.length > 0)
+    return { verdict: 'warn', headline, detail: `Check ${warned.length === 0 ? 'the daemon' : namesOf(warned)} today.` };
+  const unchecked = clusters.filter(({ verdict }) => verdict === 'unknown');
+  if (unchecked.length > 0) return { verdict: 'unknown', headline, detail: `Some checks of ${namesOf(unchecked)} have no result.` };
+  return { verdict: 'ok', headline, detail: starting ? 'Other clusters are still starting.' : offText };
+}
+
+export function lacksCopies({ missing, isIdle = false }: PageStore): boolean {
+  return missing > 0 && !isIdle;
 }
 
 /** The stored backups are recent enough, but the last attempt was no success. */
@@ -115,10 +132,10 @@ function backupsDetail(unhealthy: readonly PageCluster[]): string {
 
 function unhealthyHeadline(unhealthy: readonly PageCluster[]): string {
   const [first] = unhealthy;
-  const worst = first && worstFindingOf(first);
-  if (unhealthy.length > 1 || first === undefined || worst === undefined)
+  const finding = first && worstFindingOf(first);
+  if (unhealthy.length > 1 || first === undefined || finding === undefined)
     return `${namesOf(unhealthy)} ${plural(unhealthy.length, 'needs', 'need')} immediate attention`;
-  return `${first.name}: ${findingTextOf(worst).title}`;
+  return `${first.name}: ${findingTextOf(finding).title}`;
 }
 
 /** Returns the subject and verb of the headline. */

@@ -26,6 +26,11 @@ test.each([
     }),
     'All of the last 90 days have a backup. Partial or damaged: 16 May. Successful restore drills: 10 May. Failed restore drills: 15 May.',
   ],
+  [
+    'unknown days, which are no gap',
+    (age: number) => (age > 5 && age < 87 ? { ...none, isUnknown: true as const } : age === 2 ? none : one),
+    '8 of the last 90 days have a backup. 81 days are unknown: the record of runs does not cover them, or was not read yet. The longest known gap is 1 day, 17 May.',
+  ],
   ['nothing', () => none, 'No backup is known from the last 90 days.'],
 ])('the caption describes %s', (_, part, sentences) => {
   expect(sentencesOf(daysOf(part))).toBe(sentences);

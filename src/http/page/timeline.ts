@@ -8,7 +8,7 @@ const HEIGHT = 40;
 const COLUMN = 10;
 
 /** The marks differ in height and position as well as in color. */
-type Kind = 'proved' | 'plain' | 'faulty' | 'none';
+type Kind = 'proved' | 'plain' | 'faulty' | 'none' | 'unread';
 type Mark = Kind | 'ok' | 'failed';
 /** Each path starts at the upper left corner of its bar. */
 const SHAPES: Readonly<Record<Mark, string>> = {
@@ -16,6 +16,7 @@ const SHAPES: Readonly<Record<Mark, string>> = {
   plain: '21h8v19h-8z',
   faulty: '30h8v10h-8z',
   none: '38h8v2h-8z',
+  unread: '10h8v30h-8z',
   ok: '3h8v4h-8z',
   failed: '0h8v3h-8zm0 5h8v3h-8z',
 };
@@ -23,7 +24,8 @@ const LEGEND: Readonly<Record<Mark, string>> = {
   proved: 'backup, confirmed by a member',
   plain: 'backup',
   faulty: 'partial or damaged',
-  none: 'none known',
+  none: 'no backup',
+  unread: 'unknown',
   ok: 'restore drill',
   failed: 'failed restore drill',
 };
@@ -35,7 +37,6 @@ const MARKS = Object.keys(LEGEND) as Mark[];
 export function timeline(days: readonly PageDay[], id: string): Html | undefined {
   const [first] = days;
   if (first === undefined) return undefined;
-  if (days.every(({ backups, drill }) => backups === 0 && drill === undefined)) return html`<p class="note">${describe(days)}</p>`;
   const width = days.length * COLUMN;
   const shown = new Set<Mark>(days.flatMap((day) => [kindOf(day), day.drill ?? kindOf(day)]));
   const third = Math.round(days.length / 3);
@@ -70,21 +71,24 @@ function shapes(days: readonly PageDay[]): Html[] {
 }
 
 function titleOf(run: readonly PageDay[]): string {
-  const [first, last] = [run[0]!, run.at(-1)!];
+  const first = run[0]!;
   const sum = (field: 'backups' | 'faulty' | 'proved'): number => run.reduce((total, day) => total + day[field], 0);
   const [backups, faulty, proved] = [sum('backups'), sum('faulty'), sum('proved')];
   const facts = [
-    backups === 0 ? 'no backup' : count(backups, 'backup'),
+    backups === 0 ? LEGEND[kindOf(first)] : count(backups, 'backup'),
     faulty > 0 && `${faulty} partial or damaged`,
     proved > 0 && `${proved} confirmed`,
     first.drill && (first.drill === 'ok' ? 'restore drill' : 'failed restore drill'),
   ];
-  const dates = first === last ? formatDay(first.startMs) : `${formatDay(first.startMs)} to ${formatDay(last.startMs)}`;
-  return `${dates}: ${facts.filter(Boolean).join(', ')}`;
+  return `${datesSpanOf(run)}: ${facts.filter(Boolean).join(', ')}`;
 }
 
-function kindOf({ backups, faulty, proved }: PageDay): Kind {
-  if (backups === 0) return 'none';
+function datesSpanOf(run: readonly PageDay[]): string {
+  return [...new Set([run[0]!, run.at(-1)!])].map(({ startMs }) => formatDay(startMs)).join(' to ');
+}
+
+function kindOf({ backups, faulty, proved, isUnknown }: PageDay): Kind {
+  if (backups === 0) return isUnknown ? 'unread' : 'none';
   if (faulty > 0) return 'faulty';
   return proved > 0 ? 'proved' : 'plain';
 }
@@ -105,13 +109,14 @@ export function describe(days: readonly PageDay[]): string {
       : [
           `${kept.length === days.length ? 'All of' : `${kept.length} of`} the last ${days.length} days ${plural(kept.length, 'has', 'have')} a backup.`,
         ];
+  const unknown = days.filter(({ isUnknown }) => isUnknown).length;
+  if (unknown > 0)
+    sentences.push(
+      `${count(unknown, 'day')} ${plural(unknown, 'is', 'are')} unknown: the record of runs does not cover ${plural(unknown, 'it', 'them')}, or was not read yet.`,
+    );
   const gap = longestGap(days);
   if (gap !== undefined && kept.length > 0)
-    sentences.push(
-      gap.length === 1
-        ? `No gap is longer than a day.`
-        : `The longest gap is ${gap.length} days, ${formatDay(gap[0]!.startMs)} to ${formatDay(gap.at(-1)!.startMs)}.`,
-    );
+    sentences.push(`The longest ${unknown > 0 ? 'known ' : ''}gap is ${count(gap.length, 'day')}, ${datesSpanOf(gap)}.`);
   const faulty = days.filter((day) => day.faulty > 0);
   if (faulty.length > 0) sentences.push(`Partial or damaged: ${datesOf(faulty)}.`);
   const failed = days.filter(({ drill }) => drill === 'failed');
@@ -126,7 +131,7 @@ function longestGap(days: readonly PageDay[]): PageDay[] | undefined {
   let longest: PageDay[] | undefined;
   let current: PageDay[] = [];
   for (const day of days.slice(days.findIndex(({ backups }) => backups > 0))) {
-    current = day.backups > 0 ? [] : [...current, day];
+    current = kindOf(day) === 'none' ? [...current, day] : [];
     if (current.length > (longest?.length ?? 0)) longest = current;
   }
   return longest;

@@ -67,6 +67,7 @@ function publicCluster({
       oldestMs,
       provedMs,
       drilledMs,
+      isDrillOffline: backups.isDrillOffline,
       verifiedMs,
       nextMs,
       complete,
@@ -84,6 +85,7 @@ function publicCluster({
       rules: store.rules,
       waiting: store.waiting,
       missing: store.missing,
+      isIdle: store.isIdle,
       error: store.error === undefined ? undefined : '',
     })),
     etcd: etcd && {

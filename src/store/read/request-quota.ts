@@ -37,7 +37,7 @@ export class RequestQuota {
     this.#throttledRequests += 1;
     if (this.#throttledRequests !== MAX_THROTTLED_REQUESTS) return;
     this.#logger.warn(
-      { waiting: true, status: diagnosis.status },
+      { notable: true, status: diagnosis.status },
       `${this.#location} throttles requests; waiting up to ${formatDurationShort(THROTTLING_WAIT_MS)} for it, and continuing with one request per download`,
     );
     this.#exhausted.abort();

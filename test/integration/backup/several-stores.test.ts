@@ -124,7 +124,7 @@ describe('a backup that finds the disk missing while the bucket hangs', () => {
     renameSync(`${instance.disk}-away`, instance.disk);
     expect((await backup).stores).toMatchObject([
       { store: 'disk', outcome: 'stored' },
-      { store: 's3', error: { code: 'store-slow' } },
+      { store: 's3', error: { code: phase === 'listing' ? 'store-unavailable' : 'store-slow' } },
     ]);
   });
 });

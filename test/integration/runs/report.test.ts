@@ -67,7 +67,8 @@ function plant(root: string, { key, body }: ReturnType<typeof batchOf>): void {
 
 test('an empty store does not count as a time without gaps', async () => {
   const mistyped = host({ offsite: bucket('mistyped') });
-  expect(await mistyped.text()).toContain('gaps unknown: these stores show no run for this cluster');
+  expect(await mistyped.text()).toMatch(/^main: unknown: these stores show no run .* gaps unknown/);
+  expect((await mistyped.run('report', '--strict')).code).toBe(1);
 });
 
 test('a new host reports the backups, verifications and drills of several hosts, after the backups are pruned', async () => {
@@ -118,13 +119,20 @@ test('a store that was away gets its runs later, and meanwhile costs only itself
     { store: 'offsite', backups: 2 },
   ]);
   expect(globSync(join(both.config.stateDir, 'runs/*'))).toEqual([]);
+
+  await both.run('copy', '--missing');
+  for (const stores of [{ disk }, { offsite }])
+    expect((await host(stores).report()).stores).toMatchObject([{ backups: 3 }, { backups: 3 }]);
 });
 
 test('a record that hangs does not fail or hold up a backup, and a failed run creates no store', async () => {
   await using proxy = await startS3FaultProxy(gateway.endpoint);
   const { run, report } = host({ offsite: bucket('hung', { endpoint: proxy.url }) });
   proxy.fail({ verb: 'PutObject', path: '_runs', times: Infinity, action: 'stall' });
-  expect((await run('backup')).code).toBe(0);
+  expect(await run('backup', '--quiet')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('warning: cannot add this run to the record of runs in store offsite'),
+  });
   proxy.clear();
   await run('backup');
   expect(outcomesOf(await report())).toEqual(['backup complete', 'backup complete']);
@@ -155,7 +163,7 @@ test('the slots during which the daemon was down are missed, and its page shows 
   await until(async () => (await countRuns()) > before, 'a backup after the restart', { timeoutMs: 60_000 });
   const { slots, gaps } = await report();
   expect(slots!.missed).toBeGreaterThanOrEqual(missed);
-  expect(gaps.filter(({ ongoing, missedSlots }) => !ongoing && missedSlots >= 2)).not.toEqual([]);
+  expect(gaps.filter(({ ongoing, missedSlots, causes }) => !ongoing && missedSlots >= 2 && causes.includes('stopped'))).not.toEqual([]);
 });
 
 test('a timer has slots only with a schedule that the user has set', async () => {
@@ -198,12 +206,12 @@ test('expired days are removed, but not under appendOnly or Object Lock, and lis
   await gateway.client.send(new PutObjectLockConfigurationCommand({ Bucket: 'locked', ObjectLockConfiguration }));
   await using proxy = await startS3FaultProxy(gateway.endpoint);
   const cases = [
-    { Bucket: 'etcd', prefix: 'expiring', appendOnly: false, runs: 3 },
-    { Bucket: 'etcd', prefix: 'append-only', appendOnly: true, runs: 4 },
-    { Bucket: 'locked', prefix: 'locked', appendOnly: false, runs: 4 },
+    { Bucket: 'etcd', prefix: 'expiring', appendOnly: false, runs: 5 },
+    { Bucket: 'etcd', prefix: 'append-only', appendOnly: true, runs: 7 },
+    { Bucket: 'locked', prefix: 'locked', appendOnly: false, runs: 7 },
   ];
   for (const { Bucket, prefix, appendOnly, runs } of cases) {
-    for (const { key, body } of [oldRun(20), oldRun(3)].map((run) => batchOf('main', run)))
+    for (const { key, body } of [21, 16, 12, 7, 3].map((days) => batchOf('main', oldRun(days))))
       await gateway.client.send(new PutObjectCommand({ Bucket, Key: `${prefix}/${key}`, Body: body }));
     const { run, report } = host(
       { offsite: bucket(prefix, { bucket: Bucket, endpoint: proxy.url, appendOnly }) },
@@ -222,12 +230,10 @@ test('expired days are removed, but not under appendOnly or Object Lock, and lis
 test('without a configuration file, only a call with a retention rule expires the record', async () => {
   const disk = newDisk();
   const { config, report } = host({ disk }, { runs: { keep: '7y' } });
-  const { key, body } = batchOf('main', oldRun(500));
   const adHoc = ['--cluster', 'main', '--endpoints', etcd.endpoints.join(','), '--state-dir', config.stateDir];
   const hasOldRun = async (): Promise<boolean> => (await report('2y')).runs.some(({ time }) => time < daysAgo(499));
   expect((await runInProcess(['backup', '--to', disk.path, ...adHoc])).code).toBe(0);
-  mkdirSync(dirname(join(disk.path, key)), { recursive: true });
-  writeFileSync(join(disk.path, key), body);
+  for (let days = 500; days > 0; days -= 5) plant(disk.path, batchOf('main', oldRun(days)));
 
   for (const _ of ['bundles', 'would expire']) expect((await runInProcess(['prune', '--from', disk.path, ...adHoc])).code).toBe(0);
   expect((await runInProcess(['backup', '--to', disk.path, ...adHoc])).code).toBe(0);
@@ -243,6 +249,88 @@ test('without --cluster, the report covers all clusters', async () => {
   await runInProcess(['backup', '--cluster', 'main', '--config', path]);
   const { clusters } = (await runInProcess(['report', '--json', '--config', path])).json<{ clusters: RunReport[] }>();
   expect(Object.fromEntries(clusters.map(({ cluster, runs }) => [cluster, runs.length]))).toEqual({ main: 1, idle: 0 });
+});
+
+test('a report starts with a verdict for each cluster, which --strict follows, and stays the same with --until', async () => {
+  const disk = newDisk();
+  const { config } = host({ disk });
+  const path = join(dirname(config.stateDir), 'three.json');
+  const { main } = config.clusters;
+  writeFileSync(path, JSON.stringify({ ...config, clusters: { main, late: await deadEndpoints(), idle: await deadEndpoints() } }));
+  const hourOf = (hour: number) => sampleRun(`2026-03-31T${hour}:00Z`);
+  for (const hour of [18, 19, 20, 21, 22, 23]) plant(disk.path, batchOf('main', hourOf(hour)));
+  for (const hour of [18, 23]) plant(disk.path, batchOf('late', hourOf(hour)));
+  for (const [level, recoveryMs] of [
+    ['started', 9_000],
+    ['offline', 60_000],
+  ] as const) {
+    const { id, time, host: name } = hourOf(level === 'started' ? 19 : 20);
+    const drill = {
+      kind: 'drill',
+      id: id.replace('rrrrrr', 'dddddd'),
+      time,
+      host: name,
+      store: 'disk',
+      outcome: 'ok',
+      level,
+      recoveryMs,
+    } as const;
+    plant(disk.path, batchOf('main', drill));
+  }
+  const run = (...args: string[]) => runInProcess(['report', '--since', '6h', '--until', '2026-04-01', '--config', path, ...args]);
+
+  const { code, stdout } = await run();
+  expect([code, ...stdout.split('\n').slice(1, 4)]).toEqual([
+    0,
+    expect.stringMatching(/^late +not met +longest time without a backup 5h, backup.maxAge 2h15m; 4 missed slots$/),
+    expect.stringMatching(/^idle +unknown +these stores show no run/),
+    expect.stringMatching(/^main +met +longest time without a backup 1h, backup.maxAge 2h15m$/),
+  ]);
+  expect(stdout).toMatch(/drills +1 ok, 1 offline \(no etcd was started\); the slowest restore took 9.0s/);
+  for (const [args, exitCode] of [
+    [[], 15],
+    [['--cluster', 'main'], 0],
+    [['--cluster', 'late', '--max-age', '6h'], 0],
+  ] as const)
+    expect([args, (await run('--strict', ...args)).code]).toEqual([args, exitCode]);
+
+  await runInProcess(['backup', '--cluster', 'main', '--schedule', '0 3 * * *', '--config', path]);
+  expect((await run()).stdout).toBe(stdout);
+});
+
+test('the overviews warn of a daemon that has stopped, but not of backups that a timer takes', async () => {
+  const { config } = host({ disk: newDisk() }, { drill: { schedule: 'off' } });
+  const { main } = config.clusters;
+  const [served, timed] = [
+    { ...main, keyPrefix: '/served/' },
+    { ...main, keyPrefix: '/timed/' },
+  ];
+  {
+    await using daemon = await startDaemon({ ...config, clusters: { served } });
+    await until(async () => (await daemon.get('/readyz')).status === 200, 'the first backup', { timeoutMs: 60_000 });
+    await daemon.stop();
+  }
+  const path = join(dirname(config.stateDir), 'two.json');
+  writeFileSync(path, JSON.stringify({ ...config, clusters: { served, timed } }));
+  await runInProcess(['run', '--once', '--cluster', 'timed', '--config', path]);
+  const status = await runInProcess(['status', '--config', path]);
+  expect([status.code, status.stdout]).toEqual([0, expect.stringMatching(/\nserved +warn +no daemon is active.*\ntimed +ok /)]);
+  const { stdout } = await runInProcess(['doctor', '--config', path]);
+  expect([/^served .*no daemon is active/m.test(stdout), /^timed .*no daemon is active/m.test(stdout)]).toEqual([true, false]);
+});
+
+test('the report lists a restore that its store knows of', async () => {
+  const { run, report, text } = host({ disk: newDisk() });
+  const { id } = (await run('backup', '--json')).json<{ id: string }>();
+  const member = ['--name', 'm1', '--initial-cluster', 'm1=http://127.0.0.1:1', '--initial-advertise-peer-urls', 'http://127.0.0.1:1'];
+  expect(await run('restore', id, '--data-dir', join(temporaryDirectory('report'), 'restored'), ...member)).toMatchObject({ code: 0 });
+  expect((await report()).restores).toMatchObject([{ kind: 'restore', source: id }]);
+  expect(await text()).toMatch(new RegExp(`NEW CLUSTER restore .* ${id}`));
+});
+
+test('a period that ends before it starts is refused', async () => {
+  const { code, stderr } = await host({ disk: newDisk() }).run('report', '--since', '2026-04-01', '--until', '2026-04-01');
+  expect([code, stderr]).toEqual([2, expect.stringContaining('is not before --until')]);
 });
 
 test.each(['soon', '3m', '2999-01-01'])('--since %s is refused with its reason', async (since) => {

@@ -1,0 +1,159 @@
+/** The line of a cluster in an overview is never better than what the command prints for that cluster alone. */
+import { expect, test } from 'vitest';
+import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
+import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
+import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
+import { observationOf, planOf } from '../../../test/support/maintenance/plans.ts';
+import { type Random, seeded } from '../../../test/support/random.ts';
+import { memoryStore } from '../../../test/support/stores/memory-store.ts';
+import { temporaryDirectory } from '../../../test/support/watchdog.ts';
+import { readCatalog } from '../../catalog/read.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { JobContext } from '../../context.ts';
+import { assessCluster } from '../../doctor/assessment/assess.ts';
+import { backupFaults } from '../../doctor/assessment/faults.ts';
+import { gatherBackupFacts } from '../../doctor/backups/gather.ts';
+import { absenceOf } from '../../doctor/holders.ts';
+import { reportOf, worst } from '../../doctor/report.ts';
+import { CHECKS, type Finding, type Verdict } from '../../doctor/types.ts';
+import { WardenError } from '../../errors.ts';
+import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
+import { silentLogger } from '../../telemetry/logger.ts';
+import { HOUR_MS } from '../../util/units.ts';
+import { doctorRunText, doctorSummaryOf } from '../doctor/text.ts';
+import { listSummaryOf } from '../list/summary.ts';
+import { BACKUP_COLUMNS, catalogNotes } from '../output/backups.ts';
+import { table } from '../output/table.ts';
+import { render, type Text } from '../output/text.ts';
+import { reportCluster } from '../status/cluster.ts';
+import { type StatusReport, statusText } from '../status/report.ts';
+import { statusSummaryOf } from '../status/summary.ts';
+
+const NOW = Date.parse('2026-11-22T12:00:00Z');
+const { signal } = new AbortController();
+const cluster = clusterConfig({ backup: { stores: ['disk', 's3'] } });
+const SERVICE = { kind: 'daemon', name: 'etcd-warden.service' } as const;
+const TIMER = { kind: 'timer', name: 'etcd-warden-once.timer' } as const;
+
+const rarely = (random: Random): boolean => random.below(10) === 0;
+
+/** Returns the worst state whose pattern the screen matches. Colors appear as their names. */
+function shownIn(text: Text, patterns: Partial<Record<Verdict, RegExp>>): Verdict {
+  const screen = render(text, Infinity, undefined, (color, painted) => `<${color}>${painted}`);
+  return worst(Object.entries(patterns).map(([state, pattern]) => (pattern.test(screen) ? (state as Verdict) : 'ok')));
+}
+
+/** Also requires that a flawless cluster is `ok`, and that the seeds reach three states. */
+async function expectHonest(sample: (random: Random) => Promise<[summary: Verdict, details: Verdict]>): Promise<void> {
+  const states = new Set<Verdict>();
+  for (let seed = 0; seed < 150; seed += 1) {
+    const [summary, details] = await sample(seeded(seed));
+    expect([seed, summary, summary === 'ok']).toEqual([seed, worst([summary, details]), details === 'ok']);
+    states.add(summary);
+  }
+  expect(states.size).toBeGreaterThanOrEqual(3);
+}
+
+async function randomCatalog(random: Random): Promise<Catalog> {
+  const [disk, s3] = [memoryStore('disk'), memoryStore('s3')];
+  const time = new Date(NOW - (rarely(random) ? 30 : 1) * HOUR_MS).toISOString();
+  const { id } = seedBackup(rarely(random) ? [disk] : [disk, s3], { time, stores: ['disk', 's3'] });
+  if (rarely(random)) seedCheck([disk, s3], { id, kind: 'verify', store: 'disk', level: 'stored', outcome: 'failed', time });
+  if (rarely(random)) s3.fail('list', new WardenError(random.below(2) === 0 ? 'store-slow' : 'store-unavailable', 'away'));
+  return readCatalog([disk, s3], 'prod', { signal });
+}
+
+test('status', async () => {
+  const context = {
+    config: daemonConfig(temporaryDirectory('summaries'), [cluster]),
+    logger: silentLogger,
+    signal,
+    now: () => new Date(NOW),
+  };
+  const view = clusterViewOf([memberView(1n)], { leader: 1n });
+  await expectHonest(async (random) => {
+    const holder = { holder: 'here pid 7', purpose: 'daemon', since: new Date(NOW).toISOString() };
+    const work = {
+      elected: random.below(4) === 0 ? undefined : holder,
+      lock: rarely(random) ? { ...holder, stuckWith: 'no lease' } : undefined,
+      lastServedMs: random.below(2) === 0 ? undefined : NOW - HOUR_MS,
+      error: undefined,
+      ...(rarely(random) && { elected: undefined, lock: undefined, error: 'etcd did not respond' }),
+    };
+    const listing = { catalog: await randomCatalog(random), changes: undefined, last: { contents: [], losses: [] } };
+    const gathered = await gatherBackupFacts(
+      { ...listing, cluster, view: undefined, probedAtMs: NOW, work: undefined },
+      context as JobContext,
+    );
+    const assessment = assessCluster({ backups: gathered.facts }, NOW);
+    const unit = { enabledUnit: [undefined, SERVICE, TIMER][random.below(3)], isStopped: rarely(random) };
+    const samples = { clusterId: 'abcd', marks: [], sizes: [] };
+    const maintenance = rarely(random)
+      ? new Error('no response')
+      : { observation: observationOf(['m1']), plan: planOf([]), enabled: true, samples };
+    const schedule = { runs: undefined, source: 'daemon', difference: work.elected && rarely(random) ? 'reload it' : undefined } as const;
+    const report: StatusReport = {
+      cluster,
+      name: 'prod',
+      nowMs: NOW,
+      maintenance,
+      work,
+      assessment,
+      stuck: [],
+      hasWatched: false,
+      forecast: undefined,
+      largestWriter: undefined,
+      host: { causes: [], gaps: [] },
+      disks: { disks: [], gaps: [], unchecked: [] },
+      etcd: { kind: 'probed', view, report: reportCluster(view, maintenance) },
+      stores: { kind: 'listed', ...listing, ...gathered, hidden: [], leftBehind: [], firstSinceMs: undefined },
+      faults: backupFaults(assessment, NOW),
+      advice: { advised: assessment.findings, steps: [] },
+      daemon: { ...unit, schedule, startAdvice: 'start it', absence: absenceOf(work, { ...unit, maxAgeMs: 3 * HOUR_MS, nowMs: NOW }) },
+    };
+    const patterns = {
+      bad: /<red>/,
+      warn: /<yellow>|NONE IS ACTIVE|IS STOPPED|is stuck/,
+      unknown: /(?:daemon|maintenance): unknown|be listed|[1-9] incomplete/,
+    };
+    return [statusSummaryOf(report).state, shownIn(statusText(report), patterns)];
+  });
+});
+
+test('doctor', async () => {
+  const codes = Object.keys(FINDINGS) as FindingCode[];
+  await expectHonest(async (random) => {
+    const checks = CHECKS.slice(0, 4).map((check) => {
+      const findings: Finding[] = rarely(random) ? [{ code: codes[random.below(codes.length)]!, measured: '1' }] : [];
+      return reportOf(check, { measured: '1', findings, gaps: rarely(random) ? ['no metrics'] : [] });
+    });
+    const run = { cluster: 'prod', atMs: NOW, checks, memory: { learned: {} } };
+    const warnings = rarely(random) ? ['no daemon is active'] : [];
+    const patterns = { bad: /<red>/, warn: /<yellow>warn|no daemon is active/, unknown: /not measured/ };
+    return [doctorSummaryOf(run, warnings).state, shownIn([warnings, doctorRunText(run)], patterns)];
+  });
+});
+
+test('list', async () => {
+  await expectHonest(async (random) => {
+    const catalog = await randomCatalog(random);
+    // Without a schedule, the limit comes from the backups.
+    const settings = clusterConfig({ backup: { isAgeKnown: random.below(2) === 0 } });
+    const notes = catalogNotes(catalog);
+    const unreachable = catalog.unreachable.map(({ store }) => store);
+    const rows = catalog.backups.map((backup) => ({ backup, generation: undefined, retention: '', nowMs: NOW, unreachable }));
+    const details = shownIn([table(BACKUP_COLUMNS, rows), notes], { bad: / 1d/, warn: /partial|damaged|be listed/ });
+    return [listSummaryOf({ catalog, settings, notes, absence: undefined, nowMs: NOW }).state, details];
+  });
+});
+
+test.each([
+  ['a daemon has served a recent slot', undefined, 1, /no daemon is active; one took the last scheduled backup 1h ago/],
+  ['the service is enabled', SERVICE, undefined, /etcd-warden.service is enabled/],
+  ['a timer has replaced the daemon', TIMER, 1, /^$/],
+  ['a cron line has replaced it long ago', undefined, 4, /^$/],
+  ['only a cron line has ever taken backups', undefined, undefined, /^$/],
+])('without an active daemon, one is missed only if it should run: %s', (_, enabledUnit, hoursAgo, expected) => {
+  const work = { elected: undefined, lock: undefined, error: undefined, lastServedMs: hoursAgo && NOW - hoursAgo * HOUR_MS };
+  expect(absenceOf(work, { enabledUnit, maxAgeMs: 3 * HOUR_MS, nowMs: NOW }) ?? '').toMatch(expected);
+});
