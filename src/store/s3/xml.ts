@@ -10,19 +10,28 @@ export interface XmlElement {
 /** The parser's form of a node has one field: the name of an element with its nodes, or `#text` with a string. */
 interface ParsedNode {
   readonly [name: string]: string | readonly ParsedNode[];
+  readonly [metadata: symbol]: { readonly endIndex?: number } | undefined;
 }
 
-/** Spaces may be part of a prefix. Only `htmlEntities` enables numeric character references. */
-const OPTIONS = { preserveOrder: true, parseTagValue: false, trimValues: false, ignorePiTags: true, htmlEntities: true } as const;
+/** Spaces may be part of a prefix. The metadata shows whether an element was closed. */
+const OPTIONS = { preserveOrder: true, parseTagValue: false, trimValues: false, ignorePiTags: true, captureMetaData: true } as const;
+/** Bounds the entities that a document defines itself. */
+const MAX_EXPANDED_LENGTH = 100_000;
 
 /**
+ * @param xml empty if the bucket has no such document
  * @returns the document, as an element without a name
  * @throws WardenError `store-unavailable`
  */
 export async function parseXml(xml: string): Promise<XmlElement> {
-  const { XMLParser } = await import('fast-xml-parser');
+  const [{ XMLParser }, { EntityDecoder }] = await Promise.all([import('fast-xml-parser'), import('@nodable/entities')]);
   try {
-    return elementOf('', new XMLParser(OPTIONS).parse(xml) as ParsedNode[]);
+    // The default decoder ignores numeric character references.
+    const entityDecoder = new EntityDecoder({ limit: { maxExpandedLength: MAX_EXPANDED_LENGTH } });
+    const nodes = new XMLParser({ ...OPTIONS, entityDecoder }).parse(xml) as ParsedNode[];
+    const isClosed = nodes.some((node) => node[XMLParser.getMetaDataSymbol() as symbol]?.endIndex !== undefined);
+    if (!isClosed && xml.trim() !== '') throw new Error('it ends before its root element is closed');
+    return elementOf('', nodes);
   } catch (cause) {
     throw new WardenError('store-unavailable', `the response of the bucket is not valid XML: ${asError(cause).message}`, { cause });
   }
