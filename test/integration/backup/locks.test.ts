@@ -282,9 +282,7 @@ describe.concurrent('two at a time', () => {
       const configFile = join(disk, 'config.yaml');
       copyFileSync(standby.configFile, configFile);
       expect((await standby.stop()).code).toBe(0);
-      expect((await runWarden(['status', '--config', configFile])).stdout).toContain(
-        '\ndaemon: none; backups continue only if a timer or a CronJob takes them',
-      );
+      expect((await runWarden(['status', '--config', configFile])).stdout).toContain('\ndaemon: NONE IS ACTIVE');
     } finally {
       await Promise.all(daemons.map((daemon) => daemon[Symbol.asyncDispose]()));
       removeDirectory(disk);

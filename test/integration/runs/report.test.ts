@@ -256,7 +256,8 @@ test('a report starts with a verdict for each cluster, which --strict follows, a
   const { config } = host({ disk });
   const path = join(dirname(config.stateDir), 'three.json');
   const { main } = config.clusters;
-  writeFileSync(path, JSON.stringify({ ...config, clusters: { main, late: await deadEndpoints(), idle: await deadEndpoints() } }));
+  const clusters = { main, late: await deadEndpoints(), idle: await deadEndpoints() };
+  writeFileSync(path, JSON.stringify({ ...config, clusters }));
   const hourOf = (hour: number) => sampleRun(`2026-03-31T${hour}:00Z`);
   for (const hour of [18, 19, 20, 21, 22, 23]) plant(disk.path, batchOf('main', hourOf(hour)));
   for (const hour of [18, 23]) plant(disk.path, batchOf('late', hourOf(hour)));
@@ -290,11 +291,15 @@ test('a report starts with a verdict for each cluster, which --strict follows, a
   for (const [args, exitCode] of [
     [[], 15],
     [['--cluster', 'main'], 0],
-    [['--cluster', 'late', '--max-age', '6h'], 0],
+    [['--cluster', 'idle'], 1],
   ] as const)
     expect([args, (await run('--strict', ...args)).code]).toEqual([args, exitCode]);
 
-  await runInProcess(['backup', '--cluster', 'main', '--schedule', '0 3 * * *', '--config', path]);
+  const period = ['--since', '6h', '--until', '2026-04-01', '--state-dir', config.stateDir];
+  expect((await runInProcess(['report', '--from', disk.path, '--cluster', 'late', '--max-age', '6h', '--strict', ...period])).code).toBe(0);
+
+  writeFileSync(path, JSON.stringify({ ...config, clusters: { ...clusters, main: { ...main, backup: { schedule: '0 3 * * *' } } } }));
+  expect((await runInProcess(['backup', '--cluster', 'main', '--config', path])).code).toBe(0);
   expect((await run()).stdout).toBe(stdout);
 });
 
