@@ -295,7 +295,7 @@ test('each restore and each recovery is listed once, although it has several rec
     time: at(clock),
     record: { source: { backup: 'ID' }, revision: '900', raisedFrom: '40' },
   });
-  const record = { successor: 'c', time: at('10:30'), source: { kind: 'disk', revision: '950' } };
+  const record = { successor: 'c', members: [], time: at('10:30'), source: { kind: 'disk', revision: '950' } };
   const facts = [
     restore('10:10'),
     restore('10:12'),

@@ -6,6 +6,7 @@ import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { errorDetails } from '../errors.ts';
+import { isUndone, linkOf } from '../format/succession-graph.ts';
 import type { StoredCheck } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
 import { minimum } from '../util/arrays.ts';
@@ -194,8 +195,9 @@ function restoresOf({ facts, everyRestore }: Stored, until: string): Restore[] {
       return [{ kind, ...common, source: source.backup ?? 'file', revision: raisedFrom ?? revision }];
     }
     if (kind !== 'succession') return [];
-    const { successor, source, withdrawn } = fact.record;
-    const details = { clusterId: successor, source: source.backup ?? source.kind, revision: source.revision, undone: withdrawn };
+    const { successor, source } = fact.record;
+    const undone = isUndone(linkOf(fact.record)) || undefined;
+    const details = { clusterId: successor, source: source.backup ?? source.kind, revision: source.revision, undone };
     return [{ kind: 'recovery', ...common, time: fact.record.time, ...details }];
   });
   const byCluster = Map.groupBy(found, ({ clusterId }) => clusterId);

@@ -6,7 +6,6 @@ import { combineDays, type RunDay, startOfDay } from '../../runs/day.ts';
 import type { RecordedDays } from '../../runs/read-days.ts';
 import { maximum } from '../../util/arrays.ts';
 import { DAY_MS } from '../../util/units.ts';
-import type { BackupInventory } from './inventory.ts';
 
 export const TIMELINE_DAYS = 90;
 
@@ -23,7 +22,7 @@ export function withRecordedDays(
   recorded: RecordedDays,
   { backups }: Pick<Catalog, 'backups'>,
   nowMs: number,
-): Pick<BackupInventory, 'days' | 'daysKnownSinceMs'> {
+): { readonly days: RunDay[]; readonly daysKnownSinceMs?: number } {
   const shown = recorded.days.filter(({ startMs }) => startMs >= timelineStartOf(nowMs) && startMs <= nowMs);
   const all = combineDays([...days, ...shown], Math.max);
   // A manifest that names a backup of an empty day shows that its host does not write the record.
