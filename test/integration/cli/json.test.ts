@@ -11,7 +11,7 @@ import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { GENERATION_TWO } from '../../support/backups/manifests.ts';
 import { covers, type Documented, documentedFields, isUndocumented, pathsOf } from '../../support/json-docs.ts';
-import { freePorts, run } from '../../support/processes.ts';
+import { freePorts, run, until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
 import { startReceiver } from '../../support/network/receiver.ts';
 import { recordChanges } from '../../support/backups/change-log.ts';
@@ -199,6 +199,9 @@ describe('what --json prints', () => {
     mkdirSync(join(directory, 'reported/_runs/default/20260101'));
     writeFileSync(join(directory, 'reported/_runs/default/20260101/20260101T000000000Z-aaaaaa.json'), '');
     await call('report', ['report', '--from', join(directory, 'reported'), '--from', config, '--cluster', 'default'], 0);
+    const overdue = () => call('report', ['report', '--from', join(directory, 'reported'), '--max-age', '1s'], 0);
+    await until(async () => ((await overdue()) as { gaps: unknown[] }).gaps.length > 0, 'a gap');
+    await call('report', ['report', ...from()], 0);
   });
 
   test('hold, prune, release, accept-cluster and delete', async () => {
