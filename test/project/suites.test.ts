@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { declaredPrograms } from '../../tools/programs.ts';
@@ -46,4 +46,15 @@ test('a test file that shares its process neither mocks a module nor imports one
   expect(paths.length).toBeGreaterThan(CORE_FILES.length);
   const outlastsItsFile = /^import '|^\s*vi\.(?:mock|doMock)\(/m;
   expect(paths.filter((path) => outlastsItsFile.test(readFileSync(join(ROOT, path), 'utf8')))).toEqual([]);
+});
+
+test('no test measures elapsed time on the real clock', () => {
+  const paths = globSync(['src/**/*.test.ts', 'test/**/*.test.ts'], { cwd: ROOT });
+  expect(paths.length).toBeGreaterThan(CORE_FILES.length);
+  const stopwatch = /performance\.now\(\) - |Date\.now\(\) - (?:start|began|since)|hrtime\b/;
+  const measuring = paths.filter((path) => {
+    const text = readFileSync(join(ROOT, path), 'utf8');
+    return stopwatch.test(text) && !text.includes('useFakeTimers');
+  });
+  expect(measuring).toEqual([]);
 });

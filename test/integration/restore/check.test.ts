@@ -351,17 +351,17 @@ describe('a cluster with authentication', () => {
     const access = cluster.access(
       credentials === undefined ? { user: undefined } : { user: credentials.user, password: () => credentials.password },
     );
-    const started = performance.now();
-    await expect(checkRestored({ compareRecord: record, access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
+    await expect(checkRestored({ compareRecord: record, access, signal, progress: () => {}, timeoutMs: 3_600_000 })).rejects.toMatchObject({
       code,
       hint: expect.stringMatching(hint) as string,
     });
     // The search for the matching record fails just as fast. The Status call needs a user, but no role.
     if (code === 'login-failed')
-      await expect(findRestoreRecord({ records: [record], access, signal, progress: () => {}, timeoutMs: 30_000 })).rejects.toMatchObject({
+      await expect(
+        findRestoreRecord({ records: [record], access, signal, progress: () => {}, timeoutMs: 3_600_000 }),
+      ).rejects.toMatchObject({
         code,
       });
-    expect(performance.now() - started).toBeLessThan(28_000);
   });
 });
 
