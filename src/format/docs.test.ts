@@ -20,6 +20,8 @@ const fullManifest: Required<Manifest> = {
   afterPartial: '20261122T090000000Z-aaaaaa',
   parent: '20261122T090000000Z-aaaaaa',
   follows: ['zyxwvtsrqpnmkjhg'],
+  dataDir: '/var/lib/etcd',
+  leases: 2,
   keyCount: 1,
   empty: true,
   retention: '0123abcd',

@@ -47,6 +47,8 @@ export interface Manifest {
   readonly label?: string;
   /** The host that took the backup. Only advice and the report use it. */
   readonly host?: string;
+  /** The data directory of the member on that host, if it has one. Only advice uses it. */
+  readonly dataDir?: string;
   /** The cluster ID before and after the snapshot stream. It is `0` for an imported backup, whose cluster is unknown. */
   readonly clusterId: string;
   readonly clusterIdAtEnd: string;
@@ -81,6 +83,8 @@ export interface Manifest {
     readonly encryption: 'none' | 'age';
   };
   readonly keyCount?: number;
+  /** The number of clients' leases. Absent in imported backups and in old manifests. */
+  readonly leases?: number;
   /** The database has only records of etcd-warden's own keys. Absent in old manifests. */
   readonly empty?: true;
   /** The number of voters in the member list. */

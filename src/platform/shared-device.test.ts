@@ -6,19 +6,21 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { fakeNetwork, fakeProcess, type FakeProcess } from '../../test/support/fake-proc.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
-import { findDataDirOnSameDevice, findSharedDeviceWarning } from './shared-device.ts';
+import { findDataDirOnSameDevice, findLocalDataDirs, findSharedDeviceWarning } from './shared-device.ts';
+
+const configured = (dataDir: string) => findLocalDataDirs(dataDir, { endpoints: [] });
 
 describe('a device shared with etcd', () => {
   test('is reported with both directories', async () => {
     const directory = join(tmpdir(), 'not', 'yet', 'made');
-    expect(await findSharedDeviceWarning(directory, tmpdir(), { endpoints: [] })).toContain(
+    expect(await findSharedDeviceWarning(directory, await configured(tmpdir()))).toContain(
       `the same device as etcd's data directory ${tmpdir()}`,
     );
   });
 
   test('is reported with the flag and the option for a rate limit, unless a limit is set', async () => {
-    expect(await findSharedDeviceWarning(tmpdir(), tmpdir(), { endpoints: [] })).toMatch(/--max-rate.*backup\.maxRate/);
-    expect(await findSharedDeviceWarning(tmpdir(), tmpdir(), { endpoints: [] }, 1_000_000)).toMatch(/Use another disk$/);
+    expect(await findSharedDeviceWarning(tmpdir(), await configured(tmpdir()))).toMatch(/--max-rate.*backup\.maxRate/);
+    expect(await findSharedDeviceWarning(tmpdir(), await configured(tmpdir()), 1_000_000)).toMatch(/Use another disk$/);
   });
 
   test('is detected when etcd gets its data directory from an environment variable, as packages start it', async () => {
@@ -40,7 +42,7 @@ describe('a device shared with etcd', () => {
   });
 
   test('is not reported when the devices differ', async () => {
-    expect(await findSharedDeviceWarning(tmpdir(), '/proc', { endpoints: [] })).toBeUndefined();
+    expect(await findSharedDeviceWarning(tmpdir(), await configured('/proc'))).toBeUndefined();
   });
 
   describe('is detected', () => {

@@ -4,51 +4,68 @@
  */
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import type { DataPaths } from '../data-dir/data-dir.ts';
 import { withDiskTimeout } from '../disk/disk-timeout.ts';
 import { deviceOf, isShare, mountOf, readMounts } from '../util/mounts.ts';
 import { tracePath } from '../util/path-trace.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { matchInstances, type WantedCluster } from './instances/match.ts';
-import { type DiskPaths, findDiskPaths, observeInstances } from './record/observe.ts';
+import type { Launch } from './instances/types.ts';
+import { findDiskPaths, observeInstances } from './record/observe.ts';
 
 const DETECTION_TIMEOUT_MS = 30_000;
 
-export async function findSharedDeviceWarning(
-  directory: string,
-  configured: string | undefined,
-  wanted: WantedCluster,
-  maxRate = 0,
-): Promise<string | undefined> {
-  const dataDir = await findDataDirOnSameDevice(directory, configured, wanted);
-  return dataDir === undefined
-    ? undefined
-    : `${directory} is on the same device as etcd's data directory ${dataDir}: writing backups there can delay etcd's own fsync. Use another disk${maxRate > 0 ? '' : ', or limit the speed with --max-rate (backup.maxRate in the configuration)'}`;
+/** A data directory of the cluster on this host. */
+export interface LocalDataDir {
+  /** The path on the host, or else the one in etcd's container. */
+  readonly path: string;
+  readonly readAt: DataPaths;
+  readonly launch?: Launch;
 }
 
 /**
  * @param configured the configured data directory
  * @param root replaces `/` in tests
- * @returns the data directory of an etcd on the same device as `directory`
  */
+export async function findLocalDataDirs(configured: string | undefined, wanted: WantedCluster, root?: string): Promise<LocalDataDir[]> {
+  if (configured !== undefined) return [{ path: configured, readAt: { dataDir: configured, walDir: undefined } }];
+  const signal = abortAfter(DETECTION_TIMEOUT_MS);
+  const matches = await observeInstances(signal, root)
+    .then((instances) => matchInstances(instances, wanted, signal, root))
+    .catch(() => []);
+  return matches.flatMap(({ instance: { effective: launch }, isForeign }) => {
+    const { readAt, dataDir: path = launch.inside?.dataDir } = launch;
+    return isForeign || readAt === undefined || path === undefined ? [] : [{ path, readAt, launch }];
+  });
+}
+
+export async function findSharedDeviceWarning(
+  directory: string,
+  dataDirs: readonly LocalDataDir[],
+  maxRate = 0,
+): Promise<string | undefined> {
+  const dataDir = await findOnSameDevice(directory, dataDirs);
+  return dataDir === undefined
+    ? undefined
+    : `${directory} is on the same device as etcd's data directory ${dataDir}: writing backups there can delay etcd's own fsync. Use another disk${maxRate > 0 ? '' : ', or limit the speed with --max-rate (backup.maxRate in the configuration)'}`;
+}
+
+/** @returns the data directory of an etcd on the same device as `directory` */
 export async function findDataDirOnSameDevice(
   directory: string,
   configured: string | undefined,
   wanted: WantedCluster,
   root?: string,
 ): Promise<string | undefined> {
+  return findOnSameDevice(directory, await findLocalDataDirs(configured, wanted, root));
+}
+
+async function findOnSameDevice(directory: string, dataDirs: readonly LocalDataDir[]): Promise<string | undefined> {
   const device = await withDiskTimeout(directory, () => readDevice(directory)).catch(() => undefined);
   if (device === undefined) return undefined;
-  const isShared = async ({ database }: DiskPaths): Promise<boolean> => database !== undefined && (await readDevice(database)) === device;
-  if (configured !== undefined)
-    return (await isShared(await findDiskPaths({ dataDir: configured, walDir: undefined }))) ? configured : undefined;
-  const signal = abortAfter(DETECTION_TIMEOUT_MS);
-  const matches = await observeInstances(signal, root)
-    .then((instances) => matchInstances(instances, wanted, signal, root))
-    .catch(() => []);
-  for (const { instance, isForeign } of matches) {
-    const { readAt, dataDir, inside } = instance.effective;
-    if (isForeign || readAt === undefined) continue;
-    if (await isShared(await findDiskPaths(readAt, instance.effective))) return dataDir ?? inside?.dataDir;
+  for (const { path, readAt, launch } of dataDirs) {
+    const { database } = await findDiskPaths(readAt, launch);
+    if (database !== undefined && (await readDevice(database)) === device) return path;
   }
   return undefined;
 }

@@ -10,7 +10,7 @@ import { asError } from '../../errors.ts';
 import { isMajorityDown } from '../../etcd/cluster/presence.ts';
 import { hex } from '../../etcd/ids.ts';
 import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
-import { findSharedDeviceWarning } from '../../platform/shared-device.ts';
+import { findLocalDataDirs, findSharedDeviceWarning, type LocalDataDir } from '../../platform/shared-device.ts';
 import { command } from '../../util/quote.ts';
 import type { Advice } from '../advisory.ts';
 import type { BackupFiles } from '../files/files.ts';
@@ -25,7 +25,7 @@ import { type SideChoice, withUnseenDivergence } from './snapshot/side-choice.ts
 import { type V2Data, warnIfOnlyV2Data, warnOfV2Data } from './snapshot/v2-data.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { findKubernetesRequirements } from './host-files.ts';
-import { hasClientRecords } from './snapshot/client-records.ts';
+import { countClientLeases, hasClientRecords } from './snapshot/client-records.ts';
 import { advise } from './advise.ts';
 import { findStoresOnNoVolume } from '../../store/local/no-volume.ts';
 import { targetStoresOf } from '../../store/stores.ts';
@@ -41,6 +41,8 @@ export interface RunningChecks {
   readonly lastRecorded: Promise<LastRecorded | undefined>;
   /** Resolves when the advisory steps that run during the stream have added their warnings. */
   readonly advised: Promise<unknown>;
+  /** That of the member on this host. */
+  readonly dataDir: Promise<string | undefined>;
   readonly v2Data: Promise<Advice<'v2-data', V2Data | undefined>>;
   /** The checks keep their temporary files here. */
   readonly directory: string;
@@ -61,11 +63,11 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
   const { signal } = context;
   // These read a file for every process and query every member, so the stream does not wait for them.
   const v2Data = advise(run, 'v2-data', (limited) => warnOfV2Data(run, limited));
-  const advised = Promise.allSettled([
-    advise(run, 'shared-device', () => warnOfSharedDevice(run, directory)),
-    advise(run, 'volumes', () => warnOfMissingVolumes(run)),
-    v2Data,
-  ]);
+  const dataDir = advise(run, 'shared-device', () => checkLocalDataDirs(run, directory)).then(
+    (advice) => (advice.kind === 'answered' ? advice.answer : undefined),
+    () => undefined,
+  );
+  const advised = Promise.allSettled([dataDir, advise(run, 'volumes', () => warnOfMissingVolumes(run)), v2Data]);
   const proof = new BackupProof({ cluster, access, view, catalog, generationId: assignment.generationId, directory, context });
   const identityRevision = await ensureIdentityRevision(run);
   const lastRecorded = readLastRecorded(run.destinations.responsive, cluster, assignment.generationId, context);
@@ -79,7 +81,7 @@ export async function startChecks(run: SnapshotRun, sides: SideChoice | undefine
     random: randomBytes,
     signal,
   });
-  return { historyCheck, proof, sides, lastRecorded, advised, v2Data, directory };
+  return { historyCheck, proof, sides, lastRecorded, advised, dataDir, v2Data, directory };
 }
 
 /** Gathers the facts for the manifest. The proof comes last, because the members compute their hashes in the meantime. */
@@ -94,6 +96,9 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   const v2Advice = await checks.v2Data;
   const v2Data = v2Advice.kind === 'answered' ? v2Advice.answer : undefined;
   if (v2Data !== undefined) await advise(run, 'v2-data', (limited) => warnIfOnlyV2Data(run, v2Data, attempt, checks.directory, limited));
+  // Only advice needs the number, so a damaged lease costs no backup.
+  const leases = await countClientLeases(attempt.db, run.context.signal).catch(() => undefined);
+  const dataDir = await checks.dataDir;
   const storedFiles = await files?.waitForArchive();
   const kubernetes = await findKubernetesRequirements(run, attempt, files?.controlPlane, checks.directory);
   await warnOfRestoreLimits(run, received);
@@ -102,7 +107,7 @@ export async function finishChecks(run: SnapshotRun, checks: RunningChecks, rece
   const assignment = await checkRestoredData(run, historyCheck.assignment, streamed, { isIntact, isEmpty });
   const { history } = historyCheck;
   const follows = earlierGenerationIds(run.catalog, assignment.generationId);
-  return { streamed, assignment, follows, isEmpty, history, verdict, files: storedFiles, kubernetes };
+  return { streamed, assignment, follows, isEmpty, leases, dataDir, history, verdict, files: storedFiles, kubernetes };
 }
 
 /** @returns the assignment, without the acceptance by a restore whose data is lost */
@@ -120,10 +125,20 @@ async function checkRestoredData(
   return assignment.announced ? withoutAcceptance(assignment, request) : assignment;
 }
 
-async function warnOfSharedDevice({ cluster, view, warnings, context }: SnapshotRun, directory: string): Promise<void> {
-  const endpoints = view.members.flatMap(({ askedAt }) => askedAt ?? []);
-  const wanted = { endpoints, clusterIds: [hex(view.clusterId)] };
-  const warning = await findSharedDeviceWarning(directory, cluster.dataDir, wanted, cluster.backup.maxRate);
+/** @returns the data directory of the member on this host */
+async function checkLocalDataDirs(run: SnapshotRun, directory: string): Promise<string | undefined> {
+  const endpoints = run.view.members.flatMap(({ askedAt }) => askedAt ?? []);
+  const dataDirs = await findLocalDataDirs(run.cluster.dataDir, { endpoints, clusterIds: [hex(run.view.clusterId)] });
+  await warnOfSharedDevice(run, directory, dataDirs);
+  return dataDirs[0]?.path;
+}
+
+async function warnOfSharedDevice(
+  { cluster, warnings, context }: SnapshotRun,
+  directory: string,
+  dataDirs: readonly LocalDataDir[],
+): Promise<void> {
+  const warning = await findSharedDeviceWarning(directory, dataDirs, cluster.backup.maxRate);
   if (warning === undefined) return;
   warnings.push({ code: 'shared-device', message: warning });
   // On a host with one disk, this holds for every backup. `backup` and `doctor` show it as a warning.

@@ -48,6 +48,8 @@ export interface CheckedSnapshot {
   readonly follows: readonly string[];
   /** No client has written to the database. */
   readonly isEmpty: boolean;
+  readonly leases: number | undefined;
+  readonly dataDir: string | undefined;
   readonly history: NonNullable<Manifest['history']>;
   readonly verdict: BackupVerdict;
   readonly files: Manifest['files'];
@@ -66,7 +68,7 @@ export interface BackupFacts extends Pick<Manifest, 'id' | 'cluster' | 'stores' 
 }
 
 export function composeManifest(
-  { streamed, assignment, follows, isEmpty, history, verdict, files, kubernetes }: CheckedSnapshot,
+  { streamed, assignment, follows, isEmpty, leases, dataDir, history, verdict, files, kubernetes }: CheckedSnapshot,
   facts: BackupFacts,
 ): Manifest {
   const { attempt, candidate, marks, clusterIdAtEnd } = streamed;
@@ -83,6 +85,7 @@ export function composeManifest(
     time: startedAt.toISOString(),
     ...(label === undefined ? {} : { label }),
     host,
+    ...(dataDir === undefined ? {} : { dataDir }),
     clusterId: hex(status.clusterId),
     clusterIdAtEnd: hex(clusterIdAtEnd),
     lineage: assignment.generationId,
@@ -95,6 +98,7 @@ export function composeManifest(
     marks,
     ...contentFields(head, encoded),
     ...('failure' in scanResult ? {} : { keyCount: scanResult.keyCount }),
+    ...(leases === undefined ? {} : { leases }),
     ...(isEmpty && { empty: true }),
     ...(voters === undefined ? {} : { voters }),
     ...proofOf(verdict),

@@ -11,6 +11,8 @@ export interface EmptiedCluster {
   readonly lastGoodId: string;
   /** A cluster that has kept its revisions may have been restored, and have lost only keys whose leases expired since. */
   readonly mayBeExpiredLeases: boolean;
+  /** etcd uses another data directory than before, so the old one may have newer data than any backup. */
+  readonly hasMoved?: true;
   /** What an operator had restored before the cluster started empty. `args` name it for `recover` and `restore`. */
   readonly restoredPoint?: { readonly backupId: string; readonly args: readonly string[] } | undefined;
 }
@@ -38,7 +40,11 @@ export function howToGetDataBack(emptied: EmptiedCluster, goBack: string): strin
   const wayBack = emptied.mayBeExpiredLeases
     ? `see which keys are missing: \`${diff}\`. They may be only ${EXPIRED_KEYS}. If you need them, go back, which gives up all later writes: ${goBack}`
     : `to get the data back, ${goBack}`;
-  return `${wayBack}. Only after another tool has restored the data, check the endpoints, and run \`${backup}\``;
+  const check =
+    emptied.hasMoved === true
+      ? 'etcd uses another data directory than before, so first run `etcd-warden doctor` on its host, which looks for the old one. Otherwise, '
+      : '';
+  return `${check}${wayBack}. Only after another tool has restored the data, check the endpoints, and run \`${backup}\``;
 }
 
 /** Like {@link howToGetDataBack}, followed by the way to give the data up. */

@@ -12,9 +12,9 @@ import { pendingRestoredDataOf } from './restored-data.ts';
 
 const { signal } = new AbortController();
 
-function storeWith(fields: ManifestFields) {
+function storeWith(fields: ManifestFields, earlierFields: ManifestFields = {}) {
   const store = memoryStore('local');
-  const earlier = seedBackup([store], { keyCount: 1000, revision: '9000' });
+  const earlier = seedBackup([store], { keyCount: 1000, revision: '9000', ...earlierFields });
   const later = seedBackup([store], { time: '2026-11-22T11:00:00.000Z', lineage: GENERATION_TWO, ...fields });
   const find = async (reference: string) => findBackup(await readCatalog([store], 'prod', { signal }), reference).id;
   return { store, earlier, later, find };
@@ -60,6 +60,18 @@ test('a cluster that has kept its revisions is compared first, because its lease
     remedy: advice,
   });
   await expect(find('latest')).rejects.toMatchObject({ code: 'refused', hint: advice });
+});
+
+test('leases explain no loss if no client had one', async () => {
+  const { find } = storeWith({ keyCount: 40, revision: '20000' }, { leases: 0 });
+  await expect(find('latest')).rejects.toMatchObject({ code: 'refused', hint: expect.not.stringContaining('leases') });
+});
+
+test('a cluster that has started empty stays GONE after its clients have passed the old revision', async () => {
+  const { store } = storeWith({ keyCount: 2, revision: '13' }, { leases: 5 });
+  seedBackup([store], { time: '2026-11-22T12:00:00.000Z', lineage: GENERATION_TWO, keyCount: 40, revision: '20000' });
+  const catalog = await readCatalog([store], 'prod', { signal });
+  expect(mismatchOf(catalog, catalog.generations.at(-1)!)?.message).toContain('IS GONE');
 });
 
 describe('after a restore', () => {

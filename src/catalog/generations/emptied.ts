@@ -66,12 +66,16 @@ export interface DataLoss {
   readonly cluster: string;
   readonly emptied: Backup;
   readonly lastWithData: Backup;
+  /** The oldest kept backup of the emptied generation. Clients have refilled the later ones. */
+  readonly firstEmptied: Backup;
 }
 
 /** @returns undefined unless this backup is of an emptied cluster */
 export function dataLossOf({ cluster, backups }: Pick<Catalog, 'backups' | 'cluster'>, emptied: Backup | undefined): DataLoss | undefined {
   const lastWithData = backups.find(({ id }) => id === emptied?.emptiedAfter);
-  return emptied && lastWithData && { cluster, emptied, lastWithData };
+  if (emptied === undefined || lastWithData === undefined) return undefined;
+  const firstEmptied = backups.find((each) => each.generationId === emptied.generationId && each.emptiedAfter !== undefined) ?? emptied;
+  return { cluster, emptied, lastWithData, firstEmptied };
 }
 
 /** @returns undefined unless the newest backup is of an emptied cluster */
@@ -85,12 +89,13 @@ export function isEmptyAfterData({ backups }: Pick<Catalog, 'backups'>, { manife
   return manifest.empty === true && backups.some((other) => other.asOfMs < asOfMs && other.manifest.empty !== true);
 }
 
-export function emptiedClusterOf({ cluster, emptied, lastWithData }: DataLoss): EmptiedCluster {
-  const { manifest } = emptied;
-  const hasStartedEmpty =
-    manifest.empty === true || hasLostRestoredData(manifest) || hasRestartedRevisions(manifest, lastWithData.manifest);
-  const mayBeExpiredLeases = !hasStartedEmpty;
-  return { cluster, emptiedId: emptied.id, lastGoodId: lastWithData.id, mayBeExpiredLeases };
+export function emptiedClusterOf({ cluster, emptied, lastWithData, firstEmptied }: DataLoss): EmptiedCluster {
+  const [before, after] = [lastWithData.manifest, firstEmptied.manifest];
+  const hasStartedEmpty = after.empty === true || hasLostRestoredData(after) || hasRestartedRevisions(after, before);
+  const mayBeExpiredLeases = !hasStartedEmpty && before.leases !== 0;
+  const hasMoved =
+    before.host === after.host && before.dataDir !== undefined && after.dataDir !== undefined && before.dataDir !== after.dataDir;
+  return { cluster, emptiedId: emptied.id, lastGoodId: lastWithData.id, mayBeExpiredLeases, ...(hasMoved && { hasMoved }) };
 }
 
 /** @returns undefined unless the cluster started without the data of a restore from the last good backup */

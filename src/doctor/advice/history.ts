@@ -24,8 +24,11 @@ export const acceptSteps: Adviser = ({ emptied }, facts) => {
   ];
 };
 
+/** The finding's own steps lead to a former data directory, which is newer than any backup. */
+export const leftBehindSteps: Adviser = (finding, facts) => [...(finding.steps ?? []), ...storedDataSteps(finding, facts)];
+
 /** The way back to the newest data precedes the acceptance, which gives it up. */
-export const leftBehindSteps: Adviser = ({ subject = 'BACKUP_ID', newerData, backupHosts, emptied }, facts) => {
+const storedDataSteps: Adviser = ({ subject = 'BACKUP_ID', newerData, backupHosts, emptied }, facts) => {
   if (emptied !== undefined) return emptiedSteps(emptied, newerData, facts);
   if (newerData === undefined) return salvageSteps(subject, facts);
   const diffCommands = diffCommandsOf(newerData, facts);

@@ -18,6 +18,7 @@ import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bum
 import { compareRunningCluster, withStoredData } from '../../restore/loss/acceptance.ts';
 import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';
 import { successionVerdictOf } from '../../backup/succession/verdict.ts';
+import { findFormerDataSteps } from '../host/former-data.ts';
 import { reportOf } from '../report.ts';
 import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
@@ -59,7 +60,8 @@ export async function findWritesLeftBehind(
       if (lacking.certainty === 'unknown' && needsProof) return [];
       if (lacking.certainty === 'unknown' && (await isSafetyBackup(backup, lastRevisionOf(backup, stored), subject))) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
-      return [{ code: 'writes-left-behind', subject: backup.id, measured, ...adviceFactsOf(backup, stored, view) }];
+      const steps = await findFormerDataSteps(backup, context.signal);
+      return [{ code: 'writes-left-behind', subject: backup.id, measured, steps, ...adviceFactsOf(backup, stored, view) }];
     });
     return (await Promise.all(findings)).flat();
   });

@@ -1,4 +1,5 @@
 /** Finds the members of a cluster that belong on this host, and examines them for `doctor`, `status` and the daemon. */
+import { newestFor } from '../../catalog/choice/selectors.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
@@ -13,7 +14,9 @@ import { readOpenJournals } from '../../platform/attempts/journals.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
+import type { Step } from '../../step.ts';
 import { command } from '../../util/quote.ts';
+import { raceTimeout } from '../../util/timeouts.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { PEER_CODES } from '../members/peer-steps.ts';
 import { isExcluded } from '../members/presence.ts';
@@ -36,6 +39,9 @@ interface Subject extends Pick<ClusterConfig, 'endpoints'> {
   readonly view: ClusterView | undefined;
 }
 
+type ListBackups = () => Promise<Catalog | undefined> | undefined;
+
+const LISTING_TIMEOUT_MS = 4_000;
 const NO_MEMBERS = { instances: [], members: [] };
 const POD_GAP = "this pod cannot see the node's processes, units and logs: run `etcd-warden doctor` as root on the node";
 
@@ -47,7 +53,7 @@ const POD_GAP = "this pod cannot see the node's processes, units and logs: run `
 export async function examineHost(
   { endpoints, keyPrefix, user }: Pick<ClusterConfig, 'endpoints' | 'keyPrefix' | 'user'>,
   view: ClusterView | undefined,
-  listBackups: () => Promise<Catalog | undefined> | undefined,
+  listBackups: ListBackups,
   signal: AbortSignal,
 ): Promise<HostReport> {
   const subject = { endpoints, view };
@@ -80,21 +86,40 @@ export async function examineHost(
     return catalog && successionsOf(catalog);
   };
   const options = { keyPrefix, user, readSuccessions, view };
-  const examined = await Promise.all(members.map((instance) => examineMember(instance, options, signal)));
+  const examined = await Promise.all(members.map((instance) => examineMember(instance, options, listBackups, signal)));
   const reports = examined.filter((report) => report !== undefined);
   return { causes: reports.flatMap(({ causes }) => causes), gaps: reports.flatMap(({ gaps }) => gaps), others: reports[0]?.others };
 }
 
 /** @returns undefined if the member works, or if the findings about the cluster explain why it does not */
-async function examineMember(instance: EtcdInstance, options: PeerOptions, signal: AbortSignal): Promise<HostReport | undefined> {
+async function examineMember(
+  instance: EtcdInstance,
+  options: PeerOptions,
+  listBackups: ListBackups,
+  signal: AbortSignal,
+): Promise<HostReport | undefined> {
   const state = await findMemberState(instance, options.view, signal);
   if (state === 'responds') return undefined;
   const { diagnoseHost } = await import('./diagnose.ts');
   const { cause, gaps, others } = await diagnoseHost(instance, signal, options);
   if (state === 'cut-off' && !PEER_CODES.has(cause?.code ?? '')) return undefined;
   const subject = instance.effective.name;
-  const finding = cause && { code: cause.code, subject, measured: cause.message, evidence: cause.evidence, steps: cause.steps };
+  // With a quorum, the other members have newer data than any directory.
+  const first = cause?.code === 'data-missing' && !others.haveQuorum ? await findStepsToFormerData(listBackups, signal) : [];
+  const finding = cause && {
+    code: cause.code,
+    subject,
+    measured: cause.message,
+    evidence: cause.evidence,
+    steps: [...first, ...cause.steps],
+  };
   return { ...reportOf([finding]), gaps, others };
+}
+
+async function findStepsToFormerData(listBackups: ListBackups, signal: AbortSignal): Promise<Step[]> {
+  const catalog = await raceTimeout(LISTING_TIMEOUT_MS, signal, async () => listBackups()).catch(() => undefined);
+  const backup = newestFor('restore', catalog?.backups ?? []);
+  return backup === undefined ? [] : (await import('./former-data.ts')).findFormerDataSteps(backup, signal);
 }
 
 /** `cut-off`: it responds without a quorum, and stopped peers are not the obvious reason. */
@@ -139,11 +164,7 @@ async function findUndefined(signal: AbortSignal): Promise<Finding | undefined> 
 }
 
 /** A cluster that has backups, or endpoints on other hosts, does have an etcd. Its outage must not be explained away. */
-async function findNoEtcd(
-  { endpoints, view }: Subject,
-  listBackups: () => Promise<Catalog | undefined> | undefined,
-  signal: AbortSignal,
-): Promise<Finding | undefined> {
+async function findNoEtcd({ endpoints, view }: Subject, listBackups: ListBackups, signal: AbortSignal): Promise<Finding | undefined> {
   const absence = view === undefined ? await explainAbsentEtcd() : undefined;
   if (absence === undefined) return undefined;
   const areHere = await Promise.all(endpoints.map((endpoint) => isAnyOnThisHost([endpoint], signal)));

@@ -3,7 +3,6 @@
  * renews. The cluster lock and leader election use it. The holder chooses the lease ID and writes a unique name into
  * the key, so a call that is retried after an ambiguous failure recognizes its own earlier success.
  */
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
 import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE } from '../transport/codecs.ts';
@@ -11,6 +10,7 @@ import type { FailoverClient } from '../kv/failover-client.ts';
 import { upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
 import { LEASE_TTL } from '../transport/lease-ttl.ts';
+import { newLeaseId } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { tryParseJson } from '../../util/fallback.ts';
@@ -336,11 +336,6 @@ async function grant({ call }: Attempt, lease: bigint, ttlSeconds: number): Prom
  */
 function keepAliveOnce({ exchange }: Attempt, lease: bigint): Promise<number> {
   return exchange(LEASE_KEEP_ALIVE, { id: lease }, { onResponse: ({ ttl }) => Number(ttl), ends: true });
-}
-
-/** Returns 62 random bits. The ID is positive and never 0, which would let etcd choose the ID. */
-function newLeaseId(): bigint {
-  return (randomBytes(8).readBigUInt64BE() & 0x3fff_ffff_ffff_ffffn) | 1n;
 }
 
 function parseHolder(text: string): StoredHolder {

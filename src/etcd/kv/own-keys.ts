@@ -1,4 +1,5 @@
 /** The keys that etcd-warden keeps in etcd. Each is built from this table, so that none is taken for a client's key. */
+import { randomBytes } from 'node:crypto';
 
 /** These keys exist once. */
 const SINGLE_KEYS = [
@@ -39,6 +40,17 @@ export function ownKeys(keyPrefix: string): (key: Buffer) => boolean {
   const exactKeys = SINGLE_KEYS.map((name) => Buffer.from(ownKey(keyPrefix, name)));
   const prefixes = KEY_GROUPS.map((group) => Buffer.from(ownKeyIn(keyPrefix, group, '')));
   return (key) => exactKeys.some((own) => key.equals(own)) || prefixes.some((own) => key.subarray(0, own.length).equals(own));
+}
+
+/** The first three bytes of every lease ID that etcd-warden chooses. The ID is positive and never 0, which would let etcd choose it. */
+const LEASE_PREFIX = 0x3e77a5n;
+
+export function newLeaseId(): bigint {
+  return (LEASE_PREFIX << 40n) | BigInt(randomBytes(5).readUIntBE(0, 5));
+}
+
+export function isOwnLease(id: bigint): boolean {
+  return id >> 40n === LEASE_PREFIX;
 }
 
 function rootOf(keyPrefix: string): string {

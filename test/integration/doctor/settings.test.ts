@@ -1,6 +1,6 @@
 // @programs etcd etcd-3.6
 /** Settings that etcd rejects, ignores or reads differently than its operator has meant them. */
-import { rmSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { inspectDataDir } from '../../../src/data-dir/data-dir.ts';
@@ -8,6 +8,8 @@ import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
 import { freePorts, run, startProcess, until } from '../../support/processes.ts';
 import { product } from '../../support/product.ts';
+import { runInProcess } from '../../support/run-in-process.ts';
+import { runWarden } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
 interface Host {
@@ -110,9 +112,35 @@ describe('the hosts in initial-cluster', () => {
   });
 });
 
-test('an etcd with a relative data directory gets a warning', async () => {
+test('an etcd with a relative data directory gets a warning, and after an empty start the way to its former directory', async () => {
   const directory = temporaryDirectory('relative');
   const [host] = (await hostsIn(directory, 'n1')) as [Host];
-  await start(host, clusterFlags(host, [host]), directory);
+  const [unpacked, home] = ['unpacked', 'home'].map((name) => join(directory, name)) as [string, string];
+  for (const path of [unpacked, home]) mkdirSync(path);
+  const common = ['--endpoints', host.endpoint, '--state-dir', join(directory, 'state')];
+  const backup = () => runInProcess(['backup', '--to', join(directory, 'store'), ...common]);
+  const status = async () => (await runInProcess(['status', '--from', join(directory, 'store'), ...common, '--json'])).stdout;
+
+  const first = await start(host, clusterFlags(host, [host]), unpacked);
+  for (const key of ['a', 'b', 'c', 'd']) await etcdctl(host, 'put', key, 'old');
   expect((await check(directory, host)).codes).toEqual(['data-dir-relative']);
+  expect((await check(directory, host, 'schedule')).codes).toEqual([]);
+  expect((await backup()).code).toBe(0);
+  await first.stop();
+
+  const second = await start(host, clusterFlags(host, [host]), home);
+  const wayBack = `former data directory instead: --data-dir ${join(unpacked, 'n1.etcd')}`;
+  expect(await status()).toContain(wayBack);
+  const once = await runWarden(['run', '--once', '--to', join(directory, 'store'), ...common]);
+  expect(once.stdout.replaceAll(/\s+/g, ' ')).toContain('uses another data directory than before');
+  expect(await status()).toContain(wayBack);
+
+  // The directory gets other data, with a higher revision.
+  await second.stop();
+  rmSync(join(unpacked, 'n1.etcd'), { recursive: true });
+  const other = await start(host, clusterFlags(host, [host]), unpacked);
+  for (let index = 0; index < 12; index++) await etcdctl(host, 'put', 'other', 'value');
+  await other.stop();
+  await start(host, clusterFlags(host, [host]), home);
+  expect(await status()).not.toContain('former data directory');
 });

@@ -171,7 +171,10 @@ test('a restored cluster that had lost most keys before its backup is accepted',
   const { etcd, store, warden } = await startOn('restored', '--bump-revision=1000000', '--mark-compacted');
   await etcd.etcdctl('del', 'k', '--prefix');
   await runScheduled(etcd, store);
-  expect(await warden('accept-cluster')).toMatchObject({ code: 0, stdout: expect.stringContaining('leases have expired') });
+  const { code, stdout } = await warden('accept-cluster');
+  expect({ code, stdout }).toMatchObject({ code: 0, stdout: expect.stringContaining('lacks many keys') });
+  // The only lease in the last good backup is that of our own lock.
+  expect(stdout).not.toMatch(/leases\s+have\s+expired/);
 });
 
 test('without endpoints, the acceptance only warns, and status then leads to a backup of the restored data', async () => {
