@@ -118,7 +118,10 @@ test('hosts that were restored individually from one backup fail the restore che
     });
     const { signal } = new AbortController();
     const checked = checkRestored({ compareRecord: record, access: accessTo(endpoints), signal, progress: () => {} });
-    await expect(checked).rejects.toMatchObject({ ...refusal(endpoints), hint: expect.stringContaining('restore all of them') as string });
+    await expect(checked).rejects.toMatchObject({
+      ...refusal(endpoints),
+      hint: expect.stringContaining('recover --from-data-dir') as string,
+    });
 
     const backup = await runInProcess(['backup', '--to', join(directory, 'store'), '--endpoints', endpoints.join(',')]);
     expect(backup).toMatchObject({ code: 14, stderr: expect.stringContaining('separate clusters') as string });
