@@ -71,7 +71,7 @@ for (const [args, limit, exitCode] of [
   [['doctor', ...store], DOCTOR_SECONDS, 15],
   [['status', ...store], DOCTOR_SECONDS, 1],
   [['member', 'list'], DOCTOR_SECONDS, 0],
-  [['restore', 'latest', '--plan', ...store], DOCTOR_SECONDS, 0],
+  [['restore', 'latest', '--plan', '--data-dir', '/var/lib/etcd', ...store], DOCTOR_SECONDS, 0],
   [['backup', ...store], BACKUP_SECONDS, 0],
 ] as const) {
   const row = [`\`${args.filter((arg) => !store.includes(arg)).join(' ')}\``];

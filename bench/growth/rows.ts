@@ -96,7 +96,7 @@ export const ROWS: readonly Row[] = [
   ]),
   ...inDirectory('backups', [
     'restore latest --data-dir OUT',
-    'restore latest --plan',
+    'restore latest --plan --data-dir OUT',
     { call: 'get latest /app/missing', exitCodes: [10] },
     PLAN_PRUNE,
     'hold FIRST --reason audit',

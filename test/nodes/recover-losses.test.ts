@@ -6,7 +6,6 @@ import { program } from '../../tools/programs.ts';
 import type { Host } from '../support/nodes/host.ts';
 import { recover, untilWaiting, warden } from '../support/nodes/recovery.ts';
 import { startVictim } from '../support/nodes/systemd/disasters.ts';
-import { ETCD_PKI } from '../support/nodes/systemd/etcd.ts';
 import { type Site, startSite } from '../support/nodes/systemd/site.ts';
 
 const DATA = '/var/lib/etcd/default';
@@ -81,9 +80,8 @@ test('a host that serves with another token is replaced by the printed command, 
   await victim.etcd.etcdctl(b, 'put', 'only', 'precious');
 
   const screen = await recover(a, ['--from-data-dir', DATA], options);
-  const [printed = ''] = /member replace t2 .*? --unit etcd/.exec(screen.replaceAll('\\ ', '')) ?? [];
-  const tls = [`--cacert=${ETCD_PKI}/ca.crt`, `--cert=${ETCD_PKI}/member.crt`, `--key=${ETCD_PKI}/member.key`];
-  const replace = [...printed.split(' '), ...tls, '--yes'];
+  const [printed = ''] = /member replace t2 .*? --key \S+/.exec(screen.replaceAll(/ \\\s+/g, ' ')) ?? [];
+  const replace = [...printed.split(' '), '--yes'];
   expect(await warden(b, replace, { crashAt: 'after-add' }), screen).toMatchObject({ code: 137 });
   const { output } = await warden(b, replace, options);
   expect(output.match(/t2 is a voter/g), output).toHaveLength(1);
