@@ -220,11 +220,15 @@ export class AddressProbe {
     // A member that started on an empty directory can be a cluster of its own, with the same ID.
     const others = statuses.filter(({ memberId }) => hex(memberId) !== members.find(({ state }) => state === 'self')?.id);
     const endpoints = others.map(({ endpoint }) => endpoint);
-    for (const access of others.length > 0 ? [all, accessThrough(all, endpoints)] : [all]) {
+    // After --force-new-cluster on each host, the others are separate from each other too.
+    const alone = members.length === 1 ? [accessThrough(all, [this.#member.localUrl])] : [];
+    const attempts = others.length > 0 ? [all, accessThrough(all, endpoints), ...alone] : [all];
+    for (const access of attempts) {
       const view = await probeCluster(access, { signal, reads: true }).catch(asError);
       signal.throwIfAborted();
       if (!(view instanceof Error)) return { view, access };
-      if (!(view instanceof WardenError) || view.code !== 'separate-clusters' || access !== all) throw view;
+      const isSplit = view instanceof WardenError && view.code === 'separate-clusters';
+      if (!isSplit || (access !== all && access === attempts.at(-1))) throw view;
     }
     return undefined;
   }

@@ -135,3 +135,20 @@ test('after a VM rollback, the advice leads to the newer backup, and a recovery 
   expect(undone).toMatch(new RegExp(`lost clients have written 1 key.* later.*backup ${id}`));
   expect(await readSaved(host, undone, 'later')).toContain('precious');
 });
+
+test("after --force-new-cluster on each host, doctor's advice leads to a plan that waits for the others", async () => {
+  const victim = await startVictim(site, ['f1', 'f2', 'f3'], '3.6');
+  const onAll = (line: string) => Promise.all(victim.hosts.map((host) => host.sh(line)));
+  await onAll('systemctl stop etcd');
+  // Without a raft snapshot, the next start would replay the old members, which tell it that it was removed.
+  await onAll(`etcd --data-dir ${DATA} --force-new-cluster --snapshot-count=1 2>/tmp/forced.log &
+    until grep -q 'ready to serve client' /tmp/forced.log && grep -q 'saved snapshot' /tmp/forced.log; do sleep 0.2; done
+    kill $!; wait; chown -R etcd: ${DATA}`);
+  await onAll('systemctl start etcd');
+  for (const host of victim.hosts) await victim.etcd.etcdctl(host, 'put', host.name, 'precious');
+  const [, , c] = victim.hosts;
+  expect((await warden(c, ['doctor'], options)).stdout).toContain(`recover --from-data-dir ${DATA}`);
+  const plan = await recover(c, ['--from-data-dir', DATA, '--dry-run'], options);
+  expect(plan).toMatch(/the writes that only f1 .*the writes that only f2 .*stop f1, f2, and wait/s);
+  await Promise.all(victim.hosts.map((host) => host.powerOff()));
+});

@@ -90,8 +90,12 @@ describe('the hosts in initial-cluster', () => {
     const { directory, hosts } = await twoHosts();
     const running = await Promise.all(hosts.map((host) => start(host, clusterFlags(host, hosts))));
     for (const etcd of running) await etcd.stop();
-    // A member that meets the other while it starts is told that it was removed, and exits.
-    for (const host of hosts) await (await start(host, [...clusterFlags(host, hosts), '--force-new-cluster'])).stop();
+    // Without a raft snapshot, the next start would replay the old member, which tells it that it was removed.
+    for (const host of hosts) {
+      const forced = await start(host, [...clusterFlags(host, hosts), '--force-new-cluster', '--snapshot-count=1']);
+      await until(() => forced.output().includes('saved snapshot'), forced.output);
+      await forced.stop();
+    }
     await Promise.all(hosts.map((host) => start(host, clusterFlags(host, hosts))));
     expect((await check(directory, hosts[0])).codes).toContain('cluster-split');
   });
