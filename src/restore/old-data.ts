@@ -1,12 +1,10 @@
 /** Finds out whose data `--replace` would move aside, and decides whether it may. */
-import { join } from 'node:path';
-import { withFile } from '../archive/file-access.ts';
-import { openBolt } from '../boltdb/bolt.ts';
 import { refused } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
-import { type DataPaths, readWalIdentity } from '../data-dir/data-dir.ts';
-import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
+import type { DataPaths } from '../data-dir/data-dir.ts';
+import type { StoredMember } from '../mvcc/members.ts';
 import { areDifferentClusters, DEFAULT_CLUSTER_ID } from '../platform/instances/match.ts';
+import { readDataVersions } from './membership/on-disk.ts';
 
 export interface ClusterFacts {
   /** In hex. A snapshot file does not record it. */
@@ -31,12 +29,8 @@ export interface Doubt {
 
 /** @returns undefined if the data belongs to the source's cluster or a related one, or is too damaged to tell */
 export async function findDoubt(paths: DataPaths, source: SourceCluster, signal: AbortSignal): Promise<Doubt | undefined> {
-  const [identity, members] = await Promise.all([
-    readWalIdentity(paths).catch(() => undefined),
-    readMembers(join(paths.dataDir, 'member', 'snap', 'db'), signal).catch(() => []),
-  ]);
-  signal.throwIfAborted();
-  const found = { clusterId: identity?.kind === 'known' ? hex(identity.clusterId) : undefined, members };
+  const found = (await readDataVersions([paths], signal)).find(({ isSetAside }) => !isSetAside);
+  if (found === undefined) return undefined;
   const kind = kindOf(found, source);
   if (kind === undefined) return undefined;
   const both = `${describe(found)}, and ${source.name} is from ${describe(source)}`;
@@ -82,8 +76,4 @@ function areDisjoint(some: readonly string[], others: readonly string[]): boolea
 function describe({ clusterId, members }: ClusterFacts): string {
   const names = members.map(({ id, name, clientUrls: [url] }) => `${name || hex(id)}${url === undefined ? '' : ` at ${url}`}`);
   return `${clusterId === undefined ? 'a cluster' : `cluster ${clusterId}`}${names.length === 0 ? '' : ` (${names.toSorted().join(', ')})`}`;
-}
-
-function readMembers(path: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
-  return withFile(path, async (file) => (await readStoredMembers(await openBolt(file, signal), signal)).members);
 }
