@@ -45,7 +45,7 @@ If the cluster has [lost its data](backups.md#a-cluster-that-started-empty), \`r
 
 Give a time with its zone: \`2026-11-22T10:00Z\` for UTC, or \`2026-11-22T11:00+01:00\`. The times that etcd-warden prints have one.
 
-A time without a zone is UTC, unless the host's local time would select different data. The command then prompts. With \`--yes\`, with \`--json\` or without a terminal, it exits with 14, and prints the command for each zone. This applies to \`--at\`, \`--since\`, and a time in place of an ID. A local time in the future does not count, and a date in \`report --since\` is always UTC.
+A time without a zone is UTC, unless the host's local time would select different data. The command then prompts. With \`--yes\`, with \`--json\` or without a terminal, it exits with 14, and prints the command for each zone. This applies to \`--at\`, \`--since\`, \`--until\`, and a time in place of an ID. A local time in the future does not count, and a date in \`report\` is always UTC.
 `;
 
 test('the manual shows what the commands mean by latest', () => {

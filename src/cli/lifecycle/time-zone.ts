@@ -20,7 +20,7 @@ function inZone(invocation: Invocation<Flags>, zone: keyof Readings): Invocation
   const withZone = (text: string): string => readingsOf(text, context.now())?.[zone] ?? text;
   const args = invocation.arguments.map((arg, index) => (isBackupArgument(definition?.name, index) ? withZone(arg) : arg));
   const options = { ...invocation.options };
-  for (const flag of ['at', 'since']) {
+  for (const flag of ['at', 'since', 'until']) {
     const value = Reflect.get(options, flag) as string | string[] | undefined;
     if (value !== undefined) Reflect.set(options, flag, typeof value === 'string' ? withZone(value) : value.map(withZone));
   }

@@ -1,4 +1,4 @@
-import { periodOf } from '../../catalog/time.ts';
+import { periodOf, readingsOf, requireSameData } from '../../catalog/time.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { buildReport } from '../../runs/report.ts';
 import { parsePeriod, readingsOfPeriod } from '../../util/units.ts';
@@ -35,7 +35,7 @@ export function report(invocation: Invocation<typeof REPORT_FLAGS>): Promise<Com
 
 /**
  * @param endMs the time from which a period counts back
- * @throws WardenError `usage`
+ * @throws WardenError `usage`, `time-zone-missing`
  */
 function parseTime(flag: string, text: string, endMs: number, nowMs: number): number {
   const readings = readingsOfPeriod(text);
@@ -45,6 +45,9 @@ function parseTime(flag: string, text: string, endMs: number, nowMs: number): nu
   const timeMs = agoMs === undefined ? periodOf(text)?.fromMs : endMs - agoMs;
   if (timeMs === undefined)
     throw usageError(`${flag} must be a period such as 90d or 1y, or a time such as 2026-01-01, not ${JSON.stringify(text)}`);
+  // A date is a day of UTC, as in the record.
+  const zoned = text.includes(':') ? readingsOf(text, new Date(nowMs)) : undefined;
+  if (zoned !== undefined) requireSameData(text, { utc: `${flag} ${zoned.utc}`, local: `${flag} ${zoned.local}` });
   if (timeMs > nowMs)
     throw usageError(`${flag} ${text} is in the future`, 'times are in UTC unless they end with an offset such as +01:00');
   return Math.max(0, timeMs);

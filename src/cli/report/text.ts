@@ -62,7 +62,7 @@ export function reportText(report: RunReport): Text {
   const longestGaps = gaps.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, MAX_ROWS);
   const sections = [
     fields([
-      ['cluster', `${cluster}, ${timeText(since)} to ${timeText(until)} UTC`],
+      ['cluster', `${cluster}, ${timeText(since)} to ${timeText(until)}`],
       ['slots', slotsText(report)],
       ['not counted', uncountedText(report)],
       ['backups', backupsText(report)],
@@ -259,5 +259,5 @@ function endText({ to, ongoing }: Interval): string {
 }
 
 function timeText(time: string): string {
-  return time.slice(0, 16).replace('T', ' ');
+  return `${time.slice(0, 16)}Z`;
 }

@@ -255,6 +255,7 @@ test('every command that selects data by a time needs its zone, and a time after
     ['history', between, 'k'],
     ['diff', 'latest', between],
     ['changes', '--since', between],
+    ['report', '--since', between],
     ['export', between, file],
     ['copy', between, '--to', join(directory, 'usb')],
     ['restore', '--at', between, '--data-dir', file],
