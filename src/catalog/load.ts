@@ -5,7 +5,7 @@ import { listClusters } from './clusters.ts';
 import { plainDataBanOf } from './encryption/plain-data.ts';
 import { readExpiries } from './lifecycle/read-expiries.ts';
 import { readCatalog, type ReadOptions } from './read.ts';
-import { settingsOf, trustOf } from './signing/settings.ts';
+import { settingsOf, trustForListingOf } from './signing/settings.ts';
 import { withPrunedCopies } from './store-retention.ts';
 import type { Catalog } from './types.ts';
 import { withStoreRetention } from '../config/load/build-retention.ts';
@@ -85,8 +85,7 @@ export async function readTrustedCatalog(
   const reread = ['latest', ...(except ?? []).filter(isIdPrefix), ...(options.reread ?? [])];
   const minObjects = isRecurring ? 0 : MIN_CACHED_OBJECTS;
   const caching = options.cache === undefined ? { cache: catalogCache(config, minObjects), reread } : {};
-  const unread = { keys: new Set<string>(), except: except?.filter(isIdPrefix) ?? [], hostFile: 'unread' } as const;
-  const trust = trustOf(settings, except) ?? (settings?.signing.hostFile === 'unread' ? unread : undefined);
+  const trust = trustForListingOf(settings, except);
   const listed = await readCatalog(stores, cluster, { ...options, ...caching, signal, trust });
   // The identity of a host that only watches says nothing about how the cluster stores its backups.
   const isWatched = config.file !== undefined && !Object.hasOwn(config.clusters, cluster);

@@ -1,3 +1,4 @@
+import type { ClusterConfig } from '../config/types.ts';
 import { IMPORTED_GENERATION } from '../format/ids.ts';
 import type { GenerationFact } from './generations/facts.ts';
 import type { Discontinuity, Generation, Owner } from './generations/types.ts';
@@ -146,8 +147,7 @@ export interface Trust {
   readonly keys: ReadonlySet<string>;
   /** Backups whose ID starts with one of these prefixes need no signature. */
   readonly except: readonly string[];
-  /** The keys are `inherited` from the default file. If a mistake in it leaves them `unread`, any signer of a backup counts. */
-  readonly hostFile?: 'inherited' | 'unread' | undefined;
+  readonly hostFile?: ClusterConfig['signing']['hostFile'];
 }
 
 /** When a store removes objects by its own rules. */

@@ -54,6 +54,8 @@ interface Host {
 }
 const PROD: Host = { file: FILE.replace('main:', 'prod:') };
 const TWO_CLUSTERS: Host = { file: `${FILE}  events: {endpoints: ['127.0.0.1:12379']}` };
+const beside = (other: string): Host => ({ file: FILE.replace('clusters:', `clusters:\n  ${other}`) });
+const STAGING = beside("staging: {endpoints: ['127.0.0.1:12379'], backup: {stores: [offsite]}, maintenance: {keep: 2h}}");
 const NOT_ROOT: Host = { denied: Object.keys(SECRETS) };
 const edited = (from: string | RegExp, to: string): Host => ({ file: FILE.replace(from, to) });
 
@@ -112,6 +114,7 @@ test.each<[string, string, Host, readonly string[]]>([
   ['another spelling of the endpoint', 'backup --to /mnt/usb --endpoints http://localhost:2379', {}, ALL],
   ['the variable of etcdctl', 'backup --to /mnt/usb', { env: { ETCDCTL_ENDPOINTS: '127.0.0.1:2379' } }, ALL],
   ['another name for the same etcd', 'backup --to /mnt/usb --cluster nightly', {}, ALL],
+  ['one etcd twice in the file', 'run --to /mnt/usb', beside("often: {endpoints: ['127.0.0.1:2379'], maintenance: {enabled: false}}"), ALL],
   ['maintenance', 'maintain --endpoints 127.0.0.1:2379', {}, TO_READ],
   ['a load balancer and a directory of the file', `backup ${BALANCER} --to /srv/backups/`, {}, ALL],
   ['a load balancer and a bucket of the file', `run ${BALANCER} --to s3://backups/etcd --cluster main`, {}, ALL],
@@ -141,6 +144,9 @@ test.each<[string, string, Host, readonly string[]]>([
   ['unnamed backups beside two clusters', 'restore --from /mnt/usb', TWO_CLUSTERS, ONLY_IDENTITY],
   ['unnamed backups in their store', 'restore --from /srv/backups', TWO_CLUSTERS, [...ONLY_IDENTITY, 'signing.trusted']],
   ['a name that someone has put into the store', 'restore --from /srv/backups', { stored: 'forged' }, TO_READ],
+  ['a restore into another etcd of the file', `restore ${SECOND_ETCD} --from /mirror --cluster main`, STAGING, TO_READ],
+  ['unnamed backups for another etcd of the file', `restore ${SECOND_ETCD} --from /srv/backups`, STAGING, TO_READ],
+  ['a recovery into an empty store beside two clusters', 'recover --to /mnt/usb', STAGING, ALL],
   ['a recovery from a mirror', 'recover --from /mirror', { stored: 'main' }, ALL],
   ['a recovery of unnamed backups', 'recover --from /mnt/usb', {}, ALL],
 
@@ -206,6 +212,18 @@ test.each<[string, Host, string | undefined]>([
   expect((await settingsFor(line, host)).encryption.identityOrigin).toBe(origin);
 });
 
+test.each<[string, Host, string]>([
+  ['run --to /mnt/usb', NOT_ROOT, 'if-signed'],
+  ['backup --to /mnt/usb --signing-key-file /key', {}, 'if-signed'],
+  [`prune ${SECOND_ETCD} --from /mnt/usb`, {}, 'if-signed'],
+  ['backup --to /srv/backups', NOT_ROOT, 'inherited'],
+  ['prune --from /mirror --cluster prod', PROD, 'inherited'],
+  ['restore --from /mnt/usb', NOT_ROOT, 'inherited'],
+  ['recover --from /mnt/usb', {}, 'inherited'],
+])('trusted keys always apply to restores, and to the stores and names of the file: `%s`', async (line, host, origin) => {
+  expect((await settingsFor(line, host)).signing.hostFile).toBe(origin);
+});
+
 test('a reader tries the identities of all clusters', async () => {
   const file = `${FILE}  events: {endpoints: [192.0.2.1:1], encryption: {identityFile: /other}}`;
   expect((await settingsFor('verify --from /mnt/usb', { file })).encryption.identity!.read()).toBe(`${IDENTITY}\n${OTHER_IDENTITY}`);
@@ -232,6 +250,7 @@ test.each<[string, Host, string[]]>([
   ['backup --to /mnt/usb', NOT_ROOT, ['(credential main.signing-key) cannot be read']],
   ['list --from /mnt/usb', NOT_ROOT, []],
   ['backup --to offsite', { denied: [DEFAULT_FILE] }, ['no permission to read']],
+  ['backup --to d', edited('stores:', 'stores: ['), ['has a mistake that may hide protection']],
   ['backup --to backup', { file: '{ backup: ' }, ['has a mistake that may hide protection']],
 ])('`%s` warns only of what it cannot use', async (line, host, warnings) => {
   expect((await load(line, host)).warnings).toEqual(warnings.map((text) => expect.stringContaining(text)));

@@ -6,11 +6,12 @@ import { type Call, type CommandName, leadsToBackup, traitsOf, usesEtcd } from '
 import { isDefaultFilePutAside } from '../config/load/choose-file.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { realFiles, rereadable } from '../config/load/file-access.ts';
+import { isEmptyList } from '../config/load/given-values.ts';
 import { type HostCluster, type HostFile, readHostFile } from '../config/load/host-file.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../config/load/load.ts';
 import { ConfigError } from '../config/load/problems.ts';
 import type { Given, GivenValue } from '../config/load/schema.ts';
-import { givenStoresOf } from '../config/load/store-selection.ts';
+import { storeWordsOf } from '../config/load/store-selection.ts';
 import { UNNAMED_CLUSTER } from '../config/options/cluster.ts';
 import { storeAddressOf } from '../config/store-locations.ts';
 import type { ClusterConfig, Secret } from '../config/types.ts';
@@ -44,6 +45,9 @@ interface Situation {
 /** A second etcd on this host often has one of these names too: without --cluster, and from `init` or the examples. */
 const COMMON_NAMES: ReadonlySet<string> = new Set([UNNAMED_CLUSTER, 'main']);
 
+/** These restore nothing. With trusted keys, they would never verify or prune the backups of a user who cannot sign. */
+const KEEP_SERIES: ReadonlySet<CommandName> = new Set(['backup', 'run', 'prune']);
+
 const WHOLE_FILE = { kind: 'file', path: DEFAULT_FILE, line: 0 } as const;
 const CHECK_FILE = `etcd-warden config check --config ${DEFAULT_FILE}`;
 
@@ -72,8 +76,7 @@ export async function loadProtectedConfig(
 }
 
 function findStoreName({ storeNames }: HostFile, { flags = {}, env = process.env }: LoadInput, warnings: string[]): string | undefined {
-  const words = (['from', 'to'] as const).flatMap((flag) => givenStoresOf(flag, flags, env)).map(({ text }) => text);
-  for (const word of words.filter((each) => /^[\w-]+$/.test(each))) {
+  for (const word of storeWordsOf(flags, env)) {
     if (storeNames.includes(word)) return word;
     const similar = closest(word, storeNames);
     if (similar !== undefined)
@@ -156,12 +159,27 @@ function findMatches({ call, use, own, host, atEndpoints, atStores }: Situation,
   // A name that the file lacks, and that the operator has not given, may come from anyone who can write to the store.
   const isOtherName = name !== UNNAMED_CLUSTER && (named.length > 0 || own.name === name);
   const byStore = isOtherName ? atStores.filter((cluster) => named.includes(cluster)) : atStores;
+  // The endpoints of a reader say where the data goes, not whose it is.
+  const owners = named.length > 0 ? named : byStore;
+  if (use.readsStore && !use.storesData && owners.length > 0) return owners;
+
   const byName = use.readsStore || !COMMON_NAMES.has(name) ? named : [];
   const worksOnEtcd = use.talksToEtcd && leadsToBackup(call.name, call) && call.name !== 'restore';
-  const isOnlyCluster = use.readsStore && !worksOnEtcd && name === UNNAMED_CLUSTER && host.clusters.length === 1;
-  const certain = [...atEndpoints, ...byName, ...(byStore.length === 1 ? byStore : []), ...(isOnlyCluster ? host.clusters : [])];
-  if (certain.length === 0) return byStore;
-  return [certain.find(({ protection, unread }) => protection.size + unread.length > 0) ?? certain[0]!];
+  const isUnnamed = use.readsStore && !worksOnEtcd && name === UNNAMED_CLUSTER;
+  // A recovery stores a backup, which must not be plain only because the file has several clusters.
+  const byHost = isUnnamed && (host.clusters.length === 1 || (use.storesData && byStore.length === 0)) ? host.clusters : [];
+  const candidates = [...atEndpoints, ...byName, ...(byStore.length === 1 ? byStore : []), ...byHost];
+  if (candidates.length === 0) return byStore;
+  return candidates.toSorted((a, b) => strengthOf(b) - strengthOf(a)).slice(0, 1);
+}
+
+/** A file may have one etcd twice, for example with two schedules. Its most protected entry counts. */
+function strengthOf({ settings, protection, unread }: HostCluster): number {
+  const hasKey = !isEmptyList(protection.get('encryption.recipients')?.value) || settings.encryption.identityOrigin === 'named';
+  if (hasKey || unread.includes('encryption')) return 3;
+  const paths = [...protection.keys(), ...unread];
+  if (paths.some((path) => path.startsWith('signing'))) return 2;
+  return paths.length > 0 ? 1 : 0;
 }
 
 /** Loads the call again, with the protection that the file gives the backups of this name. */
@@ -179,21 +197,34 @@ function loadInheriting(situation: Situation, name: string, input: LoadInput): L
   const identity = chooseIdentity(situation, matches[0], secretOf(common, 'encryption.identity'), cluster.encryption);
   const encryption = { ...cluster.encryption, ...identity };
   const inheritsKey = identity?.identityOrigin === 'named' || encryption.recipients.length > own.encryption.recipients.length;
-  const inheritsTrust = cluster.signing.trusted.length > own.signing.trusted.length;
-  const mayLackTrust = unread.has('signing') && use.readsStore && cluster.signing.trusted.length === 0;
   const otherwise = atStores.length > 0 ? 'same-store' : undefined;
   const protectedCluster: ClusterConfig = {
     ...cluster,
     encryption: { ...encryption, hostFile: inheritsKey ? 'inherited' : unread.has('encryption') ? 'unread' : otherwise },
-    signing: { ...cluster.signing, hostFile: inheritsTrust ? 'inherited' : mayLackTrust ? 'unread' : undefined },
+    signing: { ...cluster.signing, hostFile: trustOriginOf(situation, cluster, name, unread.has('signing')) },
   };
 
   const warnings = unread.size === 0 ? [] : [`${DEFAULT_FILE} has a mistake that may hide protection: see \`${CHECK_FILE}\``];
   const signingKey = secretOf(common, 'signing.key');
   if (signingKey !== undefined && cluster.signing.key === undefined && use.storesData && call.name !== 'copy')
-    warnings.push(`the signing key of ${DEFAULT_FILE} (${signingKey.origin}) cannot be read: run as root, or add --signing-key-file`);
+    warnings.push(
+      `new backups are not signed, because the key of ${DEFAULT_FILE} (${signingKey.origin}) cannot be read: run as root, or add --signing-key-file`,
+    );
   const config = { ...loaded.config, clusters: { [own.name]: protectedCluster } };
   return { ...loaded, config, warnings: [...loaded.warnings, ...warnings], hasHostStore };
+}
+
+function trustOriginOf(
+  { call, use, own, host, atStores }: Situation,
+  { signing }: ClusterConfig,
+  name: string,
+  isUnread: boolean,
+): ClusterConfig['signing']['hostFile'] {
+  if (signing.trusted.length === 0) return isUnread && use.readsStore ? 'unread' : undefined;
+  if (own.signing.trusted.length > 0) return undefined;
+  const hasNameOfFile = !COMMON_NAMES.has(name) && host.clusters.some(({ settings }) => settings.name === name);
+  const mayBeOwnSeries = atStores.length === 0 && !hasNameOfFile;
+  return mayBeOwnSeries && KEEP_SERIES.has(call.name) ? 'if-signed' : 'inherited';
 }
 
 /** Returns what all these clusters agree on. A reader trusts the keys of each, because the backups may be of any. */

@@ -2,7 +2,6 @@
 import { withNewBackup } from '../../catalog/assemble.ts';
 import { detectGeneration } from '../../catalog/generations/continuity.ts';
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
-import { trustOf } from '../../catalog/signing/settings.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { storesText } from '../../util/names.ts';
@@ -48,12 +47,12 @@ export function warnIfSuperseded(run: BackupRun, catalog: Catalog, view: Cluster
  * @returns undefined if the backup or the listing has a flaw, so that retention lists the stores again
  */
 export function catalogForRetention(
-  { cluster, catalog }: SnapshotRun,
+  { catalog }: SnapshotRun,
   { manifest, signer, snapshot }: UnpublishedBackup,
   { result, facts }: PublishedBackup,
 ): Catalog | undefined {
   const isSigned = signer !== undefined;
-  const isTrusted = isSigned || trustOf(cluster) === undefined;
+  const isTrusted = isSigned || catalog.trust === undefined;
   const hasAllStores = result.outcome === 'complete' && catalog.unreachable.length === 0;
   const isDamaged = 'failure' in snapshot.streamed.attempt.scanResult;
   const lacksFiles = result.warnings.some(({ code }) => code === 'files-missing');

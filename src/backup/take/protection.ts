@@ -1,7 +1,7 @@
 /** Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests. */
 import { unshiftAll } from '../../util/arrays.ts';
 import { lapsesOf } from '../../catalog/safeguards.ts';
-import { loadSigner, trustOf } from '../../catalog/signing/settings.ts';
+import { loadSigner } from '../../catalog/signing/settings.ts';
 import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import { asError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
@@ -21,8 +21,7 @@ export function openSigner(run: SnapshotRun): Signer | undefined {
   }
 }
 
-function warnIfUntrusted({ cluster, warn }: SnapshotRun, { publicKey }: Signer): void {
-  const trust = trustOf(cluster);
+function warnIfUntrusted({ catalog: { trust }, warn }: SnapshotRun, { publicKey }: Signer): void {
   if (trust === undefined || trust.keys.has(publicKey)) return;
   warn(
     'signer-untrusted',
@@ -40,7 +39,7 @@ export function warnOfLessProtection(run: SnapshotRun, signer: Signer | undefine
     if (cluster.backup.hasEmptyFilesFlag === true && lapses.some(({ code }) => code === 'host-files-stopped'))
       run.warn('files-flag-empty', 'a value of --backup-files is empty, and earlier backups had more host files: give it its paths again');
   }
-  if (cluster.signing.key === undefined && trustOf(cluster) !== undefined)
+  if (cluster.signing.key === undefined && catalog.trust !== undefined)
     run.warn(
       'not-signed',
       `the backup is not signed, so restores ignore it: signing.trusted only verifies, so set signing.key (--signing-key-file) too${hostFileNoteOf(cluster.signing)}`,

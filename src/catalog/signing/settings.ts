@@ -11,6 +11,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import { toolName } from '../../version.ts';
 import type { FactContext } from '../facts.ts';
 import type { Trust } from '../types.ts';
+import { dependsOnStores } from './trust.ts';
 
 /** Without a configuration file, flags and environment variables apply to a cluster of any name. */
 export function settingsOf(
@@ -30,13 +31,17 @@ export function loadSigner(settings: Pick<ClusterConfig, 'signing'> | undefined)
   return key === undefined ? undefined : createSigner(parsePrivateKey(key.read()));
 }
 
-/**
- * Returns undefined if signatures are not checked.
- * @param except IDs or ID prefixes of backups that the user accepts without a signature. Other strings are ignored.
- */
-export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
-  const keys = settings?.signing.trusted ?? [];
-  return keys.length === 0 ? undefined : { keys: new Set(keys), except: except.filter(isIdPrefix), hostFile: settings?.signing.hostFile };
+/** Returns undefined if signatures are not checked, or if only a listing can decide that. */
+export function trustOf(settings: Pick<ClusterConfig, 'signing'> | undefined): Trust | undefined {
+  const trust = trustForListingOf(settings);
+  return trust === undefined || dependsOnStores(trust) ? undefined : trust;
+}
+
+/** @param except IDs or ID prefixes of backups that the user accepts without a signature. Other strings are ignored. */
+export function trustForListingOf(settings: Pick<ClusterConfig, 'signing'> | undefined, except: readonly string[] = []): Trust | undefined {
+  const { trusted = [], hostFile } = settings?.signing ?? {};
+  if (trusted.length === 0 && hostFile === undefined) return undefined;
+  return { keys: new Set(trusted), except: except.filter(isIdPrefix), hostFile };
 }
 
 /** Like {@link loadSigner}, but for objects that are also useful without a signature. */

@@ -26,15 +26,20 @@ export function signedObjects(scans: readonly StoreScan[], cluster: string, trus
   return new Set([...signed, ...older.flatMap(({ objects }) => objects)]);
 }
 
-/** If the trusted keys are unknown, those that have signed a backup take their place. Without such a backup, nothing is checked. */
+export function dependsOnStores({ hostFile }: Trust): boolean {
+  return hostFile === 'unread' || hostFile === 'if-signed';
+}
+
+/** Such trust applies only beside a signed backup. If the trusted keys are unknown, the signers take their place. */
 export function effectiveTrustOf(trust: Trust | undefined, scans: readonly StoreScan[]): Trust | undefined {
-  if (trust?.hostFile !== 'unread') return trust;
+  if (trust === undefined || !dependsOnStores(trust)) return trust;
   const signers = scans.flatMap(({ manifests, checks, cacheable }) => {
     const lists = checks.filter(({ check }) => check?.objects !== undefined);
     const objects = [...lists, ...Array.from(manifests.values(), ({ info }) => info)];
     return objects.flatMap(({ key }) => cacheable.get(key)?.signer || []);
   });
-  return signers.length === 0 ? undefined : { ...trust, keys: new Set(signers) };
+  const keys = trust.hostFile === 'unread' ? new Set(signers) : trust.keys;
+  return signers.some((signer) => keys.has(signer)) ? { ...trust, keys } : undefined;
 }
 
 function isSigned({ cacheable }: StoreScan, key: string, { keys }: Trust): boolean {

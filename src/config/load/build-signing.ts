@@ -9,8 +9,13 @@ import type { Values } from '../values.ts';
 import { orUndefined } from '../../util/fallback.ts';
 
 type Signing = Values<typeof SIGNING_OPTIONS>['signing'] & {
-  /** For a call with flags: the trusted keys are `inherited` from the default file, or a mistake in it may leave them `unread`. */
-  readonly hostFile?: 'inherited' | 'unread' | undefined;
+  /**
+   * What the default file says about the trusted keys of a call with flags.
+   * * `inherited`: they come from it.
+   * * `if-signed`: they come from it, and apply only to stores that have a backup with their signature.
+   * * `unread`: a mistake in it may hide them, so any signer of a backup counts.
+   */
+  readonly hostFile?: 'inherited' | 'if-signed' | 'unread' | undefined;
 };
 
 export function buildSigning(section: Section, { key, trusted: listed }: Signing): Signing {

@@ -63,7 +63,7 @@ export function readHostFile(files: FileAccess, env: Environment, warnings: stri
 function unreadFileOf(text: string): HostFile {
   const code = text.replaceAll(/(^|\s)#.*/g, '');
   const optionKeys = Object.values(OPTIONS).flatMap((options) => options.flatMap(({ path }) => path.split('.')));
-  const keys = Array.from(code.matchAll(/([\w-]+)["']?:/g), ([, key]) => key!);
+  const keys = Array.from(code.matchAll(/([\w-]+)["']?:(?![\d/])/g), ([, key]) => key!);
   const mayLimitHistory = /compaction|emergencyKeep|maintenance[^]*\b(?:keep|enabled)\b/.test(code);
   return {
     clusters: [],

@@ -47,7 +47,13 @@ export function readStoreChoices(
   return { from: both, to: both };
 }
 
-export function givenStoresOf(flag: 'from' | 'to', flags: Flags, env: Environment): { text: string; origin: Origin }[] {
+/** Returns the values of `--from` and `--to` that may be the name of a store. */
+export function storeWordsOf(flags: Flags, env: Environment): string[] {
+  const given = [...givenStoresOf('from', flags, env), ...givenStoresOf('to', flags, env)];
+  return given.map(({ text }) => text).filter((text) => /^[\w-]+$/.test(text));
+}
+
+function givenStoresOf(flag: 'from' | 'to', flags: Flags, env: Environment): { text: string; origin: Origin }[] {
   const value = flags[flag];
   const origin: Origin = { kind: 'flag', name: flag };
   if (value !== undefined) return [value].flat().map((text) => ({ text: withoutLineBreaks(text as string), origin }));

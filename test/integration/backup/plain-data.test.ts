@@ -268,6 +268,29 @@ test('beside a file that is no YAML, an unsigned backup is refused only in a sto
   await expect(find(unsigned.id)).rejects.toMatchObject({ code: 'not-signed', ...NAMES_FILE });
 });
 
+test('a cron line without the signing key keeps working, until its store has a backup that the file trusts', async () => {
+  const home = join(directory, 'cron');
+  const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+  const [keyFile, trusted] = [join(directory, 'cron-key'), join(directory, 'cron-key.pub')];
+  writeFileSync(trusted, publicKey.export({ type: 'spki', format: 'pem' }));
+  const way: Way = { file: { signing: { keyFile, trusted: [trusted] } }, isFileIgnored: true, flags: { to: [join(home, 'usb')] } };
+  const runCronLine = async (): Promise<{ shortfalls: string[]; counted: number }> => {
+    const host = await openHost(home, ['disk'], way);
+    const { warnings } = await backUp(host);
+    const { backups } = await readTrustedCatalog(host.stores, 'main', host.context);
+    return { shortfalls: warnings.filter(isShortfall).map(({ code }) => code), counted: backups.length };
+  };
+  await runCronLine();
+  expect(await runCronLine()).toEqual({ shortfalls: [], counted: 2 });
+  const reader = await openHost(home, ['disk'], { ...way, command: 'restore' });
+  expect((await readTrustedCatalog(reader.stores, 'main', reader.context)).backups).toEqual([]);
+
+  writeFileSync(keyFile, privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  expect(await runCronLine()).toEqual({ shortfalls: [], counted: 1 });
+  rmSync(keyFile);
+  expect(await runCronLine()).toEqual({ shortfalls: ['signing-stopped', 'not-signed'], counted: 1 });
+});
+
 test("another address and another name do not bring plain data of the file's etcd into its store", async () => {
   const home = join(directory, 'balancer');
   expect(await backUp(await openHost(home, ['disk'], { file: ENCRYPTING }))).toMatchObject({ encrypted: true });
