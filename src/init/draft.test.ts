@@ -170,8 +170,3 @@ test('init refuses 6m, and writes 6min so that it stays unambiguous', () => {
   expect(() => draftWith('6m')).toThrow(/--keep-within.*write 6mo for months, or 6min for minutes/);
   expect(draftWith('6min').render()).toContain('keepWithin: 6min');
 });
-
-test('an empty --recipients is refused, because the service would store plain backups', () => {
-  const flags = { cluster: 'main', to: ['/srv/backups'], recipients: [''] };
-  expect(() => readDraft('/etc/etcd-warden/config.yaml', flags, {})).toThrow('--recipients is empty');
-});

@@ -11,7 +11,7 @@ import type { Entry } from '../config/load/schema.ts';
 import { credentialStorePath, UNIT_CREDENTIALS } from '../config/load/secret.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
-import { refused, usageError } from '../errors.ts';
+import { usageError } from '../errors.ts';
 import { withCluster, YAML_STYLE } from './config-text.ts';
 
 const HEADER =
@@ -192,11 +192,6 @@ export function readDraft(
   });
   refuseAmbiguousPeriods(given.entries);
   const cluster = Object.values(given.config.clusters)[0]!;
-  if (cluster.encryption.hasEmptyRecipientsFlag === true)
-    throw refused(
-      'a value of --recipients is empty',
-      'check whether its environment variable is set. To do without that key, omit the empty flag',
-    );
   const draft = new Draft(path, cluster.name, existing);
   draft.set(draft.option('endpoints'), cluster.endpoints);
   const secrets = new Map(given.entries.filter(({ option }) => option.format === 'secret').map((entry) => [entry.path, entry]));

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
 import { realFiles } from '../config/load/file-access.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
+import { storeWordsOf } from '../config/load/store-selection.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
@@ -14,7 +15,7 @@ import { pushAll } from '../util/arrays.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { borrowNetworkVariables } from '../util/net/environment.ts';
 import { describeCompaction } from './compaction.ts';
-import { agreeOnCluster, clusterNamesIn } from './config-text.ts';
+import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-text.ts';
 import { requireResponsiveDisk } from './directories.ts';
 import { addDiskSettings } from './disk-settings.ts';
 import { readDraft, type Draft, type ExistingFile } from './draft.ts';
@@ -68,11 +69,15 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
       'for maintenance alone, write the configuration in docs/maintenance.md#maintenance-without-backups',
     );
   const text = (await isExample(path)) ? undefined : orUndefined(() => realFiles.read(path));
+  if (text !== undefined && request.flags['noConfig'] === true)
+    throw usageError(`init cannot ignore ${path}, because it writes that file`, 'omit --no-config, or write another file with --config');
   const name = givenOf(request, 'cluster') as string | undefined;
   const existing = text === undefined || name === undefined ? undefined : await readExistingFile(path, text, name, env);
   const etcd = await chooseEtcd(request, signal);
   const { draft, access } =
-    existing === undefined ? await draftWholeFile(path, etcd, request, signal) : await draftAddition(path, existing, etcd, request, signal);
+    existing === undefined
+      ? await draftWholeFile(path, text, etcd, request, signal)
+      : await draftAddition(path, existing, etcd, request, signal);
   const identity = await offerEncryption(draft, etcd, request);
   const { config: preliminary } = draft.load();
   if (identity === undefined) await refuseReadableStores(preliminary, signal);
@@ -125,12 +130,26 @@ interface Started {
   readonly access: ServiceAccess;
 }
 
-async function draftWholeFile(path: string, etcd: ChosenEtcd, request: InitRequest, signal: AbortSignal): Promise<Started> {
+/** @param text of the file, if it exists */
+async function draftWholeFile(
+  path: string,
+  text: string | undefined,
+  etcd: ChosenEtcd,
+  request: InitRequest,
+  signal: AbortSignal,
+): Promise<Started> {
   const { env, ask } = request;
   const question = 'Store for the backups (a directory, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azure://CONTAINER/PREFIX)';
   const hasStore = (givenOf(request, 'to') ?? givenOf(request, 'from')) !== undefined;
   const store = hasStore ? {} : { to: (await ask?.(question, DEFAULT_STORE)) ?? DEFAULT_STORE };
   const flags = { ...request.flags, ...etcd.flags, ...store, cluster: givenOf(request, 'cluster') ?? 'main' };
+  const inFile = Object.keys(recordOf(optionsIn(text ?? '')['stores']));
+  const named = storeWordsOf(flags, env).find((word) => inFile.includes(word));
+  if (named !== undefined)
+    throw usageError(
+      `${named} is a store of ${path}, which init names only for a cluster that it adds`,
+      `to add one, give it a new --cluster NAME. For a directory, write ./${named}`,
+    );
   const { draft, given } = readDraft(path, flags, env);
   await requireResponsiveStores(given.config, signal);
   const saved = await readSavedEnvironment();

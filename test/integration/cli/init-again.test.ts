@@ -69,6 +69,19 @@ test('other flags are refused', async () => {
   expect((await init(['--endpoints', first, '--keep-last', '5'])).code).toBe(14);
 });
 
+test.each([
+  [['--to', 'local'], 'For a directory, write ./local'],
+  [['--no-config', '--cluster', 'second'], 'omit --no-config'],
+])('%j is refused beside the file', async (flags, hint) => {
+  const refused = await init(['--endpoints', first, ...flags]);
+  expect([refused.code, refused.json<{ error: { hint: string } }>().error.hint]).toEqual([2, expect.stringContaining(hint)]);
+});
+
+test.each(['--recipients', '--signing-trusted'])('an empty %s is refused', async (flag) => {
+  const refused = await init(['--endpoints', first, flag, '']);
+  expect([refused.code, refused.stdout]).toEqual([14, expect.stringContaining(`a value of ${flag} is empty`)]);
+});
+
 test('a member that is down stays in the configuration', async () => {
   await cluster.members.at(-1)!.stop();
   expect(await expectKept()).toEqual([]);
