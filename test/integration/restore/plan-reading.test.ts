@@ -41,7 +41,7 @@ async function type(line: string): Promise<WardenResult> {
 
 async function planCommands(flags: string): Promise<{ check: string; restore: string }> {
   const { steps, members } = (await type(`etcd-warden restore --latest --plan --json ${flags}`)).json<PlanJson>();
-  return { check: steps.find(({ name }) => name === 'prepare-hosts')!.commands[0]!, restore: members[0]!.restore };
+  return { check: steps.find(({ name }) => name === 'prepare-hosts')!.commands[0]!, restore: members.at(-1)!.restore };
 }
 
 /** A second call repairs the copy. */
@@ -94,4 +94,23 @@ test('another host uses the profile and the signing key of the same configuratio
   rmSync(at('my config.yaml'));
   expect((await type(`AWS_PROFILE=backup ${check}`)).stderr).not.toContain('warning');
   expect((await type(`AWS_PROFILE=backup ${restore} --endpoints ${cluster.endpoints[0]} --json`)).stdout).toContain('no signing.key');
+});
+
+test('another host skips the signature only of a backup that this host has verified, and whose copy lacks it', async () => {
+  const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+  writeFileSync(at('later-key'), privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
+  writeFileSync(at('later-key.pub'), publicKey.export({ type: 'spki', format: 'pem' }));
+  const backUp = `etcd-warden backup --endpoints ${cluster.endpoints[0]} --to ./signed-later --json`;
+  const members = `--initial-cluster m1=${cluster.members[0]!.peer},m2=http://peer.invalid:2380 --data-dir ./peer`;
+  const flags = `--endpoints ${cluster.endpoints[0]} --from ./signed-later --signing-trusted ./later-key.pub ${members}`;
+  const { id } = (await type(backUp)).json<{ id: string }>();
+  expect((await attempt(`etcd-warden restore ${id} --plan ${flags}`)).stderr).toContain('is not signed');
+
+  await type('etcd-warden sign --from ./signed-later --signing-key-file ./later-key --yes');
+  expect((await planCommands(flags)).restore.split(' ')).toEqual(expect.arrayContaining([id, '--accept-unsigned']));
+
+  await type(`${backUp} --signing-key-file ./later-key`);
+  const { restore } = await planCommands(flags);
+  expect(restore).toContain('--signing-trusted');
+  expect(restore).not.toContain('--accept-unsigned');
 });
