@@ -186,7 +186,7 @@ describe('every command on every platform', () => {
     const removed = inputs
       .map(planOf)
       .flatMap(({ steps }) => steps.flatMap(({ commands }) => commands))
-      .flatMap((line) => line.replace(/d=(\S+); rm -rf \$d;.*/u, 'rm -rf $1').match(/\brm\b.*/u) ?? []);
+      .flatMap((line) => line.replace(/d=(\S+); [^;]*rm -rf \$d;.*/u, 'rm -rf $1').match(/\brm\b.*/u) ?? []);
     expect(new Set(removed)).toEqual(new Set(['rm -rf /var/tmp/etcd-warden-restore-0123456789ab']));
   });
 });

@@ -49,6 +49,10 @@ describe.each(['JSON', 'the screen'])('a step from %s', (form) => {
     expect([runStep(step()), readdirSync(target), readdirSync(directory)]).toEqual([0, [], ['data']]);
   });
 
+  test('keeps what it has saved here if its repetition fails', () => {
+    expect([runStep(STEPS.here()), runStep(inStagingDir(directory, 'false')), readdirSync(directory)]).toEqual([0, 1, ['data']]);
+  });
+
   test('writes nothing to a directory that it may not remove', () => {
     mkdirSync(directory);
     expect([runStep(STEPS['on another host'](), 'rm() { false; }; '), readdirSync(directory)]).toEqual([1, []]);

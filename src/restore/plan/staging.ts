@@ -1,8 +1,8 @@
 /**
  * Builds the commands that write to the staging directories of a plan. Only the user who runs them can read those.
  *
- * Each command creates its directory anew. `mkdir` fails on whatever another user has put there, and the removal before it
- * lets the operator repeat the command. So no two commands may write to the same directory on one host.
+ * `mkdir` fails on whatever another user has put there, and the removal before it lets the operator repeat the command.
+ * So no two commands may write to the same directory on one host.
  */
 import { basename, dirname } from 'node:path/posix';
 import { Block, type Command } from '../../step.ts';
@@ -12,13 +12,17 @@ import { sshTo } from './shell.ts';
 
 const LINE_LENGTH = 120;
 
-/** Its own shell keeps the umask out of the operator's. */
+/**
+ * A private directory of the same user stays: it may have the only copy of an etcd binary or of a failing disk, and a repeated
+ * command may fail. `stat` does not follow a link. Its own shell keeps the umask out of the operator's.
+ */
 export function inStagingDir(directory: string, then: Command): Command {
-  return runBy('sh -c', [`umask 077; d=${quote(directory)}`, 'rm -rf $d', and('mkdir $d', then)]);
+  const creation = '[ "$(stat -c %u:%a $d 2>&1)" = $(id -u):700 ] || { rm -rf $d; mkdir $d; }';
+  return runBy('sh -c', [`umask 077; d=${quote(directory)}`, and(creation, then)]);
 }
 
 /**
- * Like {@link inStagingDir}, on another host. It has at most two lines, because a plan has it for each host.
+ * Creates the directory anew on another host, for a copy. It has at most two lines, because a plan has it for each host.
  * @param then refers to the directory as `$d`
  */
 export function inStagingDirOn(host: string, directory: string, then: string): Command {
