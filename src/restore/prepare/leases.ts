@@ -33,7 +33,7 @@ export async function searchLeases(
   const ownKeyTests = Object.values(context.config.clusters).map(({ keyPrefix }) => ownKeys(keyPrefix));
   const found = new FoundKeys((key) => isWanted(key, content));
   try {
-    for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal })) {
+    for await (const each of readSourceKeys(options, opened, inputs, { ...context, signal }, isKubernetes ? INITIALIZE : undefined)) {
       const { key, lease } = each;
       if (prefixBefore(INITIALIZE, key) !== undefined) found.addInitialize(key, await each.value(signal));
       found.add(key, { isLeased: lease !== 0n && !isKubernetes && !ownKeyTests.some((isOwn) => isOwn(key)) });

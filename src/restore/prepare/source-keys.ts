@@ -10,19 +10,28 @@ export const ADVISORY_SEARCH_MS = 30_000;
 
 /**
  * Yields them in key order, without regard to `--only` and `--without`. A member's raft log is not read.
- * Without a key index, this reads the entire database.
+ * Without a key index, this reads the entire database. For a point in time, it builds the database.
+ * @param neededSuffix yields nothing if a quicker search shows that no key ends with it
  */
 export async function* readSourceKeys(
   { source: selector, store }: Pick<RestoreOptions, 'source' | 'store'>,
   { source, revision, chosen }: Pick<OpenedSource, 'source' | 'revision' | 'chosen'>,
   inputs: RestoreInputs,
   context: JobContext,
+  neededSuffix?: Buffer,
 ): AsyncGenerator<SideKey, void, undefined> {
   context.progress({ step: 'look', message: 'searching the keys' });
-  const [{ openData }, { snapshotSide }] = await Promise.all([import('../preview/open-data.ts'), import('../../inspect/diff.ts')]);
+  const [{ mayHaveKeySuffix, openData }, { snapshotSide }] = await Promise.all([
+    import('../preview/open-data.ts'),
+    import('../../inspect/diff.ts'),
+  ]);
   const path = 'member' in selector ? databaseOf({ dataDir: selector.member.path }) : source.name;
   const stores = { ...inputs, changeStores: inputs.changeStores ?? inputs.stores, store };
-  const data = await openData(chosen?.recoveryPoint ?? source.backup ?? { path }, stores, context);
+  const location = chosen?.recoveryPoint ?? source.backup ?? { path };
+  // The full search can use another copy in place of a damaged one.
+  const isWorthwhile = neededSuffix === undefined || (await mayHaveKeySuffix(neededSuffix, location, stores, context).catch(() => true));
+  if (!isWorthwhile) return;
+  const data = await openData(location, stores, context);
   try {
     yield* snapshotSide(data.directory, revision ?? data.revision).keys({}, context.signal);
   } finally {

@@ -3,16 +3,20 @@ import { collectGarbage } from '../../archive/free-memory.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { compareFingerprints, takeFingerprints } from '../../catalog/history/fingerprints.ts';
 import type { Backup } from '../../catalog/types.ts';
+import { readSegmentBlocks } from '../../changes/segments/read-segments.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { openCopies } from '../../inspect/copies.ts';
+import { openKeyIndex } from '../../inspect/index/open.ts';
 import { openKeyDirectory } from '../../inspect/key-directory.ts';
 import { openSnapshotFile } from '../../inspect/snapshot-file.ts';
 import { readRevisionRange } from '../../inspect/revisions.ts';
+import { streamSnapshot } from '../../inspect/stream.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { readHead } from '../../mvcc/head.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
 import type { RecoveryPoint } from '../changes/types.ts';
 import { openRecoveryPoint } from '../changes/open.ts';
+import { prefixBefore } from '../build/database/leader-keys.ts';
 import { readAhead } from '../build/database/rewrite.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 
@@ -25,20 +29,19 @@ export interface OpenedData {
   close(): Promise<void>;
 }
 
+type Snapshot = Backup | { readonly path: string };
+export type DataLocation = RecoveryPoint | Snapshot;
+
 /** @throws WardenError if the data cannot be read */
-export async function openData(
-  source: RecoveryPoint | Backup | { readonly path: string },
-  inputs: RecoveryPointInputs,
-  context: SourceContext,
-): Promise<OpenedData> {
+export async function openData(source: DataLocation, inputs: RecoveryPointInputs, context: SourceContext): Promise<OpenedData> {
   if ('segments' in source) {
     const opened = await openRecoveryPoint(source, inputs, context);
     await scanAllKeys(opened.directory, context.signal);
     return { ...opened, indexed: false, revision: source.revision };
   }
-  const { signal, progress, config } = context;
-  const common = { ...inputs, signal, progress, scratchDirectory: scratchDirectory(config) };
-  const snapshot = 'path' in source ? withReadAhead(await openSnapshotFile(source.path, common)) : await openCopies(source, common);
+  const { signal } = context;
+  const common = optionsOf(inputs, context);
+  const snapshot = await openSnapshot(source, common);
   try {
     const { last: revision } = await readRevisionRange(snapshot, signal);
     const { directory, indexed } = await openKeyDirectory(snapshot, common);
@@ -57,6 +60,57 @@ export async function openData(
     await snapshot.close();
     throw error;
   }
+}
+
+function optionsOf(inputs: RecoveryPointInputs, { signal, progress, config }: SourceContext) {
+  return { ...inputs, signal, progress, scratchDirectory: scratchDirectory(config) };
+}
+
+async function openSnapshot(source: Snapshot, options: ReturnType<typeof optionsOf>): Promise<OpenedSnapshot> {
+  return 'path' in source ? withReadAhead(await openSnapshotFile(source.path, options)) : openCopies(source, options);
+}
+
+/** In the record of a put, the protobuf tag of the create revision follows the key. */
+const AFTER_KEY = Buffer.of(0x10);
+
+/**
+ * Unlike {@link openData}, it builds no database and no index. Old revisions and similar bytes count too.
+ * @returns false only if no key of the data ends with the suffix
+ */
+export async function mayHaveKeySuffix(
+  suffix: Buffer,
+  source: DataLocation,
+  inputs: RecoveryPointInputs,
+  context: SourceContext,
+): Promise<boolean> {
+  const options = optionsOf(inputs, context);
+  const recordBytes = Buffer.concat([suffix, AFTER_KEY]);
+  if ('segments' in source) {
+    const { backup, segments, others = [], trust } = source;
+    const blocks = readSegmentBlocks([...segments, ...others], { ...options, stores: inputs.changeStores, trust });
+    return (await mayHaveKeySuffix(suffix, backup, inputs, context)) || (await containsBytes(blocks, recordBytes));
+  }
+  const snapshot = await openSnapshot(source, options);
+  let index: KeyDirectory | undefined;
+  try {
+    index = await openKeyIndex(snapshot, options);
+    if (index === undefined) return await containsBytes(streamSnapshot(snapshot, options), recordBytes);
+    for await (const { key } of index.entries({}, context.signal)) if (prefixBefore(suffix, key) !== undefined) return true;
+    return false;
+  } finally {
+    await index?.close();
+    await snapshot.close();
+  }
+}
+
+export async function containsBytes(blocks: AsyncIterable<Buffer>, wanted: Buffer): Promise<boolean> {
+  let tail = Buffer.alloc(0);
+  for await (const block of blocks) {
+    const seam = Buffer.concat([tail, block.subarray(0, wanted.length)]);
+    if (seam.includes(wanted) || block.includes(wanted)) return true;
+    tail = Buffer.concat([tail, block.subarray(-wanted.length)]).subarray(-wanted.length);
+  }
+  return false;
 }
 
 /** The full scan reads blocks larger than this. It frees them itself, including the remainder at the end of the file. */

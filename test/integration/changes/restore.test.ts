@@ -7,12 +7,15 @@ import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../support/run-cli.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { Manifest } from '../../../src/format/types.ts';
+import { openRecoveryPoint } from '../../../src/restore/changes/open.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts } from '../../support/network/ports.ts';
 import { recordChanges, type WrittenSegment } from '../../support/backups/change-log.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites, startRestored } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+
+vi.mock('../../../src/restore/changes/open.ts', { spy: true });
 
 const directory = temporaryDirectory('restore-changes');
 const store = join(directory, 'store');
@@ -227,6 +230,31 @@ test('`changes` finds a Kubernetes object by name, even after it was deleted', a
   expect((await warden('get', 'latest', settings, ...from, '--revision', String(recorded.last - 1n), '--raw')).stdout).toContain(
     'ConfigMap',
   );
+});
+
+test('a point in time of Kubernetes data is built for the search only if its backup or change log has a scope of Patroni', async () => {
+  await using cluster = await startCluster({ minor: '3.6', members: 1 });
+  const from = ['--from', join(directory, 'scopes')];
+  const backUp = () => warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', from[1]!);
+  async function restoreAfter(...keys: string[]): Promise<unknown> {
+    const { lineage, revision } = newestManifest('scopes');
+    for (const key of keys) await cluster.etcdctl(['put', key, '7301234567890123456']);
+    const recorded = await recordChanges(cluster.access(), { from: BigInt(revision), lineage });
+    put(recorded, 'scopes');
+    const target = ['--initial-cluster', 'm1=http://127.0.0.1:2', '--data-dir', join(directory, `scopes-${recorded.last}`)];
+    const { stdout } = await warden('restore', '--revision', String(recorded.last), ...from, ...target, '--json');
+    return JSON.parse(stdout);
+  }
+  await cluster.etcdctl(['put', '/registry/configmaps/shop/script', 'curl /initialize']);
+  await backUp();
+  vi.mocked(openRecoveryPoint).mockClear();
+  expect(await restoreAfter('/registry/configmaps/shop/settings')).toMatchObject({ kubernetes: true, omittedLeaderKeys: [] });
+  expect(openRecoveryPoint).not.toHaveBeenCalled();
+
+  await backUp();
+  expect(await restoreAfter('/pg/initialize', '/pg/leader')).toMatchObject({ omittedLeaderKeys: ['/pg/leader'] });
+  await backUp();
+  expect(await restoreAfter('/pg/sync')).toMatchObject({ omittedLeaderKeys: ['/pg/leader', '/pg/sync'] });
 });
 
 test('every command that selects data by a time needs its zone, and a time after the log needs a cluster without later writes', async () => {
