@@ -151,6 +151,12 @@ describe('the result of a restore', () => {
     expect(screenOf({ platform, members: THREE, into: 'in place', changes: { unit: 'etcd' } })).toMatch(wayBack);
   });
 
+  test('says that the way back undoes the bump, and spares Patroni', () => {
+    expect(screenOf({ platform: 'plain', members: ONE, into: 'in place' })).toMatch(
+      /SWAP\n.*undoes a bump: restart the clients, except Patroni/,
+    );
+  });
+
   test('says where each of two ways back leads', () => {
     const rollbacks = [
       { command: 'LAST', builtBy: 'restore' },

@@ -22,7 +22,7 @@ export function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text 
   return [
     headingOf(around !== undefined, hasOtherHosts),
     indentedCommands(commands, INDENT),
-    'the swap refuses a running etcd, and deletes no data; then restart the clients',
+    'this deletes no data, but undoes a bump: restart the clients, except Patroni',
     [...new Set(byMember.map(destinationText))],
     earlier.map((rollback) => earlierText({ ...rollback, command: printed(rollback.command) })),
     hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',
