@@ -144,7 +144,7 @@ function refuseUnknownDirectory(platform: DetectedPlatform): WardenError {
   const reason = platform.unknown ?? platform.others?.map((other) => `${other} is not known to belong to this cluster`).join('; ');
   return refused(
     `the plan needs the members' data directory, which this host does not show${reason ? `: ${reason}` : ''}`,
-    `add --data-dir DIRECTORY, with ${PLACEHOLDER} for a member's name, and --wal-dir if etcd has one. Or run the command on a member's host. For a StatefulSet, add --manifest`,
+    `add --data-dir DIRECTORY, with ${PLACEHOLDER} for a member's name, and --wal-dir if etcd has one. For all later plans, set restore.dataDir. For a StatefulSet, add --manifest`,
   );
 }
 

@@ -152,7 +152,7 @@ test('a refused --join says to add --plan, whose steps add this host to the reco
   ]);
 });
 
-test('`status` takes a backup without quorum for lost writes only if older data was restored', async () => {
+test('`status` takes a backup without quorum for lost writes only if older data was restored, also after a compaction', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 3, flags: STABLE_LEADER });
   await backUpAndWrite(cluster);
   const [store, older, newest] = ['store', 'older.db', 'newest.db'].map((name) => join(directory, name)) as [string, string, string];
@@ -166,10 +166,19 @@ test('`status` takes a backup without quorum for lost writes only if older data 
   expect(await runInProcess(['export', survivor.dataDir, newest, ...etcd])).toMatchObject({ code: 0 });
 
   const { name, peer, dataDir, endpoint } = survivor;
+  const withoutDirectory = await runInProcess(['restore', newest, '--plan', '--endpoints', endpoint]);
+  expect(withoutDirectory).toMatchObject({ code: 14, stderr: expect.stringMatching(/add --data-dir.*set restore\.dataDir/) });
+
+  const writeAndCompact = async (): Promise<void> => {
+    for (let count = 0; count < 10; count += 1) await survivor.etcdctl(['put', 'new', '1']);
+    const { header } = JSON.parse(await survivor.etcdctl(['get', 'new', '-w', 'json'])) as { header: { revision: number } };
+    await survivor.etcdctl(['compact', String(header.revision)]);
+  };
   const statusAfter = async (file: string): Promise<string> => {
     const target = ['--initial-cluster', `${name}=${peer}`, '--data-dir', dataDir, '--replace'];
     expect(await runInProcess(['restore', file, ...target])).toMatchObject({ code: 0 });
     await survivor.restart();
+    if (file === older) await writeAndCompact();
     const status = await runInProcess(['status', '--endpoints', endpoint, '--from', store]);
     await survivor.kill('SIGTERM');
     expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('NOT PROTECTED') });
