@@ -4,7 +4,7 @@ import type { PeerSource } from '../../restore/plan/types.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
 import type { RestoreCall } from './call.ts';
-import { readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
+import { readPortableSource, TRANSFER_FLAGS } from '../../restore/flows/portable-source.ts';
 
 export async function readPeerSource({ invocation, settings, inputs }: RestoreCall, prepared: PreparedRestore): Promise<PeerSource> {
   const { backup, encrypted } = prepared.request.source;

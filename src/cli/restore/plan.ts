@@ -64,7 +64,7 @@ export function makePlan(call: PlanCall, options: RestoreOptions): Promise<Plann
         const hasPeers = input.targets.some(({ here }) => here !== true);
         const onHosts = { ...input, peers: hasPeers ? await readPeerSource(call, prepared) : undefined };
         if (invocation.inPod !== true) return onHosts;
-        return (await import('./from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
+        return (await import('../../restore/flows/from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
       },
     },
     context,

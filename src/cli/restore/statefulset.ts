@@ -28,7 +28,7 @@ import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../resto
 import type { RestoreInvocation } from './flags.ts';
 import { commandBuilderFor } from './commands.ts';
 import { givenFlags, ETCD_ACCESS_FLAGS, BACKUP_READ_FLAGS } from '../../suggest/given-flags.ts';
-import { backupsReadBy, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-flags.ts';
+import { backupsReadBy, type PortableSource, readPortableSource, TRANSFER_FLAGS } from '../../restore/flows/portable-source.ts';
 import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 import { decodeText } from '../../util/decode-text.ts';
 

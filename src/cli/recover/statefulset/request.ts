@@ -8,7 +8,7 @@ import { parseOwner } from '../../../restore/build/directory/owner.ts';
 import { durationOption, firstGiven } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { parseRestoreOptions } from '../../restore/options.ts';
-import { readPortableSource } from '../../restore/portable-flags.ts';
+import { readPortableSource } from '../../../restore/flows/portable-source.ts';
 import { jobInputOf, membersFor } from '../../restore/statefulset.ts';
 import { configuredStores, settingsForFile } from '../../selection.ts';
 import { asRestore, namedSourceOf, SOURCE_OPTIONS } from '../call.ts';

@@ -3,16 +3,15 @@ import { FROM_ENVIRONMENT } from '../../config/store-secrets.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { KEYS_DIR } from '../../restore/plan/commands.ts';
-import type { PlanInput } from '../../restore/plan/types.ts';
-import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
-import type { RestoreInvocation } from './flags.ts';
-import { backupsReadBy, readPortableSource } from './portable-flags.ts';
+import { KEYS_DIR } from '../plan/commands.ts';
+import type { PlanInput } from '../plan/types.ts';
+import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
+import { backupsReadBy, type GivenSettings, readPortableSource } from './portable-source.ts';
 import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 
 export async function adaptToHosts(
   input: PlanInput,
-  invocation: RestoreInvocation,
+  given: GivenSettings,
   settings: ClusterConfig | undefined,
   prepared: PreparedRestore,
   inputs: RestoreInputs,
@@ -20,7 +19,7 @@ export async function adaptToHosts(
   const { source, platform, targets } = input;
   // A plain etcd at this address runs in the pod itself. With the host network, a node's etcd has the pod's address too.
   if (source.kind !== 'backup' || (platform === 'plain' && targets.some(({ here }) => here === true))) return input;
-  const { flags, stores, secrets } = await readPortableSource(invocation, settings, backupsReadBy(prepared, inputs));
+  const { flags, stores, secrets } = await readPortableSource(given, settings, backupsReadBy(prepared, inputs));
   const keys = new Set([
     ...secrets.map(({ credential }) => credential),
     ...stores.flatMap(({ type }) =>

@@ -5,17 +5,22 @@
 import { azureEndpoint } from '../../config/formats/store-address.ts';
 import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { type NamedSecret, secretsOf } from '../../config/store-secrets.ts';
-import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
+import type { ClusterConfig, Config, StoreConfig } from '../../config/types.ts';
 import { nameableStores, storeFlags } from '../../suggest/store-flags.ts';
-import type { PreparedRestore, RestoreInputs } from '../../restore/prepare/prepare.ts';
+import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
 import { optionalFlag } from '../../util/quote.ts';
-import type { RestoreInvocation } from './flags.ts';
 
 /** These flags depend on the network, so other places get them only from the command line. */
 export const TRANSFER_FLAGS = OBJECT_STORE_TYPES.flatMap((type) =>
   ['proxy', 'request-timeout', 'connect-timeout', 'retries'].map((name) => `${type}-${name}`),
 );
+
+/** The configuration and the flags of the current command. */
+export interface GivenSettings {
+  readonly loaded: { readonly config: Config };
+  readonly options: Readonly<Record<string, unknown>>;
+}
 
 export interface PortableSource {
   /** The flags for the cluster, the stores and the trusted signing keys. The only files that they name are CA files. */
@@ -44,7 +49,7 @@ export function backupsReadBy({ request: { source } }: PreparedRestore, inputs: 
 }
 
 export async function readPortableSource(
-  { loaded, options }: Pick<RestoreInvocation, 'loaded' | 'options'>,
+  { loaded, options }: GivenSettings,
   settings: ClusterConfig | undefined,
   { stores: listed, cluster, isEncrypted, hasSignatures = true }: ReadBackups,
 ): Promise<PortableSource> {
@@ -64,9 +69,9 @@ export async function readPortableSource(
       ...storeFlags(stores).map((flag) => (flag === '--to' ? '--from' : flag)),
       ...optionalFlag('--cluster', cluster),
       ...trusted.flatMap((key) => ['--signing-trusted', key]),
-      ...(options.noConfig === true ? ['--no-config'] : []),
-      ...(options.includeDeleted === true && stores.length > 0 ? ['--include-deleted'] : []),
-      ...(options.acceptUnsigned === true || isVerifiedHere ? ['--accept-unsigned'] : []),
+      ...(options['noConfig'] === true ? ['--no-config'] : []),
+      ...(options['includeDeleted'] === true && stores.length > 0 ? ['--include-deleted'] : []),
+      ...(options['acceptUnsigned'] === true || isVerifiedHere ? ['--accept-unsigned'] : []),
     ],
     stores,
     secrets: secrets.filter((each) => each === secrets.find(({ flag }) => flag === each.flag)),
