@@ -3,6 +3,7 @@ import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import { errorDetails } from '../../errors.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
+import { readPeerSource } from '../../restore/flows/peer-stores.ts';
 import { type PlannedRestore, type PlanOptions, runPlan, withPlanToken } from '../../restore/flows/plan.ts';
 import type { PlanLoss } from '../../restore/loss/planned.ts';
 import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prepare.ts';
@@ -13,7 +14,6 @@ import { hasStores } from '../selection.ts';
 import { stepJson } from '../../step.ts';
 import type { RestoreCall } from './call.ts';
 import { commandBuilderFor, storeFlags } from './commands.ts';
-import { readPeerSource } from './for-peers.ts';
 import { localDataJson, type MemberData } from './member-data-json.ts';
 import { searchOptionsOf } from './options.ts';
 import { newestDataFlags, planFlagsOf } from './plan-input.ts';
@@ -62,7 +62,7 @@ export function makePlan(call: PlanCall, options: RestoreOptions): Promise<Plann
       async adapt(input, prepared) {
         if (inPods !== undefined) return { ...input, planPods: await inPods.plannerFor(settings, prepared, inputs), builder: JOB_BUILDER };
         const hasPeers = input.targets.some(({ here }) => here !== true);
-        const onHosts = { ...input, peers: hasPeers ? await readPeerSource(call, prepared) : undefined };
+        const onHosts = { ...input, peers: hasPeers ? await readPeerSource(invocation, settings, prepared, inputs) : undefined };
         if (invocation.inPod !== true) return onHosts;
         return (await import('../../restore/flows/from-pod.ts')).adaptToHosts(onHosts, invocation, settings, prepared, inputs);
       },

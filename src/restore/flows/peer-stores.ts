@@ -4,12 +4,14 @@ import { realFiles } from '../../config/load/file-access.ts';
 import { findCredentialPath, UNIT_CREDENTIALS } from '../../config/load/secret.ts';
 import { envNameOfFlag } from '../../config/options/option.ts';
 import { FROM_ENVIRONMENT, type NamedSecret } from '../../config/store-secrets.ts';
-import type { Secret, StoreConfig } from '../../config/types.ts';
+import type { ClusterConfig, Secret } from '../../config/types.ts';
 import { namedSignerOf } from '../../format/sshsig.ts';
+import { givenFlags } from '../../suggest/given-flags.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { withQueryPlaceholders } from '../../util/net/mask-query.ts';
 import type { PeerSource } from '../plan/types.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
+import { type GivenSettings, type PortableSource, readPortableSource, TRANSFER_FLAGS } from './portable-source.ts';
 
 interface PeerStores extends Pick<PeerSource, 'segments'> {
   /** The names of the object stores that have the backup, or a needed part of the change log. */
@@ -19,7 +21,7 @@ interface PeerStores extends Pick<PeerSource, 'segments'> {
 }
 
 /** @param trusted the public keys of `signing.trusted` */
-export function peerStoresOf(
+function peerStoresOf(
   { request, chosen }: PreparedRestore,
   { stores, changeStores = stores }: RestoreInputs,
   trusted: readonly string[],
@@ -46,35 +48,32 @@ export function peerStoresOf(
   };
 }
 
-/** The effective settings of the shared stores. */
-interface PortableSettings {
-  readonly flags: readonly string[];
-  readonly stores: readonly StoreConfig[];
-  readonly secrets: readonly NamedSecret[];
-}
-
-interface ThisHost extends Pick<PeerSource, 'config'> {
-  readonly portable: PortableSettings;
-  /** Returns the transfer flags of the command line for this type of store. */
-  readonly givenFlagsOf: (type: StoreConfig['type']) => readonly string[];
-}
-
-export function findPeerSource({ request }: PreparedRestore, { shared, segments }: PeerStores, host: ThisHost): PeerSource {
-  const { backup, encrypted } = request.source;
-  const { portable } = host;
+export async function readPeerSource(
+  given: GivenSettings,
+  settings: ClusterConfig | undefined,
+  prepared: PreparedRestore,
+  inputs: RestoreInputs,
+): Promise<PeerSource> {
+  const { backup, encrypted } = prepared.request.source;
+  const { config, selected } = given.loaded;
+  const { shared, segments, hasSignatures } = peerStoresOf(prepared, inputs, settings?.signing.trusted ?? []);
+  const read = { stores: shared, cluster: backup?.cluster, isEncrypted: encrypted, hasSignatures };
+  const portable = await readPortableSource(given, settings, read);
   const keys = locateKeys(portable, encrypted);
   const buckets = portable.stores.filter((store) => store.type !== 'local');
-  const given = [...new Set(buckets.map(({ type }) => type))].flatMap(host.givenFlagsOf);
+  const usedFlags = [...TRANSFER_FLAGS, 's3-profile'].filter((flag) => buckets.some(({ type }) => flag.startsWith(`${type}-`)));
+  const transfer = givenFlags(given.options, 'store', usedFlags, { directory: process.cwd(), stores: [] });
   // A proxy from the configuration file, or with a password, is not among the flags.
   const proxyFlags = buckets.flatMap(({ type, proxy }) => (proxy === undefined ? [] : `${type}-proxy`));
-  const hiddenProxies = proxyFlags.filter((flag) => !given.includes(`--${flag}`)).map(envNameOfFlag);
+  const hiddenProxies = proxyFlags.filter((flag) => !transfer.includes(`--${flag}`)).map(envNameOfFlag);
   const isEncryptedFile = backup === undefined && encrypted;
+  const needsConfig = shared.length > 0 || isEncryptedFile;
   return {
-    flags: [...withQueryPlaceholders(portable.flags), ...given, ...keys.files.flatMap(({ flag, path }) => [flag, path])],
+    flags: [...withQueryPlaceholders(portable.flags), ...transfer, ...keys.files.flatMap(({ flag, path }) => [flag, path])],
     files: [...new Set([...keys.files.map(({ path }) => path), ...buckets.flatMap(({ caFile }) => caFile ?? [])])],
     variables: [...keys.variables, ...hiddenProxies],
     needsOwnLogin: portable.stores.length > 0 && !keys.hasStoreKeys,
-    config: shared.length > 0 || isEncryptedFile ? host.config : undefined,
+    config: needsConfig && config.file !== undefined ? { file: config.file, stores: selected.from } : undefined,
     segments,
   };
 }
@@ -86,7 +85,7 @@ interface KeyLocations {
 }
 
 /** Each host gets a key in the way that this shell has it. */
-function locateKeys({ stores, secrets }: PortableSettings, isEncrypted: boolean): KeyLocations {
+function locateKeys({ stores, secrets }: PortableSource, isEncrypted: boolean): KeyLocations {
   const exported = stores.flatMap(({ type }) => Object.entries(FROM_ENVIRONMENT[type])).filter(([, variable]) => process.env[variable]);
   const identity = secrets.filter(({ credential }) => credential === 'age-identity');
   const storeKeys = secrets.filter((each) => !identity.includes(each));

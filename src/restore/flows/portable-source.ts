@@ -3,9 +3,10 @@
  * configuration file nor this environment, so the flags carry the effective settings, whatever their origin.
  */
 import { azureEndpoint } from '../../config/formats/store-address.ts';
+import type { LoadedConfig } from '../../config/load/load.ts';
 import { OBJECT_STORE_TYPES } from '../../config/options/store.ts';
 import { type NamedSecret, secretsOf } from '../../config/store-secrets.ts';
-import type { ClusterConfig, Config, StoreConfig } from '../../config/types.ts';
+import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import { nameableStores, storeFlags } from '../../suggest/store-flags.ts';
 import type { PreparedRestore, RestoreInputs } from '../prepare/prepare.ts';
 import { resolveAccess } from '../../store/azure/credentials.ts';
@@ -18,7 +19,7 @@ export const TRANSFER_FLAGS = OBJECT_STORE_TYPES.flatMap((type) =>
 
 /** The configuration and the flags of the current command. */
 export interface GivenSettings {
-  readonly loaded: { readonly config: Config };
+  readonly loaded: LoadedConfig;
   readonly options: Readonly<Record<string, unknown>>;
 }
 
