@@ -77,8 +77,10 @@ test('three hosts neither become three clusters, nor one cluster with two sets o
   expect(commandsIn(split)).toEqual([expect.arrayContaining(member(first)), expect.arrayContaining(member(first, [first]))]);
 
   const flags = ['--bump-revision', '2000000000'];
-  for (const site of sites) expect(await restore(site, ...member(site), ...flags)).toMatchObject({ code: 0 });
-  for (const { dataDir } of sites) cpSync(dataDir, `${dataDir}-unstarted`, { recursive: true });
+  for (const site of sites.slice(0, 2)) {
+    expect(await restore(site, ...member(site), ...flags)).toMatchObject({ code: 0 });
+    cpSync(site.dataDir, `${site.dataDir}-unstarted`, { recursive: true });
+  }
   const write = async (value: string, started: readonly Site[]) => {
     const cluster = await startRestored({ minor: '3.6', sites: started, joining: sites, token: 'unused' });
     for (let index = 0; index < 5; index++) await cluster.etcdctl(['put', `k${index}`, value]);
@@ -89,7 +91,10 @@ test('three hosts neither become three clusters, nor one cluster with two sets o
     return [result.code, result.json<{ outcome: string }>().outcome];
   };
   {
-    await using _ = await write('first', sites);
+    await using _ = await write('first', sites.slice(0, 2));
+    // A late member joins, although this host shows that its peers have run.
+    expect(await restore(sites[2]!, ...member(sites[2]!), ...flags)).toMatchObject({ code: 0 });
+    await using _late = await startRestored({ minor: '3.6', sites: sites.slice(2), joining: sites, token: 'unused' });
     expect(await check()).toEqual([0, 'restored']);
   }
   const repeated = await restore(first, ...member(first), ...flags);
