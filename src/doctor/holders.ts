@@ -8,7 +8,6 @@ import type { Holder } from '../etcd/coordination/leased-key.ts';
 import type { ClusterView } from '../etcd/types.ts';
 import { isMajorityDown } from '../etcd/cluster/presence.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
-import { formatAgo } from '../util/units.ts';
 
 export interface WorkReport {
   /** The active daemon, which runs the schedule. */
@@ -19,30 +18,6 @@ export interface WorkReport {
   readonly lastServedMs?: number | undefined;
   /** The reason why the holders are unknown. */
   readonly error: string | undefined;
-}
-
-/** What shows whether a daemon or a timer should be running. */
-interface DutyFacts {
-  readonly enabledUnit: { readonly kind: string; readonly name: string } | undefined;
-  /** That unit is a timer which is not running. */
-  readonly isStopped?: boolean;
-  readonly maxAgeMs: number;
-  readonly nowMs: number;
-}
-
-/**
- * Returns why nothing may take the next backup. A timer or a cron line serves no slot, so a slot that was served within
- * `backup.maxAge` shows a daemon that has stopped. After that time, the backups are too old unless something else takes them.
- */
-export function absenceOf(
-  { elected, lastServedMs, error }: WorkReport,
-  { enabledUnit, isStopped, maxAgeMs, nowMs }: DutyFacts,
-): string | undefined {
-  if (elected !== undefined || error !== undefined) return undefined;
-  if (enabledUnit?.kind === 'timer') return isStopped === true ? `the timer ${enabledUnit.name} is stopped` : undefined;
-  if (enabledUnit !== undefined) return `no daemon is active, although ${enabledUnit.name} is enabled`;
-  const agoMs = nowMs - (lastServedMs ?? -Infinity);
-  return agoMs > maxAgeMs ? undefined : `no daemon is active; one took the last scheduled backup ${formatAgo(agoMs)}`;
 }
 
 /** The timeout for reading three keys from one or two members. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';
-import { readEnabledUnit, readStartAdvice } from './installed-service.ts';
+import { listEnabledUnitsFor, readStartAdvice } from './installed-service.ts';
 import { dropInOf } from './units.ts';
 
 const BOOTED = { 'run/systemd/system': '' };
@@ -64,19 +64,22 @@ test.each([
   ['runs as root', 'ExecStart=etcd-warden backup\nUser=root', DEFAULT_FILE, false],
 ])("an operator's timer counts only if it takes the backups of this configuration: its service %s", async (_, lines, config, counts) => {
   const files = { ...OWN_TIMER, 'etc/systemd/system/etcd-warden-nightly.service': `[Service]\nUser=etcd-warden\n${lines}\n` };
-  const unit = await onHost(files, (root) => readEnabledUnit(config, root));
+  const unit = await onHost(files, async (root) => (await listEnabledUnitsFor(config, root))[0]);
   expect(unit).toEqual(counts ? { kind: 'timer', name: 'etcd-warden-nightly.timer' } : undefined);
 });
 
 test('a timer that is enabled, but whose units are gone, does not count', async () => {
-  expect(await onHost(OWN_TIMER, (root) => readEnabledUnit(DEFAULT_FILE, root))).toBeUndefined();
+  expect(await onHost(OWN_TIMER, async (root) => (await listEnabledUnitsFor(DEFAULT_FILE, root))[0])).toBeUndefined();
 });
 
 test('an enabled timer counts only for its configuration file, and only without an enabled service', async () => {
   const timer = { ...DEBIAN, 'etc/systemd/system/timers.target.wants/etcd-warden-once.timer': '' };
   const both = { ...timer, 'etc/systemd/system/multi-user.target.wants/etcd-warden.service': '' };
-  expect(await onHost(timer, (root) => readEnabledUnit(DEFAULT_FILE, root))).toEqual({ kind: 'timer', name: 'etcd-warden-once.timer' });
-  expect(await onHost(both, (root) => readEnabledUnit(DEFAULT_FILE, root))).toMatchObject({ kind: 'daemon' });
-  expect(await onHost(timer, (root) => readEnabledUnit(OTHER_FILE, root))).toBeUndefined();
-  expect(await onHost(DEBIAN, (root) => readEnabledUnit(DEFAULT_FILE, root))).toBeUndefined();
+  expect(await onHost(timer, async (root) => (await listEnabledUnitsFor(DEFAULT_FILE, root))[0])).toEqual({
+    kind: 'timer',
+    name: 'etcd-warden-once.timer',
+  });
+  expect(await onHost(both, async (root) => (await listEnabledUnitsFor(DEFAULT_FILE, root))[0])).toMatchObject({ kind: 'daemon' });
+  expect(await onHost(timer, async (root) => (await listEnabledUnitsFor(OTHER_FILE, root))[0])).toBeUndefined();
+  expect(await onHost(DEBIAN, async (root) => (await listEnabledUnitsFor(DEFAULT_FILE, root))[0])).toBeUndefined();
 });

@@ -49,12 +49,7 @@ export async function readStartAdvice(file: string | undefined, env: NodeJS.Proc
   return 'start `etcd-warden run`';
 }
 
-/** Returns the unit that systemd starts at boot to work with this configuration file. The daemon takes precedence. */
-export async function readEnabledUnit(file: string | undefined, root = '/'): Promise<EnabledUnit | undefined> {
-  return (await listEnabledUnitsFor(file, root))[0];
-}
-
-/** Like {@link readEnabledUnit}, but returns all of them. */
+/** Returns the units that systemd starts at boot to work with this configuration file, the daemon first. */
 export async function listEnabledUnitsFor(file: string | undefined, root = '/'): Promise<EnabledUnit[]> {
   if (file === undefined || !(await exists(join(root, SYSTEMD_BOOTED)))) return [];
   const shipped = (await runsAsService(file, root)) ? await listEnabledUnits(root) : [];

@@ -52,12 +52,13 @@ export async function readSchedulingUnit(
 ): Promise<{ readonly enabledUnit: EnabledUnit | undefined; readonly isStopped: boolean }> {
   const enabled = await listEnabledUnitsFor(file);
   const [first] = enabled;
-  if (first?.kind !== 'timer') return { enabledUnit: first, isStopped: false };
-  const names = enabled.map(({ name }) => name);
+  if (first === undefined) return { enabledUnit: undefined, isStopped: false };
+  const candidates = enabled.filter(({ kind }) => kind === first.kind);
+  const names = candidates.map(({ name }) => name);
   const loaded = await showUnits(names, signal);
   // A unit that systemctl does not report may well be running.
   const stopped = new Set(loaded.filter((unit) => !isRunning(unit)).flatMap((unit) => unit('Id')));
-  const running = enabled.find(({ name }) => !stopped.has(name));
+  const running = candidates.find(({ name }) => !stopped.has(name));
   return { enabledUnit: running ?? first, isStopped: running === undefined };
 }
 

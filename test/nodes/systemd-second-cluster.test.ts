@@ -137,6 +137,17 @@ test('the service backs it up without the copied files, and without the heartbea
   expect(await central.read(PINGS)).toContain('/main');
 });
 
+test('the overviews warn while the service is stopped, also without coordination', async () => {
+  const countWarnings = async (command: string): Promise<number> =>
+    (await central.attempt(command)).stdout.match(/^\w+ +warn .*the daemon etcd-warden.service is stopped/gm)?.length ?? 0;
+  await untilReady(central);
+  expect(await countWarnings('etcd-warden status')).toBe(0);
+  await central.sh('systemctl stop etcd-warden');
+  for (const command of ['etcd-warden status', 'etcd-warden doctor', 'ETCD_WARDEN_COORDINATE=false etcd-warden status'])
+    expect([command, await countWarnings(command)]).toEqual([command, 2]);
+  await central.sh('systemctl start etcd-warden');
+});
+
 test('config check --connect fails while a LoadCredential= line is missing, also before the service is enabled', async () => {
   const dropIn = `${DROP_INS}/with-billing.conf`;
   const text = await central.read(dropIn);

@@ -13,7 +13,6 @@ import type { JobContext } from '../../context.ts';
 import { assessCluster } from '../../doctor/assessment/assess.ts';
 import { backupFaults } from '../../doctor/assessment/faults.ts';
 import { gatherBackupFacts } from '../../doctor/backups/gather.ts';
-import { absenceOf } from '../../doctor/holders.ts';
 import { reportOf, worst } from '../../doctor/report.ts';
 import { CHECKS, type Finding, type Verdict } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
@@ -27,6 +26,7 @@ import { table } from '../output/table.ts';
 import { render, type Text } from '../output/text.ts';
 import { reportCluster } from '../status/cluster.ts';
 import { type StatusReport, statusText } from '../status/report.ts';
+import { absenceOf } from '../status/schedule.ts';
 import { statusSummaryOf } from '../status/summary.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
@@ -109,7 +109,7 @@ test('status', async () => {
       stores: { kind: 'listed', ...listing, ...gathered, hidden: [], leftBehind: [], firstSinceMs: undefined },
       faults: backupFaults(assessment, NOW),
       advice: { advised: assessment.findings, steps: [] },
-      daemon: { ...unit, schedule, startAdvice: 'start it', absence: absenceOf(work, { ...unit, maxAgeMs: 3 * HOUR_MS, nowMs: NOW }) },
+      daemon: { ...unit, schedule, startAdvice: 'start it', absence: absenceOf({ work, hasAlarm: false, ...unit }, 3 * HOUR_MS, NOW) },
     };
     const patterns = {
       bad: /<red>/,
@@ -147,13 +147,19 @@ test('list', async () => {
   });
 });
 
-test.each([
-  ['a daemon has served a recent slot', undefined, 1, /no daemon is active; one took the last scheduled backup 1h ago/],
-  ['the service is enabled', SERVICE, undefined, /etcd-warden.service is enabled/],
-  ['a timer has replaced the daemon', TIMER, 1, /^$/],
-  ['a cron line has replaced it long ago', undefined, 4, /^$/],
-  ['only a cron line has ever taken backups', undefined, undefined, /^$/],
-])('without an active daemon, one is missed only if it should run: %s', (_, enabledUnit, hoursAgo, expected) => {
-  const work = { elected: undefined, lock: undefined, error: undefined, lastServedMs: hoursAgo && NOW - hoursAgo * HOUR_MS };
-  expect(absenceOf(work, { enabledUnit, maxAgeMs: 3 * HOUR_MS, nowMs: NOW }) ?? '').toMatch(expected);
+const servedAgo = (hours: number) => ({ elected: undefined, lock: undefined, error: undefined, lastServedMs: NOW - hours * HOUR_MS });
+
+test.each<[string, Partial<Parameters<typeof absenceOf>[0]>, RegExp]>([
+  ['a daemon has served a recent slot', { work: servedAgo(1) }, /no daemon is active; one took the last scheduled backup 1h ago/],
+  ['the service is enabled', { enabledUnit: SERVICE }, /etcd-warden.service is enabled/],
+  ['a timer has replaced the daemon', { enabledUnit: TIMER, work: servedAgo(1) }, /^$/],
+  ['a cron line has replaced it long ago', { work: servedAgo(4) }, /^$/],
+  ['only a cron line has ever taken backups', {}, /^$/],
+  ['an alarm prevents the election', { enabledUnit: SERVICE, work: servedAgo(1), hasAlarm: true }, /^$/],
+  ['the service runs without coordination', { enabledUnit: SERVICE, work: undefined }, /^$/],
+  ['it is stopped', { enabledUnit: SERVICE, work: undefined, isStopped: true }, /the daemon etcd-warden.service is stopped/],
+])('without an active daemon, one is missed only if it should run: %s', (_, facts, expected) => {
+  const work = { elected: undefined, lock: undefined, error: undefined };
+  const usual = { work, hasAlarm: false, enabledUnit: undefined, isStopped: false };
+  expect(absenceOf({ ...usual, ...facts }, 3 * HOUR_MS, NOW) ?? '').toMatch(expected);
 });

@@ -1,17 +1,15 @@
 /** Implements the `doctor` command. */
-import { absenceOf } from '../../doctor/holders.ts';
 import { runDoctor } from '../../doctor/run-checks.ts';
 import { failsStrictly, worst } from '../../doctor/report.ts';
 import { CHECKS } from '../../doctor/types.ts';
 import { parseTarget } from '../../doctor/upgrade/releases.ts';
 import { ERRORS } from '../../errors.ts';
 import { findSetupWarnings } from '../../init/setup-warnings.ts';
-import { readSchedulingUnit } from '../../installed/units.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { chosenCluster } from '../selection.ts';
 import { withWarnings } from '../output/json.ts';
 import { labelled } from '../output/text.ts';
-import { readScheduleView } from '../status/schedule.ts';
+import { readDaemonView } from '../status/schedule.ts';
 import type { CommandResult } from '../command.ts';
 import { pushAll } from '../../util/arrays.ts';
 import type { DoctorInvocation } from './flags.ts';
@@ -28,14 +26,9 @@ export async function doctor(invocation: DoctorInvocation): Promise<CommandResul
   const doctorRun = await runDoctor(cluster, { by: 'operator', checks: CHECKS, upgradeTo }, context);
   const verdict = worst(doctorRun.checks.map((check) => check.verdict));
   const fails = verdict === 'bad' || (options.strict === true && doctorRun.checks.some(failsStrictly));
-  const schedule = doctorRun.daemon && (await readScheduleView(loaded, cluster, doctorRun.daemon, context.now()));
-  const daemonWarnings = schedule?.difference === undefined ? [] : [schedule.difference];
-  // With an alarm, etcd grants no lease, so no daemon can be elected.
-  if (doctorRun.daemon?.hasAlarm === false && schedule !== undefined) {
-    const unit = await readSchedulingUnit(loaded.config.file, context.signal);
-    const absence = absenceOf(doctorRun.daemon, { ...unit, maxAgeMs: cluster.backup.maxAgeMs, nowMs: doctorRun.atMs });
-    if (absence !== undefined) daemonWarnings.push(absence);
-  }
+  const election = { work: doctorRun.daemon, hasAlarm: doctorRun.daemon?.hasAlarm === true };
+  const daemon = await readDaemonView(loaded, cluster, election, context);
+  const daemonWarnings = [daemon?.schedule.difference, daemon?.absence].filter((warning) => warning !== undefined);
   pushAll(daemonWarnings, await findSetupWarnings(loaded.config, context.signal));
   return {
     exitCode: fails ? ERRORS.sick.exit : 0,

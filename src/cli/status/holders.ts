@@ -2,9 +2,9 @@
 import type { WorkReport } from '../../doctor/holders.ts';
 import { describeHolder, type Holder, isStuck } from '../../etcd/coordination/leased-key.ts';
 import { isBackupLockPurpose } from '../../format/stored-texts.ts';
-import type { EnabledUnit } from '../../init/installed-service.ts';
 import { command } from '../../util/quote.ts';
 import type { Text } from '../output/text.ts';
+import type { DaemonView } from './schedule.ts';
 
 /** A newly elected daemon lists the stores before it takes a backup. */
 const STARTUP_GRACE_MS = 2 * 60_000;
@@ -28,12 +28,9 @@ export function describeWork({ elected, lock, error }: WorkReport): Record<'elec
   return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
 }
 
-export interface DaemonSetup {
+export interface DaemonSetup extends Pick<DaemonView, 'enabledUnit'>, Partial<Pick<DaemonView, 'isStopped'>> {
   /** How to start the daemon. */
   readonly startAdvice: string;
-  readonly enabledUnit: EnabledUnit | undefined;
-  /** That unit is a timer which starts only at the next boot, as after a reinstallation of the package. */
-  readonly isStopped?: boolean;
 }
 
 /** `recent` also means that no daemon is known to have stopped. */

@@ -20,7 +20,7 @@ import type { ListedStores, StatusFacts } from './gather.ts';
 import { type DaemonSetup, describeWork, workText } from './holders.ts';
 import { maintenanceJson, maintenanceText } from './maintenance.ts';
 import { protectionOf, protectionText } from './protection.ts';
-import { scheduleText, type ScheduleView } from './schedule.ts';
+import { type DaemonView, scheduleText, type ScheduleView } from './schedule.ts';
 
 export interface StatusReport extends StatusFacts {
   readonly assessment: Assessment;
@@ -30,7 +30,7 @@ export interface StatusReport extends StatusFacts {
   /** Undefined unless the quota is at risk. */
   readonly largestWriter: { readonly json: unknown; readonly text: Text } | undefined;
   /** Undefined unless a daemon is expected to run. */
-  readonly daemon: (DaemonSetup & { readonly schedule: ScheduleView; readonly absence: string | undefined }) | undefined;
+  readonly daemon: (DaemonSetup & DaemonView) | undefined;
   readonly hasWatched: boolean;
 }
 
@@ -148,6 +148,7 @@ function daemonText({ cluster, stores, daemon, work, nowMs }: StatusReport): Tex
     schedule?.runs && awaitsFirstBackup && 'the daemon takes the first backup as soon as it starts',
     schedule && scheduleText(schedule),
     work && workText(work, daemon, cluster.backup.enabled ? recency : 'off'),
+    work === undefined && daemon?.absence !== undefined && labelled('warning', [daemon.absence]),
   ];
 }
 

@@ -1,11 +1,15 @@
-/** Reports the next backups for `status`, and a missing reload for `doctor` too. The active daemon follows the configuration that it loaded, which may not be the file of today. */
+/** Reports the next backups for `status`, and a missing reload or a stopped daemon for `doctor` too. The active daemon follows the configuration that it loaded, which may not be the file of today. */
 import { hostname } from 'node:os';
 import { checkCron, isTimeZone } from '../../config/formats/cron.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import type { ClusterConfig, Schedule } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import type { WorkReport } from '../../doctor/holders.ts';
 import { type DaemonSettings, wouldStopBackups } from '../../etcd/coordination/daemon-settings.ts';
 import { type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
-import { readEnabledUnit } from '../../init/installed-service.ts';
+import type { EnabledUnit } from '../../init/installed-service.ts';
+import { readSchedulingUnit } from '../../installed/units.ts';
+import { formatAgo } from '../../util/units.ts';
 import { type NextRuns, nextRuns, nextRunsText } from '../output/next-runs.ts';
 import { labelled, type Text } from '../output/text.ts';
 
@@ -32,18 +36,53 @@ export interface ScheduleFacts {
   readonly isService: boolean;
 }
 
+export interface DaemonView {
+  readonly enabledUnit: EnabledUnit | undefined;
+  /** That unit starts only at the next boot. */
+  readonly isStopped: boolean;
+  readonly schedule: ScheduleView;
+  /** Why nothing may take the next backup. */
+  readonly absence: string | undefined;
+}
+
+/** `work` is undefined without coordination, or if no member responds. */
+interface Election extends Pick<ScheduleFacts, 'hasAlarm'> {
+  readonly work: WorkReport | undefined;
+}
+
 /** @returns undefined if this command has no schedule that a daemon could follow */
-export async function readScheduleView(
+export async function readDaemonView(
   loaded: LoadedConfig,
   cluster: ClusterConfig,
-  inEtcd: Pick<ScheduleFacts, 'elected' | 'hasAlarm'>,
-  now: Date,
-): Promise<ScheduleView | undefined> {
+  { work, hasAlarm }: Election,
+  { now, signal }: Pick<JobContext, 'now' | 'signal'>,
+): Promise<DaemonView | undefined> {
   if (!hasSchedule(loaded, cluster)) return undefined;
   const { file } = loaded.config;
-  const isService = (await readEnabledUnit(file))?.kind === 'daemon';
-  const onHost = { file, fileDigest: loaded.fileDigest, configured: cluster.backup.schedule, host: hostname(), isService };
-  return scheduleViewOf({ ...inEtcd, ...onHost }, now);
+  const { schedule: configured, maxAgeMs } = cluster.backup;
+  const unit = await readSchedulingUnit(file, signal);
+  const onHost = { file, fileDigest: loaded.fileDigest, configured, host: hostname(), isService: unit.enabledUnit?.kind === 'daemon' };
+  const schedule = scheduleViewOf({ elected: work?.elected, hasAlarm, ...onHost }, now());
+  return { ...unit, schedule, absence: absenceOf({ work, hasAlarm, ...unit }, maxAgeMs, now().getTime()) };
+}
+
+/**
+ * A timer or a cron line serves no slot, so a slot that was served within `backup.maxAge` shows a daemon that has
+ * stopped. After that time, the backups are too old unless something else takes them.
+ */
+export function absenceOf(
+  { work, hasAlarm, enabledUnit, isStopped }: Election & Pick<DaemonView, 'enabledUnit' | 'isStopped'>,
+  maxAgeMs: number,
+  nowMs: number,
+): string | undefined {
+  if (work?.elected !== undefined) return undefined;
+  if (enabledUnit !== undefined && isStopped) return `the ${enabledUnit.kind} ${enabledUnit.name} is stopped`;
+  // With an alarm, etcd grants no lease, so a daemon works without being elected.
+  const isVacant = work !== undefined && work.error === undefined && !hasAlarm;
+  if (!isVacant || enabledUnit?.kind === 'timer') return undefined;
+  if (enabledUnit !== undefined) return `no daemon is active, although ${enabledUnit.name} is enabled`;
+  const agoMs = nowMs - (work.lastServedMs ?? -Infinity);
+  return agoMs > maxAgeMs ? undefined : `no daemon is active; one took the last scheduled backup ${formatAgo(agoMs)}`;
 }
 
 /** Without a configuration file, no daemon follows the default schedule. */

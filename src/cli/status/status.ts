@@ -2,11 +2,9 @@ import type { LoadedConfig } from '../../config/load/load.ts';
 import type { JobContext } from '../../context.ts';
 import { assessCluster, type Assessment } from '../../doctor/assessment/assess.ts';
 import { backupFaults, clusterFaults, type Fault } from '../../doctor/assessment/faults.ts';
-import { absenceOf } from '../../doctor/holders.ts';
 import { IN_DANGER } from '../../doctor/quota/evaluate.ts';
 import { WardenError } from '../../errors.ts';
 import { readStartAdvice } from '../../init/installed-service.ts';
-import { readSchedulingUnit } from '../../installed/units.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { CommandResult } from '../command.ts';
 import { chosenCluster } from '../selection.ts';
@@ -14,7 +12,7 @@ import { unhealthyMembers } from './cluster.ts';
 import type { StatusInvocation } from './flags.ts';
 import { clusterFactsOf, gatherStatus, type StatusFacts } from './gather.ts';
 import { statusJson, type StatusReport, statusText } from './report.ts';
-import { readScheduleView } from './schedule.ts';
+import { readDaemonView } from './schedule.ts';
 import { statusSummaryOf } from './summary.ts';
 
 /** Gathers the facts, assesses them and adds advice. Only the faults of `doctor/assessment/faults.ts` cause exit code 1. */
@@ -30,7 +28,7 @@ export async function status(invocation: StatusInvocation): Promise<CommandResul
     faults: [...etcdFaults(assessment, facts), ...storeFaults(assessment, facts)],
     advice: await findAdvice(assessment, facts, context),
     largestWriter: await findLargestWriter(assessment, facts, context),
-    daemon: await describeDaemon(loaded, facts, context.signal),
+    daemon: await describeDaemon(loaded, facts, context),
     hasWatched: hasWatched(loaded),
   };
   return {
@@ -75,16 +73,12 @@ async function findLargestWriter(
 
 async function describeDaemon(
   loaded: LoadedConfig,
-  { cluster, etcd, work, nowMs }: StatusFacts,
-  signal: AbortSignal,
+  { cluster, etcd, work }: StatusFacts,
+  context: JobContext,
 ): Promise<StatusReport['daemon']> {
-  const inEtcd = { elected: work?.elected, hasAlarm: etcd.kind === 'probed' && etcd.view.alarms.length > 0 };
-  const schedule = await readScheduleView(loaded, cluster, inEtcd, new Date(nowMs));
-  if (schedule === undefined) return undefined;
-  const { file } = loaded.config;
-  const unit = await readSchedulingUnit(file, signal);
-  const absence = work && absenceOf(work, { ...unit, maxAgeMs: cluster.backup.maxAgeMs, nowMs });
-  return { ...unit, schedule, absence, startAdvice: await readStartAdvice(file) };
+  const hasAlarm = etcd.kind === 'probed' && etcd.view.alarms.length > 0;
+  const daemon = await readDaemonView(loaded, cluster, { work, hasAlarm }, context);
+  return daemon && { ...daemon, startAdvice: await readStartAdvice(loaded.config.file) };
 }
 
 function isOnlyWatched({ config: { clusters, watched }, selected: { cluster } }: LoadedConfig): boolean {
