@@ -87,7 +87,7 @@ const SUSPECT = 'suspect';
 
 export function gapsOf(history: History, { schedules, uncounted }: SlotAccount, rules: GapRules): Gaps {
   const facts = { ...rules, history, schedules };
-  const events = history.attempts.map((attempt) =>
+  const events = withoutRepeatedSlots(history.attempts).map((attempt) =>
     eventOf(attempt, attempt.outcome === 'failed' ? (attempt.run?.code ?? 'failed') : undefined),
   );
   const spans = spansOf(events, undefined, rules.untilMs, facts);
@@ -118,6 +118,19 @@ export function gapsOf(history: History, { schedules, uncounted }: SlotAccount, 
       .map(toGap),
     stores: stores.map(({ summary }) => summary),
   };
+}
+
+/** A skipped run stands for the backup of its slot only if that backup is not known. It may come long after it. */
+function withoutRepeatedSlots(attempts: readonly Attempt[]): Attempt[] {
+  const kept: Attempt[] = [];
+  let backupMs = -Infinity;
+  for (const attempt of attempts) {
+    const { run, backup, timeMs } = attempt;
+    if (backup !== undefined) backupMs = timeMs;
+    const isRepeated = run?.outcome === 'skipped' && run.slot !== undefined && Date.parse(run.slot) <= backupMs;
+    if (!isRepeated) kept.push(attempt);
+  }
+  return kept;
 }
 
 function eventOf({ timeMs, isSuspect }: Attempt, code: string | undefined): Event {
@@ -170,7 +183,10 @@ function limitsOf({ fromMs, toMs }: TimeRange, { schedules, givenMaxAgeMs, defau
     return applying.length === 0 ? undefined : minimum(applying.map(({ maxAgeMs }) => maxAgeMs));
   }
   const throughoutMs = limitDuring(fromMs, toMs);
-  return throughoutMs === undefined ? [fromMs, toMs].map((ms) => limitDuring(ms, ms) ?? defaultMaxAgeMs) : [throughoutMs];
+  if (throughoutMs !== undefined) return [throughoutMs];
+  // Manual backups often precede the first slot of a new daemon.
+  const upcoming = schedules.find((schedule) => schedule.fromMs >= toMs && schedule.fromMs - fromMs <= schedule.maxAgeMs);
+  return [fromMs, toMs].map((ms) => limitDuring(ms, ms) ?? defaultMaxAgeMs ?? upcoming?.maxAgeMs);
 }
 
 function lostSlotsOf(spans: readonly Span[], schedules: readonly CountedSchedule[]): Map<Span | undefined, Slot[]> {

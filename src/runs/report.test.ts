@@ -220,6 +220,19 @@ describe('the verdict', () => {
   test.each<[string, Recorded[], Scenario, Partial<RunReport>]>([
     ['is met although a slot was missed', hours, {}, { verdict: 'met', doubts: [] }],
     ['is met after a manual backup', [...hours, run('11:10', UNSCHEDULED)], {}, { verdict: 'met' }],
+    [
+      'is met after manual backups before the first slot',
+      [run('07:10', UNSCHEDULED), run('07:20', UNSCHEDULED), ...hours],
+      {},
+      { verdict: 'met' },
+    ],
+    ['is unknown after earlier ones', [run('02:00', UNSCHEDULED), run('03:00', UNSCHEDULED), ...hours], {}, { doubts: ['no-limit'] }],
+    [
+      'does not take a daemon that skips a served slot for a later backup',
+      [run('08:00'), run('08:50', { outcome: 'skipped', slot: at('08:00'), backup: undefined, stores: [] }), run('11:00')],
+      {},
+      { verdict: 'not-met', doubts: [] },
+    ],
     ['follows a backup.maxAge that is set', hours, { givenMaxAgeMs: HOUR_MS }, { verdict: 'not-met' }],
     [
       'does not count a suspect backup',

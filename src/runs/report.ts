@@ -97,13 +97,14 @@ export async function buildReport(
   const unsigned = trustOf(settings) && { signed: false };
   const undelivered = new Map(pending.flat().flatMap((run) => (known.has(run.id) ? [] : [[run.id, { ...run, ...unsigned }]])));
   const runs = [...record.runs, ...undelivered.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+  // Today's schedule says nothing about an earlier period.
+  const current = request.untilMs === undefined ? settings : undefined;
   const rules = {
     ...period,
     nowMs: now().getTime(),
-    // Today's schedule says nothing about the end of an earlier period.
-    configured: request.untilMs === undefined ? configuredScheduleOf(settings) : undefined,
+    configured: configuredScheduleOf(current),
     givenMaxAgeMs: settings?.backup.isAgeGiven === true ? settings.backup.maxAgeMs : undefined,
-    defaultMaxAgeMs: settings?.backup.isAgeKnown === true ? settings.backup.maxAgeMs : undefined,
+    defaultMaxAgeMs: current?.backup.isAgeKnown === true ? current.backup.maxAgeMs : undefined,
   };
   return reportOf(catalog, { ...record, runs }, rules);
 }
