@@ -31,7 +31,7 @@ interface Scenario extends Partial<Pick<Catalog, 'backups' | 'facts' | 'unreacha
 function report(runs: readonly Recorded[], now: string, scenario: Scenario = {}): RunReport {
   const { since = runs[0]?.time ?? '00:00', anomalies = [] } = scenario;
   const nowMs = Date.parse(at(now));
-  const unset = { configured: undefined, givenMaxAgeMs: undefined, defaultMaxAgeMs: undefined };
+  const unset = { configured: undefined, givenMaxAgeMs: undefined, defaultMaxAgeMs: undefined, isSinceDefault: false };
   return reportOf(
     { cluster: 'prod', backups: [], drills: [], facts: [], unreachable: [], ...scenario },
     { runs: runs.toSorted((a, b) => (a.id < b.id ? -1 : 1)), anomalies, unreachable: [] },
@@ -216,6 +216,7 @@ describe('a second writer with its own schedule', () => {
 
 describe('the verdict', () => {
   const hours = [run('08:00'), run('09:00'), run('11:00')];
+  const byDefault = { since: '01:00', isSinceDefault: true };
 
   test.each<[string, Recorded[], Scenario, Partial<RunReport>]>([
     ['is met although a slot was missed', hours, {}, { verdict: 'met', doubts: [] }],
@@ -241,6 +242,13 @@ describe('the verdict', () => {
       { verdict: 'not-met' },
     ],
     ['is unknown before the record', hours, { since: '01:00' }, { verdict: 'unknown', doubts: ['before-record'] }],
+    ['is met from the first run on, unless a start is given', hours, byDefault, { verdict: 'met', since: at('08:00'), uncounted: [] }],
+    [
+      'is unknown if that run has seen an earlier backup',
+      [run('08:00', { previous: idAt(at('07:00')) }), run('09:00'), run('11:00')],
+      byDefault,
+      { verdict: 'unknown', since: at('01:00') },
+    ],
     ['is unknown without a run', [], {}, { verdict: 'unknown', longest: undefined }],
     ['is unknown with an unsigned entry', [...hours, { ...run('10:00'), signed: false }], {}, { doubts: ['unsigned'] }],
     ['is unknown without a store', hours, { unreachable: [{ store: 's3', error: new Error('down') }] }, { doubts: ['unread'] }],

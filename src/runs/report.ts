@@ -64,6 +64,8 @@ export interface Restore {
 
 export interface ReportRequest {
   readonly sinceMs: number;
+  /** Nobody has asked for that start, so the period of a younger cluster begins with its first run. */
+  readonly isSinceDefault: boolean;
   /** By default, the period lasts until now. */
   readonly untilMs: number | undefined;
 }
@@ -102,6 +104,7 @@ export async function buildReport(
   const rules = {
     ...period,
     nowMs: now().getTime(),
+    isSinceDefault: request.isSinceDefault,
     configured: configuredScheduleOf(current),
     givenMaxAgeMs: settings?.backup.isAgeGiven === true ? settings.backup.maxAgeMs : undefined,
     defaultMaxAgeMs: current?.backup.isAgeKnown === true ? current.backup.maxAgeMs : undefined,
@@ -116,13 +119,14 @@ function configuredScheduleOf(settings: ClusterConfig | undefined): SlotRules['c
 }
 
 type Stored = Pick<Catalog, 'cluster' | 'backups' | 'drills' | 'facts' | 'everyRestore' | 'unreachable'>;
-export type ReportRules = SlotRules & GapRules & { readonly nowMs: number };
+export type ReportRules = SlotRules & GapRules & Pick<ReportRequest, 'isSinceDefault'> & { readonly nowMs: number };
 
 /** Pure. */
-export function reportOf(catalog: Stored, record: RunRecord, rules: ReportRules): RunReport {
+export function reportOf(catalog: Stored, record: RunRecord, asked: ReportRules): RunReport {
+  const history = new History(record, catalog, asked, asked.nowMs);
+  const rules = asked.isSinceDefault ? { ...asked, sinceMs: Math.max(asked.sinceMs, firstEverMsOf(history)) } : asked;
   const { from: since, to: until } = timesOf({ fromMs: rules.sinceMs, toMs: rules.untilMs });
   const isInPeriod = ({ time }: { readonly time: string }): boolean => time >= since && time < until;
-  const history = new History(record, catalog, rules, rules.nowMs);
   const expected = { ...rules, untilMs: Math.min(rules.untilMs, dismissedMsOf(catalog, history)) };
   const account = slotsOf(history, expected);
   const { isExceeded, doubts: ofGaps, ...gaps } = gapsOf(history, account, expected);
@@ -144,7 +148,7 @@ export function reportOf(catalog: Stored, record: RunRecord, rules: ReportRules)
     until,
     verdict: isExceeded ? 'not-met' : unlessExceeded,
     doubts,
-    recordSince: firstRun === null || firstRun > since ? firstRun : undefined,
+    recordSince: firstRun === null || firstRun >= since ? firstRun : undefined,
     slots:
       slots.length === 0 ? undefined : { since: new Date(minimum(slots.map(({ timeMs }) => timeMs))).toISOString(), ...countsOf(slots) },
     schedules: account.schedules
@@ -164,6 +168,11 @@ export function reportOf(catalog: Stored, record: RunRecord, rules: ReportRules)
     anomalies: record.anomalies,
     unreachable: Array.from(unreachable, ([store, { code, message }]) => ({ store, code, message })),
   };
+}
+
+/** Returns the time of the first run, or 0 if a run or a manifest shows that there were earlier backups. */
+function firstEverMsOf({ attempts: [first], holes }: History): number {
+  return first === undefined || holes.overlaps({ fromMs: -Infinity, toMs: first.timeMs }) ? 0 : first.timeMs;
 }
 
 /** No backup is expected after an operator has decommissioned the cluster. */

@@ -22,7 +22,7 @@ export function report(invocation: Invocation<typeof REPORT_FLAGS>): Promise<Com
       'a date means the start of that day',
     );
   return withBackups(invocation, async ({ stores, cluster }) => {
-    const built = await buildReport(stores, cluster, { sinceMs, untilMs }, context);
+    const built = await buildReport(stores, cluster, { sinceMs, untilMs, isSinceDefault: options.since === undefined }, context);
     const summary = { state: STATES[built.verdict], line: headlineOf(built), details: reportText(built) };
     return {
       exitCode: options.strict === true ? STRICT_EXIT_CODES[built.verdict] : 0,

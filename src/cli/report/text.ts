@@ -31,7 +31,7 @@ const DOUBTS: Readonly<Record<Doubt, string>> = {
 
 /** Explains the verdict, and names what else has gone wrong. */
 export function headlineOf(report: RunReport): string {
-  const { longest, doubts, slots, runs } = report;
+  const { longest, doubts, slots, runs, since, recordSince } = report;
   const checks = checksOf(report);
   const counts = {
     'missed slot': slots?.missed,
@@ -50,6 +50,7 @@ export function headlineOf(report: RunReport): string {
   const limit = maxAgeMs === undefined ? 'unknown' : formatDurationShort(maxAgeMs);
   const parts = [
     `longest time without a backup ${time}, backup.maxAge ${limit}`,
+    recordSince === since && `since the first run at ${timeText(since)}`,
     faults.join(', '),
     ...doubts.map((doubt) => DOUBTS[doubt]),
   ];

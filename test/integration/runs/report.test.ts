@@ -173,6 +173,7 @@ test('a timer has slots only with a schedule that the user has set', async () =>
     slots: { due: 1, taken: 1 },
     runs: [{ by: 'command', slot: expect.stringContaining('T18:00:00') }],
   });
+  expect(await run('report', '--strict')).toMatchObject({ code: 0, stdout: expect.stringMatching(/^main: met: .*since the first run at/) });
 });
 
 test('the time before the record comes from the backups that exist, and the report says so', async () => {
@@ -278,7 +279,7 @@ test('a report starts with a verdict for each cluster, which --strict follows, a
     } as const;
     plant(disk.path, batchOf('main', drill));
   }
-  const run = (...args: string[]) => runInProcess(['report', '--since', '6h', '--until', '2026-04-01', '--config', path, ...args]);
+  const run = (...args: string[]) => runInProcess(['report', '--since', '7h', '--until', '2026-04-01', '--config', path, ...args]);
 
   const { code, stdout } = await run();
   expect([code, ...stdout.split('\n').slice(1, 4)]).toEqual([
@@ -301,6 +302,16 @@ test('a report starts with a verdict for each cluster, which --strict follows, a
   writeFileSync(path, JSON.stringify({ ...config, clusters: { ...clusters, main: { ...main, backup: { schedule: '0 3 * * *' } } } }));
   expect((await runInProcess(['backup', '--cluster', 'main', '--config', path])).code).toBe(0);
   expect((await run()).stdout).toBe(stdout);
+});
+
+test('a schedule that is set later does not judge the runs of a period that has ended', async () => {
+  const disk = newDisk();
+  for (const days of [5, 4, 3, 2, 1]) plant(disk.path, batchOf('main', oldRun(days)));
+  const { run } = host({ disk }, { backup: { schedule: '0 * * * *' } });
+  expect((await run('report', '--since', '2d', '--until', '2d', '--json')).json()).toMatchObject({
+    verdict: 'unknown',
+    doubts: ['no-limit'],
+  });
 });
 
 test('the overviews warn of a daemon that has stopped, but not of backups that a timer takes', async () => {
