@@ -101,6 +101,10 @@ describe('slots', () => {
     expect([slots, gaps, runs.length, recordSince]).toMatchObject([{ due: 3, missed: 2 }, [{ from: at('08:00') }], 1, undefined]);
   });
 
+  test('the one that the first run has caught up on counts, although the period begins with that run', () => {
+    expect(report([run('10:22', { slot: at('10:00') })], '10:30').slots).toMatchObject({ due: 1, taken: 1 });
+  });
+
   test('they follow the time zone across a clock change, and a weekend without slots is no gap', () => {
     const schedule = { cron: '0 9 * * 1-5', timeZone: 'Europe/Berlin' };
     const times = ['2026-10-22T07:00Z', '2026-10-23T07:00Z', '2026-10-26T08:00Z', '2026-10-28T08:00Z'];

@@ -78,7 +78,9 @@ export function slotsOf(history: History, rules: SlotRules): SlotAccount {
       const silence = { fromMs: Math.max(endMs, rules.sinceMs), toMs: Math.min(toMs, pausedMs, rules.untilMs) };
       counted.push({ fromMs: Math.max(slotMs, fromMs), toMs: addEndedSlots(due, schedule, silence, MAX_SLOTS - slotCount) });
     }
-    const slots = outcomesOf(due, history).filter(({ timeMs }) => timeMs >= rules.sinceMs);
+    // The first run may have caught up on a slot from before the period.
+    const hasEarlierRuns = history.attempts[0]!.timeMs < rules.sinceMs;
+    const slots = outcomesOf(due, history).filter(({ timeMs }) => timeMs >= rules.sinceMs || !hasEarlierRuns);
     slotCount += slots.length;
     schedules.push({ schedule, fromMs, toMs: Math.min(toMs, rules.untilMs), maxAgeMs: defaultMaxAgeMs(longestMs), isReplaced, slots });
   }
