@@ -113,12 +113,11 @@ describe('a URL', () => {
 
   const linkWith = (query: string): Values => ({ 'monitoring.prometheusRule.runbookUrl': `https://wiki/page?title=etcd&${query}` });
 
-  test.each(variants(['apiKey', 'code'], ['key', 'X-Amz-Signature', 'AWSAccessKeyId', 'subscription-key', 'db_pass', 'auth']))(
-    'with the parameter %s is refused',
-    async (name) => {
-      await expect(install(linkWith(`${name}=hunter2`))).rejects.toThrow('has a user, password or token in a URL');
-    },
-  );
+  const SECRET_NAMES = ['apiKey', 'routingKey', 'sendkey', 'key1', 'code', 'X-Amz-Signature', 'dbpass', 'authz', 'workspaceKey'];
+
+  test.each(variants(['hmacKey', 'sign'], SECRET_NAMES))('with the parameter %s is refused, also beside a harmless one', async (name) => {
+    await expect(install(linkWith(`spaceKey=OPS&${name}=hunter2`))).rejects.toThrow('has a user, password or token in a URL');
+  });
 
   test('is accepted if its parameters only contain a word for a secret', async () => {
     const query = 'spaceKey=OPS&project_key=A&keyword=b&author=c&assignee=d&encoding=e&countryCode=f&bypass=g&authuser=0';

@@ -54,13 +54,13 @@
   {{- /* Without schemes and ports, a colon before an @ starts a password, even one with an unescaped slash. */ -}}
   {{- $bare := regexReplaceAll ":[0-9]+/" (regexReplaceAll "[A-Za-z][A-Za-z0-9+.-]*://" $text " ") "/" -}}
   {{- $hasUser := regexMatch "(^|[\\s,])([^\\s/]*|[^\\s/]*:\\S*)@" $bare -}}
-  {{- /* Short words count only as the whole name of a query parameter, or after a word that makes them secret: `apiKey`, but not `spaceKey`. */ -}}
-  {{- $secretNames := list
-    "[\\w.-]*(token|secret|passw|passphrase|pwd|signature|credential|authorization)[\\w.-]*"
-    "key|code|([\\w.-]*[_.-]|user|basic)?(sig|pass|o?auth)"
-    "[\\w.-]*(access|auth|pass)[_.-]?code"
-    "[\\w.-]*(access|account|admin|api|app|application|auth|client|consumer|encryption|functions?|integration|license|master|pass|private|routing|sas|service|session|shared|signing|subscription|user|write)[_.-]?key([_.-]?id)?" -}}
-  {{- $hasToken := regexMatch (printf "(?i)[?&](%s)=" (join "|" $secretNames)) $text -}}
+  {{- /* Services invent names for their secrets, so the harmless names are the ones that are listed. */ -}}
+  {{- $harmless := list
+    "(selected)?(space|project|issue|page|board|plan|repo|component|doc|document|article|sort|filter|tab)[_.-]?keys?"
+    "(status|error|exit|response|country|region|lang|language|locale)[_.-]?codes?"
+    "keywords?|keyspace|authors?|authuser|assignee|assigned([_.-]?to)?|design|signal|encoded?|decoded?|unicode|bypass|passive" -}}
+  {{- $query := regexReplaceAll (printf "(?i)([?&])(var-)?(%s)=" (join "|" $harmless)) $text "${1}=" -}}
+  {{- $hasToken := regexMatch "(?i)[?&][\\w.-]*(sig|token|key|secret|pass|pwd|auth|credential|code)[\\w.-]*=" $query -}}
   {{- if or $hasUser $hasToken }}true{{ end -}}
 {{- end -}}
 {{- end -}}
