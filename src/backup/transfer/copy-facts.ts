@@ -17,11 +17,12 @@ type StoredFact = Pick<SharedCheck, 'key' | 'holders'>;
 export function missingChecksOf({ sharedChecks = [] }: Backup, sources: readonly Store[], to: Store): SharedCheck[] {
   const isOnSource = ({ holders }: SharedCheck): boolean => sources.some(({ name }) => name !== to.name && holders.includes(name));
   const isOnDestination = ({ holders }: SharedCheck): boolean => holders.includes(to.name);
-  // An archive may hold a backup that was released in its source. That release must not end the archive's own hold.
+  const decidesHold = ({ kind }: SharedCheck): boolean => kind === 'hold' || kind === 'release';
+  // An archive may hold a backup that was released in its source. No release may end the archive's own hold, and no hold may hide it.
   const deciding = sharedChecks.filter(isOnDestination).find(({ kind }) => kind === 'hold' || kind === 'release');
   const hasOwnHold = deciding?.kind === 'hold' && !isOnSource(deciding);
   const missing = sharedChecks.filter((check) => isOnSource(check) && !isOnDestination(check));
-  return hasOwnHold ? missing.filter(({ kind }) => kind !== 'release') : missing;
+  return hasOwnHold ? missing.filter((check) => !decidesHold(check)) : missing;
 }
 
 /** Lists the acceptances, and the other facts about generations, that a source has and the destination lacks. */

@@ -219,9 +219,12 @@ describe('a requested copy', () => {
     const [a, b] = [memoryStore('a'), memoryStore('b')];
     const { id } = seedBackup([a, b], { stored });
     seedCheck([b], { id, kind: 'hold', reason: 'archive', ...at(1) });
-    seedCheck([a], { id, kind: 'release', ...at(2) });
-    await copy([a], b);
-    expect(await backupsOn(b)).toMatchObject([{ held: 'archive' }]);
+    seedCheck([a], { id, kind: 'hold', reason: 'audit', ...at(2) });
+    seedCheck([a], { id, kind: 'release', ...at(3) });
+    for (const run of ['first', 'second']) {
+      await copy([a], b);
+      expect(await backupsOn(b), run).toMatchObject([{ held: 'archive' }]);
+    }
   });
 
   test("never brings acceptances into a store with another cluster's backups", async () => {
