@@ -183,10 +183,6 @@ export class Notifier {
     return this.#isMilderFormAnnounced(condition) || recorded.some((milder) => isWorseForm(condition.code, milder));
   }
 
-  #worseFormsOf(condition: Condition): Condition[] {
-    return this.#situation.conditions.filter((other) => worsens(other, condition));
-  }
-
   #noteAbsence(key: string, problem: Problem, atMs: number): void {
     const { condition, sinceMs } = problem;
     const receivers = [...this.#receivers.values()];
@@ -204,18 +200,19 @@ export class Notifier {
     const { afterMs } = this.#config;
     if (endedMs !== undefined) return atMs - endedMs < afterMs;
     // The receiver gets the worse form first.
-    if (state === 'replaced') return !this.#worseFormsOf(condition).some((worse) => sent.has(keyOf(worse)));
+    if (state === 'replaced') return !this.#situation.conditions.some((other) => worsens(other, condition) && sent.has(keyOf(other)));
     if (isAnnounced || condition.urgent === true || this.#isEscalation(condition)) return false;
     return atMs - beganMs < (condition.transient === true ? TRANSIENT_DELAY_FACTOR * afterMs : afterMs);
   }
 
   #dueNotices(to: ReceiverState, atMs: number): Notice[] {
-    const policy = { receiver: to.receiver.kind, repeatMs: this.#config.repeatMs, alertRepeatMs: ALERT_INTERVAL_MS };
+    const receiver = to.receiver.kind;
+    const repeatMs = receiver === 'alertmanager' ? ALERT_INTERVAL_MS : this.#config.repeatMs;
     return [...this.#problems.values()].flatMap((problem): Notice[] => {
       const { condition, state, sinceMs } = problem;
       const sentMs = to.sent.get(keyOf(condition));
       const sentAgoMs = sentMs === undefined ? undefined : atMs - sentMs;
-      const action = planAction({ state, sentAgoMs, isDelayed: this.#isDelayed(problem, to, atMs) }, policy);
+      const action = planAction({ state, sentAgoMs, isDelayed: this.#isDelayed(problem, to, atMs), receiver, repeatMs });
       const isLeftToActiveDaemon = !this.#isActiveFor(condition.cluster) && condition.isLocal !== true;
       if (action === 'wait' || (action === 'fire' && isLeftToActiveDaemon)) return [];
       return [{ ...condition, sinceMs, isUnchecked: state === 'unchecked', resolved: action === 'resolve' }];
@@ -235,19 +232,6 @@ export class Notifier {
       if (hasReturned || atMs - firstMs > RESOLUTION_REPEAT_MS) resolutions.delete(key);
     }
     return [...resolutions.values()].filter(({ lastMs }) => atMs - lastMs >= RESOLUTION_INTERVAL_MS).map(({ notice }) => notice);
-  }
-
-  /** An alert that already fires waits for no delay. */
-  #takenOver(firing: readonly Notice[], due: readonly Notice[]): Notice[] {
-    return planTakeover(firing, {
-      due,
-      isOurs: (alert) => this.#isActiveFor(alert.cluster) && this.#problems.get(keyOf(alert))?.isAnnounced !== true,
-      isUnchecked: this.#situation.isUnchecked,
-      foundFormsOf: (alert) => {
-        const own = this.#problems.get(keyOf(alert));
-        return own === undefined || own.state === 'replaced' ? this.#worseFormsOf(alert) : [own.condition];
-      },
-    });
   }
 
   /** Never rejects. Without the list, the daemon still resends its own alerts, and asks again soon. */
@@ -292,7 +276,8 @@ export class Notifier {
     if (!isTakeOverDue && !due.some(({ resolved }) => resolved)) return due;
     this.#takeOverMs = atMs + ALERT_INTERVAL_MS;
     const firing = await this.#fetchFiring(state.receiver);
-    const takenOver = this.#takenOver(firing ?? [], due);
+    const isNew = (alert: Notice): boolean => this.#isActiveFor(alert.cluster) && this.#problems.get(keyOf(alert))?.isAnnounced !== true;
+    const takenOver = planTakeover(firing?.filter(isNew) ?? [], due, this.#situation.isUnchecked, this.#situation.conditions);
     return [...due.filter((notice) => !notice.resolved || this.#mayResolve(notice, state, firing)), ...takenOver];
   }
 

@@ -24,23 +24,18 @@ interface PlannedProblem {
   readonly sentAgoMs: number | undefined;
   /** Holds back the first notification, or the resolution. */
   readonly isDelayed: boolean;
-}
-
-interface RepeatPolicy {
   readonly receiver: Receiver['kind'];
+  /** How often this receiver gets a problem that lasts. */
   readonly repeatMs: number;
-  /** Replaces `repeatMs` for Alertmanager, which suppresses repeats itself. */
-  readonly alertRepeatMs: number;
 }
 
-export function planAction({ state, sentAgoMs, isDelayed }: PlannedProblem, policy: RepeatPolicy): 'fire' | 'resolve' | 'wait' {
-  const isAlertmanager = policy.receiver === 'alertmanager';
+export function planAction({ state, sentAgoMs, isDelayed, receiver, repeatMs }: PlannedProblem): 'fire' | 'resolve' | 'wait' {
   const isUndecided = state === 'unchecked' || state === 'replaced';
-  if (isUndecided && !isAlertmanager) return 'wait';
+  if (isUndecided && receiver !== 'alertmanager') return 'wait';
   if (state === 'gone' || state === 'replaced') return sentAgoMs === undefined || isDelayed ? 'wait' : 'resolve';
   if (sentAgoMs === undefined) return isDelayed ? 'wait' : 'fire';
   const isFromWrongClock = sentAgoMs < 0;
-  return isFromWrongClock || sentAgoMs >= (isAlertmanager ? policy.alertRepeatMs : policy.repeatMs) ? 'fire' : 'wait';
+  return isFromWrongClock || sentAgoMs >= repeatMs ? 'fire' : 'wait';
 }
 
 /** @param conditions the problems that are present */
@@ -49,24 +44,22 @@ export function stateOfAbsent(problem: Named, isUnchecked: boolean, conditions: 
   return conditions.some((condition) => worsens(condition, problem)) ? 'replaced' : 'gone';
 }
 
-interface Takeover {
-  /** The notices that are sent anyway. */
-  readonly due: readonly Notice[];
-  readonly isOurs: (alert: Notice) => boolean;
-  readonly isUnchecked: IsUnchecked;
-  /** Returns the forms in which the sender has found the problem of an alert, although they are not due. */
-  readonly foundFormsOf?: (alert: Notice) => readonly Condition[];
-}
-
 /**
  * Returns the alerts of an earlier process or another host that must keep firing: those that the sender has found too,
- * and those that it cannot check. All others expire.
+ * also in a worse form, and those that it cannot check. All others expire.
+ * @param due the notices that are sent anyway
+ * @param delayed the present problems that may not be due yet
  */
-export function planTakeover(firing: readonly Notice[], { due, isOurs, isUnchecked, foundFormsOf }: Takeover): Notice[] {
-  const dueKeys = new Set(due.map(keyOf));
-  const unattended = firing.filter((alert) => isOurs(alert) && !dueKeys.has(keyOf(alert)));
+export function planTakeover(
+  firing: readonly Notice[],
+  due: readonly Notice[],
+  isUnchecked: IsUnchecked,
+  delayed: readonly Condition[] = [],
+): Notice[] {
+  const unattended = firing.filter((alert) => !due.some((notice) => keyOf(notice) === keyOf(alert)));
   return unattended.flatMap((alert): Notice[] => {
-    const found = foundFormsOf?.(alert) ?? [];
+    const same = byKey(delayed).get(keyOf(alert));
+    const found = same === undefined ? delayed.filter((condition) => worsens(condition, alert)) : [same];
     if (found.length > 0) return found.map((condition) => ({ ...condition, sinceMs: alert.sinceMs, resolved: false }));
     return isUnchecked(alert) ? [{ ...alert, isUnchecked: true }] : [];
   });

@@ -37,7 +37,8 @@ export function planNotices(facts: NoticeFacts): { readonly due: Notice[]; reado
   const decisions = [...conditions.map((each) => decidePresent(each, facts)), ...absent.map((each) => decideAbsent(each, facts))];
   const own = decisions.flatMap(({ notice }) => notice ?? []);
   // The record may be out of reach. These are not recorded, because the run resends them only while they fire.
-  const takenOver = planTakeover(firing, { due: own, isOurs: (alert) => alert.cluster === cluster, isUnchecked });
+  const ofCluster = firing.filter((alert) => alert.cluster === cluster);
+  const takenOver = planTakeover(ofCluster, own, isUnchecked);
   return {
     due: [...own.filter((notice) => !resolvesOtherHost(notice, firing)), ...takenOver],
     after: decisions.flatMap(({ entry }) => entry ?? []),
@@ -82,7 +83,7 @@ function decideAbsent(entry: SentNotice, facts: NoticeFacts): Decision {
 
 /** Each run resends its alerts, because they last only until the next one. */
 function actionFor({ sentMs }: SentNotice, state: ProblemState, { receiver, nowMs, repeatMs }: NoticeFacts, isDelayed = false) {
-  return planAction({ state, sentAgoMs: nowMs - sentMs, isDelayed }, { receiver, repeatMs, alertRepeatMs: 0 });
+  return planAction({ state, sentAgoMs: nowMs - sentMs, isDelayed, receiver, repeatMs: receiver === 'alertmanager' ? 0 : repeatMs });
 }
 
 /** The record holds only integers. */
