@@ -60,8 +60,9 @@ export async function findWritesLeftBehind(
       if (lacking.certainty === 'unknown' && needsProof) return [];
       if (lacking.certainty === 'unknown' && (await isSafetyBackup(backup, lastRevisionOf(backup, stored), subject))) return [];
       const measured = lacking.certainty === 'lost' ? `the cluster lacks ${lacking.message}` : `it is ${lacking.message}`;
-      const steps = await findFormerDataSteps(backup, context.signal);
-      return [{ code: 'writes-left-behind', subject: backup.id, measured, steps, ...adviceFactsOf(backup, stored, view) }];
+      const adviceFacts = adviceFactsOf(backup, stored, view);
+      const steps = adviceFacts.newerData === undefined ? [] : await findFormerDataSteps(backup, context.signal);
+      return [{ code: 'writes-left-behind', subject: backup.id, measured, steps, ...adviceFacts }];
     });
     return (await Promise.all(findings)).flat();
   });

@@ -56,10 +56,11 @@ export const members: DoctorCheck = {
     });
     // The grace period starts again with each restart of the daemon.
     const inGracePeriod = all.filter((condition) => !shown.includes(condition));
+    const unknownSplit = split.gaps.length > 0 ? ['cluster-split' as const] : [];
     return {
       ...report,
       notes: [...split.notes, ...(await checkSingleEndpoint(checkContext))],
-      unchecked: [...unchecked, ...inGracePeriod.map(({ finding }) => finding.code)],
+      unchecked: [...unchecked, ...unknownSplit, ...inGracePeriod.map(({ finding }) => finding.code)],
     };
   },
 };

@@ -24,7 +24,7 @@ export async function findFormerDataSteps({ id, manifest }: Backup, signal: Abor
   signal.throwIfAborted();
   if (revision === undefined) return [];
   const step = manualStep(
-    `start etcd with its former data directory instead: ${command('--data-dir', dataDir)}`,
+    `if its data directory has changed by accident: start etcd with the former one, ${command('--data-dir', dataDir)}`,
     'if etcd runs, stop it first. What clients have written since stays in its present directory',
     'with several members, do the same on each host. Then run this check again, and skip the next steps',
   );

@@ -31,10 +31,13 @@ interface SplitReport {
 
 const NOTHING: SplitReport = { findings: [], gaps: [], notes: [] };
 
-/** Contacts only the hosts that the settings name, and the member list lacks. */
+/**
+ * Contacts only the hosts that the settings name, and the member list lacks. A host that was started or restored on its own
+ * is the only member. In a larger cluster, the setting is merely out of date.
+ */
 export async function checkForSplit(checkContext: CheckContext, { members: [local] }: LocalMembers): Promise<SplitReport> {
   const { view, context } = checkContext;
-  if (local === undefined || view.listed === undefined) return NOTHING;
+  if (local === undefined || view.listed === undefined || view.members.length > 1) return NOTHING;
   const { name, instance } = local;
   const unlisted = votersInSettings(instance).filter((host) => isHttp(host.peerUrls[0]) && !isListed(host, view.members));
   if (unlisted.length === 0) return NOTHING;
@@ -67,8 +70,8 @@ function standingOf(
 ): Standing {
   if (observed === undefined) return hasRemovedMembers === false ? 'absent' : 'unrelated';
   const { clusterId, members = [] } = observed;
-  // --force-new-cluster also removes members. It keeps the cluster ID, and leaves one member.
-  const isLeftBehind = clusterId === view.clusterId && view.members.length === 1 && isListed(host, members);
+  // --force-new-cluster also removes members. It keeps the cluster ID.
+  const isLeftBehind = clusterId === view.clusterId && isListed(host, members);
   if (isLeftBehind) return 'separate';
   if (hasRemovedMembers === true) return 'unrelated';
 

@@ -1,6 +1,7 @@
 // @programs etcd etcd-3.6
 /** Settings that etcd rejects, ignores or reads differently than its operator has meant them. */
 import { mkdirSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { inspectDataDir } from '../../../src/data-dir/data-dir.ts';
@@ -86,6 +87,16 @@ describe('the hosts in initial-cluster', () => {
     expect(steps?.[0]?.commands).toEqual([expect.stringContaining(`etcd-warden recover --from-data-dir ${n1.dataDir}`)]);
   });
 
+  test('leave a split unchecked if one accepts connections, and does not say what it is', async () => {
+    const { directory, hosts } = await twoHosts();
+    const [n1, n2] = hosts;
+    await (await start(n1, clusterFlags(n1, [n1]))).stop();
+    await start(n1, clusterFlags(n1, hosts));
+    const server = createServer((socket) => socket.end().resume()).listen(Number(new URL(n2.peerUrl).port), '127.0.0.1');
+    onTestFinished(() => void server.close());
+    expect(await check(directory, n1)).toMatchObject({ gaps: [expect.stringContaining('names n2')], unchecked: ['cluster-split'] });
+  });
+
   test('are a split after --force-new-cluster on each', async () => {
     const { directory, hosts } = await twoHosts();
     const running = await Promise.all(hosts.map((host) => start(host, clusterFlags(host, hosts))));
@@ -114,6 +125,17 @@ describe('the hosts in initial-cluster', () => {
     await etcdctl(n1, 'snapshot', 'save', join(directory, 'snapshot.db'));
     expect(await check(directory, n1)).toMatchObject({ codes: [], gaps: [], notes: [] });
   });
+
+  test('are no split for a cluster of several members, whose record of removals a restore may have cleared', async () => {
+    const directory = temporaryDirectory('split');
+    const hosts = (await hostsIn(directory, 'n1', 'n2', 'n3')) as [Host, Host, Host];
+    const [n1, n2, n3] = hosts;
+    for (const etcd of await Promise.all([n1, n2].map((host) => start(host, clusterFlags(host, [n1, n2]))))) await etcd.stop();
+    await Promise.all(hosts.map((host) => start(host, clusterFlags(host, host === n3 ? [n3] : hosts))));
+    const { codes, gaps } = await check(directory, n1);
+    expect(codes).not.toContain('cluster-split');
+    expect(gaps).toEqual([]);
+  });
 });
 
 test('an etcd with a relative data directory gets a warning, and after an empty start the way to its former directory', async () => {
@@ -126,25 +148,36 @@ test('an etcd with a relative data directory gets a warning, and after an empty 
   const status = async () => (await runInProcess(['status', '--from', join(directory, 'store'), ...common, '--json'])).stdout;
 
   const first = await start(host, clusterFlags(host, [host]), unpacked);
-  for (const key of ['a', 'b', 'c', 'd']) await etcdctl(host, 'put', key, 'old');
+  for (const key of 'abcdefgh') await etcdctl(host, 'put', key, 'old');
   expect((await check(directory, host)).codes).toEqual(['data-dir-relative']);
   expect((await check(directory, host, 'schedule')).codes).toEqual([]);
   expect((await backup()).code).toBe(0);
+  await etcdctl(host, 'snapshot', 'save', join(directory, 'snapshot.db'));
   await first.stop();
 
   const second = await start(host, clusterFlags(host, [host]), home);
-  const wayBack = `former data directory instead: --data-dir ${join(unpacked, 'n1.etcd')}`;
+  const wayBack = `by accident: start etcd with the former one, --data-dir ${join(unpacked, 'n1.etcd')}`;
   expect(await status()).toContain(wayBack);
+  await etcdctl(host, 'put', 'late', 'write');
   const once = await runWarden(['run', '--once', '--to', join(directory, 'store'), ...common]);
   expect(once.stdout.replaceAll(/\s+/g, ' ')).toContain('uses another data directory than before');
   expect(await status()).toContain(wayBack);
 
-  // The directory gets other data, with a higher revision.
+  // After a restore, only the emptied backup has writes that the cluster lacks. Its directory is no way back.
   await second.stop();
+  const restoreFlags = [`--data-dir=${host.dataDir}`, '--initial-cluster-token=restored', ...clusterFlags(host, [host])];
+  await run(program('etcdutl', '3.6'), ['snapshot', 'restore', join(directory, 'snapshot.db'), ...restoreFlags]);
+  const restored = await start(host, clusterFlags(host, [host]));
+  const afterRestore = await status();
+  expect(afterRestore).toContain('writes-left-behind');
+  expect(afterRestore).not.toContain(`--data-dir ${home}`);
+  await restored.stop();
+
+  // The directory gets other data, with a higher revision.
   rmSync(join(unpacked, 'n1.etcd'), { recursive: true });
   const other = await start(host, clusterFlags(host, [host]), unpacked);
-  for (let index = 0; index < 12; index++) await etcdctl(host, 'put', 'other', 'value');
+  for (let index = 0; index < 16; index++) await etcdctl(host, 'put', 'other', 'value');
   await other.stop();
   await start(host, clusterFlags(host, [host]), home);
-  expect(await status()).not.toContain('former data directory');
+  expect(await status()).not.toContain('the former one');
 });
