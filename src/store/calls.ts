@@ -10,7 +10,7 @@ import { CredentialsFailure } from './credentials-failure.ts';
 import { faultError, retriesFor, TOO_MANY_REQUESTS, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Route } from './http-agent.ts';
 import { readBudget } from './read/budget.ts';
-import { ReadLimiter } from './read/limiter.ts';
+import { ReadLimiter } from './limiter.ts';
 import { RequestQuota } from './read/request-quota.ts';
 import { maxRetriesIfRefused } from './refused-connections.ts';
 import type { Tuning } from './tuning.ts';

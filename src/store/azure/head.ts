@@ -1,6 +1,6 @@
 /** Fetches the properties of a blob. */
 import { alreadyExists } from '../object-errors.ts';
-import type { ReadSlot } from '../read/limiter.ts';
+import type { ReadSlot } from '../limiter.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import { CallFault } from '../calls.ts';
 import type { Container } from './container.ts';

@@ -6,7 +6,7 @@ import { validKey } from '../keys.ts';
 import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../object-errors.ts';
 import type { GetOptions } from '../types.ts';
 import { readBody } from './body.ts';
-import type { ReadSlot } from './limiter.ts';
+import type { ReadSlot } from '../limiter.ts';
 import type { GetResponse, ObjectSource } from './source.ts';
 
 /** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */

@@ -2,7 +2,7 @@
 import { asError } from '../../errors.ts';
 import type { GetOptions, Range, StoreReadOptions } from '../types.ts';
 import { Download, isStrongEtag } from './download.ts';
-import { ReadSlot } from './limiter.ts';
+import { ReadSlot } from '../limiter.ts';
 import { readAhead } from './read-ahead.ts';
 import type { ObjectSource } from './source.ts';
 

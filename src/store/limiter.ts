@@ -2,8 +2,8 @@
  * Limits the concurrent reads from one object store, as TCP limits packets: the limit grows while reads finish quickly,
  * and halves when the store or the link is congested. The timeout of a request starts only when it has a slot.
  */
-import { orAbort } from '../../util/waiting.ts';
-import { isThrottling, type Diagnosis } from '../faults.ts';
+import { orAbort } from '../util/waiting.ts';
+import { isThrottling, type Diagnosis } from './faults.ts';
 
 const INITIAL_LIMIT = 8;
 /**
