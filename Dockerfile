@@ -1,6 +1,6 @@
 # The image has no development dependencies, and runs as a non-root user. Its only tools are a static busybox and flock.
 
-# Set these with --build-arg to use a mirror, or to pin digests (docs/install-reference.md).
+# Set these with --build-arg to use a mirror, or to pin digests (docs/reference/install.md).
 ARG BUILD_IMAGE=docker.io/library/node:24-trixie-slim
 ARG TOOLS_IMAGE=docker.io/library/debian:trixie-slim
 ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs24-debian13:nonroot

@@ -2,12 +2,12 @@
 #
 #   etcd-warden config check --config /etc/etcd-warden/config.yaml    validates it without starting anything
 #   etcd-warden config print --config /etc/etcd-warden/config.yaml    shows each value and where it comes from
-#   etcd-warden config docs                                           describes every option (docs/configuration.md)
+#   etcd-warden config docs                                           describes every option (docs/reference/configuration.md)
 #
 # Write durations as 30s, 5m, 6h or 1d12h, and sizes as 512MiB or 8GiB.
 #
 # Keep secrets out of this directory: the service can read a file here only if every user can. For `credential:NAME`, create the file
-# /etc/credstore/etcd-warden.NAME with mode 0600, and restart the service (docs/install.md).
+# /etc/credstore/etcd-warden.NAME with mode 0600, and restart the service (docs/guides/install.md).
 
 clusters:
   # The name is part of every backup's object key, so do not change it later.
@@ -37,7 +37,7 @@ clusters:
       keepWeekly: 5
       keepMonthly: 12
 
-    # The daemon can record a change log for point-in-time recovery (docs/changes.md).
+    # The daemon can record a change log for point-in-time recovery (docs/guides/point-in-time.md).
     # changes:
     #   keep: 7d
 
@@ -53,7 +53,7 @@ clusters:
     #   every: 30d
 
     # The daemon restores the newest backup in each store into a temporary etcd and checks the result. /readyz
-    # fails if no drill succeeded within maxAge (docs/drill.md).
+    # fails if no drill succeeded within maxAge (docs/guides/drill.md).
     drill:
       # schedule: '0 4 * * 0'
       # maxAge: 15d
@@ -65,13 +65,13 @@ clusters:
     # encryption:
     #   recipients: [age1…]
 
-    # With signatures, a restore uses only backups that your key has signed (docs/signing.md).
+    # With signatures, a restore uses only backups that your key has signed (docs/guides/encryption.md).
     # signing:
     #   key: credential:signing-key
     #   trusted: ['ssh-ed25519 AAAA…']
 
     # Encrypted backups can also include host files that a rebuild needs, such as certificates. Add them to
-    # `backup` above, for example (docs/backups.md):
+    # `backup` above, for example (docs/guides/backups.md):
     #   files: [kubeadm]
 
 stores:
@@ -105,11 +105,11 @@ stores:
   #   # Without this key, the default sources apply: AZURE_STORAGE_KEY and so on, workload and managed identities.
   #   accountKey: credential:azure-account-key
 
-# Notifications about failures (docs/messages.md). Send a test notification with `etcd-warden notify test`.
+# Notifications about failures (docs/guides/monitoring.md). Send a test notification with `etcd-warden notify test`.
 # notify:
 #   slackUrl: credential:notify-slack-url
 
-# The listener for probes and metrics: /livez, /health, /readyz, /metrics (docs/health.md).
+# The listener for probes and metrics: /livez, /health, /readyz, /metrics (docs/reference/health.md).
 http:
   listen: 127.0.0.1:9378
 

@@ -15,7 +15,7 @@ function renderDocument(): string {
     '| 0 | success |',
     ...exits.map((exit) => `| ${exit} | ${EXIT_CODE_LABELS[exit]} |`),
     '',
-    `A command that covers [all clusters](clusters.md) exits with the code of the worst one. The order, from the worst: ${EXIT_CODES_WORST_FIRST.join(', ')}. Code 2 of one cluster means that nothing was started for that cluster.`,
+    `A command that covers [all clusters](../guides/clusters.md) exits with the code of the worst one. The order, from the worst: ${EXIT_CODES_WORST_FIRST.join(', ')}. Code 2 of one cluster means that nothing was started for that cluster.`,
     '',
     '| code | exit code | meaning |',
     '|---|---|---|',
@@ -43,8 +43,8 @@ const EXIT_CODE_LABELS: Readonly<Record<number, string>> = {
 };
 
 describe('errors', () => {
-  test('docs/errors.md lists every code with its exit code', () => {
-    expectGenerated('docs/errors.md', renderDocument());
+  test('docs/reference/errors.md lists every code with its exit code', () => {
+    expectGenerated('docs/reference/errors.md', renderDocument());
   });
 
   test('every exit code is documented', () => {

@@ -17,7 +17,7 @@ export interface Step {
   readonly decision?: boolean | undefined;
 }
 
-/** Returns the fields described in docs/json.md. Unknown values are `null`. */
+/** Returns the fields described in docs/reference/json.md. Unknown values are `null`. */
 export function stepJson({ title, why, where, commands, answer, notes = [], decision = false }: Step): Record<string, unknown> {
   return {
     title,

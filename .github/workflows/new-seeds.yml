@@ -1,5 +1,5 @@
 # Searches for stories that break the simulation of `recover`. It finds one about every third night, so no release
-# waits for it. docs/recovery-reference.md says what to do with such a story.
+# waits for it. docs/reference/recovery.md says what to do with such a story.
 name: New seeds
 
 on:

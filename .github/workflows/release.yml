@@ -51,7 +51,7 @@ jobs:
           printf '%s\n' "VERSION=$version" "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" \
             "DOCS=${GITHUB_SERVER_URL:-https://github.com}/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs" >> "$GITHUB_ENV"
 
-      # Every package has the rules. docs/alerts.md has the same command, for a build from a checkout.
+      # Every package has the rules. docs/reference/alerts.md has the same command, for a build from a checkout.
       - name: Link the alerts to their runbook
         run: |
           sed -i -E "s|^( +)runbook: docs/(.*)|&\n\1runbook_url: $DOCS/\2|" deploy/prometheus/etcd-warden.rules.yaml

@@ -1,5 +1,5 @@
 # Groups the alerts of etcd-warden, so that an incident pages once or twice. Merge it into your alertmanager.yml.
-# docs/alerts.md#routing explains it.
+# docs/reference/alerts.md#routing explains it.
 #
 # The label `prometheus` separates clusters that have the same name in different Prometheus servers. If several servers
 # send to this Alertmanager, give each its own value, and the replicas of one server the same:

@@ -1,4 +1,4 @@
-# Backs up the service `etcd`. Put this file beside your Compose file, or paste its services there: docs/tutorial-compose.md.
+# Backs up the service `etcd`. Put this file beside your Compose file, or paste its services there: docs/tutorials/compose.md.
 # First create the directory: sudo install -d -m 700 -o 65532 -g 65532 etcd-warden
 services:
   etcd-warden:

@@ -10,7 +10,7 @@
 # Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 #
-# To list the backups: etcd-warden list --cronjob NAMESPACE/etcd-warden. docs/tutorial-cronjob.md rehearses a restore.
+# To list the backups: etcd-warden list --cronjob NAMESPACE/etcd-warden. docs/tutorials/cronjob.md rehearses a restore.
 #
 # Rendered from the chart in deploy/helm, for installations without Helm.
 ---
@@ -119,13 +119,13 @@ spec:
               env:
                 # Notifications name the node.
                 - { name: NODE_NAME, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
-                # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
+                # etcd-warden looks up secrets here by name (docs/reference/configuration.md#secrets).
                 - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: [ALL] }
-              # The memory is enough for a database of 8 GiB (docs/benchmarks.md). A ResourceQuota can demand both limits.
+              # The memory is enough for a database of 8 GiB (docs/reference/benchmarks.md). A ResourceQuota can demand both limits.
               resources:
                 limits:
                   cpu: "1"

@@ -97,7 +97,7 @@ spec:
           env:
             # Notifications name the node.
             - { name: NODE_NAME, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
-            # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
+            # etcd-warden looks up secrets here by name (docs/reference/configuration.md#secrets).
             - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
           ports:
             - { name: warden, containerPort: 9378 }
@@ -118,7 +118,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          # The limit is enough for the daemon and a backup (docs/benchmarks.md). The CPU request is low, because etcd matters more.
+          # The limit is enough for the daemon and a backup (docs/reference/benchmarks.md). The CPU request is low, because etcd matters more.
           resources:
             limits:
               cpu: "1"

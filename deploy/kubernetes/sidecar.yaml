@@ -7,7 +7,7 @@
 #
 # Only pods in this namespace with the label `etcd-client: 'true'` can connect to etcd. IF THIS ETCD ALREADY RUNS, LABEL ITS CLIENTS FIRST,
 # or leave out the NetworkPolicy. If your network plugin ignores policies, as Flannel does, etcd is open to every pod: use the chart with
-# client certificates (docs/kubernetes.md#who-can-connect).
+# client certificates (docs/guides/kubernetes.md#who-can-connect).
 #
 # Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
@@ -295,7 +295,7 @@ spec:
             # With these, etcd-warden prepares an empty volume for a new cluster or member.
             - { name: SIDECAR_DATA_DIR, value: /var/lib/etcd-volume/data }
             - { name: SIDECAR_INITIAL_CLUSTER, value: "etcd-0=http://etcd-0.etcd:2380,etcd-1=http://etcd-1.etcd:2380,etcd-2=http://etcd-2.etcd:2380" }
-            # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
+            # etcd-warden looks up secrets here by name (docs/reference/configuration.md#secrets).
             - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
           ports:
             - { name: warden, containerPort: 9378 }
@@ -303,7 +303,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          # The limit is enough for the daemon and a backup (docs/benchmarks.md). Beyond the limit, the container restarts.
+          # The limit is enough for the daemon and a backup (docs/reference/benchmarks.md). Beyond the limit, the container restarts.
           resources:
             limits:
               cpu: "1"

@@ -1,4 +1,4 @@
-# What `etcd-warden recover --statefulset` needs in the namespace of the StatefulSet. See docs/recovery-statefulset.md.
+# What `etcd-warden recover --statefulset` needs in the namespace of the StatefulSet. See docs/guides/recovery-statefulset.md.
 # Whoever can create pods in a namespace can read all its Secrets and volumes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -1,4 +1,4 @@
-# Adds etcd-warden to the pods of Bitnami's etcd chart, which restart one at a time. See docs/sidecar.md.
+# Adds etcd-warden to the pods of Bitnami's etcd chart, which restart one at a time. See docs/reference/sidecar.md.
 # Run the check first: a member whose new pod is rejected, or fits on no node, stays down.
 #   sh check.sh NAMESPACE STATEFULSET
 #   helm upgrade etcd CHART --version INSTALLED_VERSION --reuse-values --values bitnami-values.yaml
@@ -15,7 +15,7 @@ etcdWarden:
       bucket: etcd-backups
       region: eu-central-1
       prefix: main
-  # Options of the cluster (docs/configuration.md). They take precedence over those that follow from the release.
+  # Options of the cluster (docs/reference/configuration.md). They take precedence over those that follow from the release.
   cluster:
     retention: { keepWithin: 2d, keepDaily: 7, keepWeekly: 5, keepMonthly: 12 }
     # Backups reach the bucket unencrypted, with every secret in etcd, unless you set a public key from age-keygen.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks that the etcd pods can be created and scheduled with the sidecar. It changes nothing. See docs/sidecar.md.
+# Checks that the etcd pods can be created and scheduled with the sidecar. It changes nothing. See docs/reference/sidecar.md.
 # Kubernetes itself checks that only after it has deleted a member.
 set -eu
 

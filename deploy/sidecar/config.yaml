@@ -1,4 +1,4 @@
-# The configuration of the sidecar that patch.yaml adds. See docs/sidecar.md, and docs/configuration.md for all options.
+# The configuration of the sidecar that patch.yaml adds. See docs/reference/sidecar.md, and docs/reference/configuration.md for all options.
 apiVersion: v1
 kind: ConfigMap
 metadata:

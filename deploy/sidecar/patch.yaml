@@ -1,4 +1,4 @@
-# Adds etcd-warden to the pods of an existing etcd, which restart one at a time. See docs/sidecar.md.
+# Adds etcd-warden to the pods of an existing etcd, which restart one at a time. See docs/reference/sidecar.md.
 # Run the check first: a member whose new pod is rejected, or fits on no node, stays down.
 #   sh check.sh NAMESPACE etcd
 #   kubectl apply -f config.yaml

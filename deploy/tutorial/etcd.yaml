@@ -1,4 +1,4 @@
-# A disposable etcd for docs/tutorial-cronjob.md. Like most charts, it forms a new, empty cluster if all its volumes are lost.
+# A disposable etcd for docs/tutorials/cronjob.md. Like most charts, it forms a new, empty cluster if all its volumes are lost.
 apiVersion: v1
 kind: Service
 metadata: { name: etcd }

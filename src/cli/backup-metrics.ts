@@ -102,7 +102,7 @@ async function writeMetrics(path: string, subject: Subject, run: RunOutcome, now
     await writeReport(path, Buffer.from(text), () => replaceFile(path, text, { synced: true, mode: 0o644 }));
   } catch (error) {
     throw new WardenError('metrics-unwritten', `cannot write the metrics to ${path}: ${asError(error).message}`, {
-      hint: 'no alert fires without this file. Let this user or service write to its directory (docs/messages.md#metrics-without-a-daemon)',
+      hint: 'no alert fires without this file. Let this user or service write to its directory (docs/guides/monitoring.md#metrics-without-a-daemon)',
     });
   }
 }

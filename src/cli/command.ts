@@ -104,7 +104,7 @@ interface InvocationWith<Options> {
 /** A command that has printed its own output returns neither `json` nor `text`. */
 export interface CommandResult {
   readonly exitCode?: number;
-  /** The document described in docs/json.md. 64-bit numbers are strings. */
+  /** The document described in docs/reference/json.md. 64-bit numbers are strings. */
   readonly json?: unknown;
   readonly text?: Text;
   /** Used only if the command covers all clusters. */

@@ -54,11 +54,11 @@ async function parses(line: readonly string[]): Promise<boolean> {
 }
 
 describe('the commands', () => {
-  test('are described in docs/cli.md', () => {
-    expectGenerated('docs/cli.md', cliMarkdown(definitions));
+  test('are described in docs/reference/cli.md', () => {
+    expectGenerated('docs/reference/cli.md', cliMarkdown(definitions));
   });
 
-  test('share one description in docs/cli.md for an option that they have in common', () => {
+  test('share one description in docs/reference/cli.md for an option that they have in common', () => {
     const rows = cliMarkdown(definitions).match(/^\| `-.*/gm)!;
     expect(rows.filter((row, index) => rows.indexOf(row) !== index)).toEqual([]);
   });
@@ -141,26 +141,26 @@ describe('the commands', () => {
 describe.each([
   'README.md',
   'README.zh-CN.md',
-  'docs/install.md',
-  'docs/install-reference.md',
-  'docs/systemd-reference.md',
-  'docs/backups.md',
-  'docs/backups-reference.md',
-  'docs/inspect.md',
-  'docs/stores.md',
-  'docs/drill.md',
-  'docs/messages.md',
-  'docs/restore.md',
-  'docs/restore-reference.md',
-  'docs/recovery.md',
-  'docs/troubleshooting.md',
-  'docs/changes.md',
-  'docs/doctor.md',
-  'docs/platforms.md',
-  'docs/members.md',
-  'docs/replace.md',
-  'docs/maintenance.md',
-  'docs/maintenance-reference.md',
+  'docs/guides/install.md',
+  'docs/reference/install.md',
+  'docs/reference/systemd.md',
+  'docs/guides/backups.md',
+  'docs/reference/backups.md',
+  'docs/guides/keys.md',
+  'docs/guides/stores.md',
+  'docs/guides/drill.md',
+  'docs/guides/monitoring.md',
+  'docs/guides/restore.md',
+  'docs/reference/restore.md',
+  'docs/guides/recovery.md',
+  'docs/guides/troubleshooting.md',
+  'docs/guides/point-in-time.md',
+  'docs/guides/doctor.md',
+  'docs/reference/platforms.md',
+  'docs/guides/members.md',
+  'docs/guides/replace.md',
+  'docs/guides/maintenance.md',
+  'docs/reference/maintenance.md',
   'docs/zh-CN/practices.md',
 ])('%s', (name) => {
   const page = new URL(name, ROOT);
@@ -173,8 +173,8 @@ describe.each([
   });
 });
 
-test('the configuration in docs/install.md loads without a warning', () => {
-  const [, block] = /```yaml\n([^]*?)```/.exec(readFileSync(new URL('docs/install.md', ROOT), 'utf8'))!;
+test('the configuration in docs/guides/install.md loads without a warning', () => {
+  const [, block] = /```yaml\n([^]*?)```/.exec(readFileSync(new URL('docs/guides/install.md', ROOT), 'utf8'))!;
   const path = '/etc/etcd-warden/example.yaml';
   const files: FileAccess = { ...realFiles, read: (wanted) => (wanted === path ? block! : realFiles.read(wanted)) };
   const env = { CREDENTIALS_DIRECTORY: '/run/credentials/etcd-warden.service' };

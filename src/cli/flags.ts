@@ -56,4 +56,4 @@ export const PREVIEW_ACCEPTANCE = ['--dry-run', 'show which writes would be give
 
 /** The last paragraph in the help of a command that covers all clusters. */
 export const COVERS_ALL_CLUSTERS =
-  'If the configuration has several clusters, it covers all of them unless you add --cluster (docs/clusters.md).';
+  'If the configuration has several clusters, it covers all of them unless you add --cluster (docs/guides/clusters.md).';

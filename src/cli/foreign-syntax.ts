@@ -1,6 +1,6 @@
 /**
  * Flags and commands of etcdctl (3.4 to 3.7), etcdutl, etcd, k3s, RKE2, RKE and restic that have a different
- * name in etcd-warden. An integration test checks them against each etcdctl release. docs/configuration.md has the table for
+ * name in etcd-warden. An integration test checks them against each etcdctl release. docs/reference/configuration.md has the table for
  * users.
  */
 import { COMMANDS } from './commands.ts';

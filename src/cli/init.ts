@@ -81,7 +81,7 @@ export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, t
 }
 
 const NEEDS_CLUSTER =
-  'With several clusters, status, doctor, list, report, backup, verify, drill, prune and `copy --missing` cover all of them. Add --cluster to the other commands, also in scripts: restore, recover, member, maintain, compact, defrag, disarm, and all that take a backup ID (docs/clusters.md).';
+  'With several clusters, status, doctor, list, report, backup, verify, drill, prune and `copy --missing` cover all of them. Add --cluster to the other commands, also in scripts: restore, recover, member, maintain, compact, defrag, disarm, and all that take a backup ID (docs/guides/clusters.md).';
 
 async function setUpHost(plan: InitPlan, acceptCluster: boolean, context: InitContext): Promise<AddedCluster> {
   const result = await applyInit(plan, acceptCluster, context);

@@ -11,7 +11,7 @@ import { PLATFORMS } from '../platform/platform-table.ts';
 import { buildProgram } from './program.ts';
 import { COMMANDS } from './commands.ts';
 
-const pages = ['restore', 'restore-reference', 'platforms']
+const pages = ['guides/restore', 'reference/restore', 'reference/platforms']
   .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8'))
   .join('\n');
 

@@ -16,7 +16,7 @@ import { runCommand } from './lifecycle/run-command.ts';
 /** The commands that write a metrics file. */
 const UNATTENDED_COMMANDS: ReadonlySet<string> = new Set(['backup', 'run']);
 
-/** @returns the exit code (docs/errors.md) */
+/** @returns the exit code (docs/reference/errors.md) */
 export async function runCli(
   argv: readonly string[],
   environment: CliEnvironment = { env: process.env, output: terminalOutput(), detectsEtcd: true },

@@ -2,7 +2,7 @@ import { stepJson } from '../step.ts';
 import { findingTextOf } from '../telemetry/findings/findings.ts';
 import type { Finding } from './types.ts';
 
-/** Formats a finding for `doctor --json` and the API, as described in docs/json.md. Unknown values are `null`. */
+/** Formats a finding for `doctor --json` and the API, as described in docs/reference/json.md. Unknown values are `null`. */
 export function findingJson(finding: Finding): Record<string, unknown> {
   const { code, subject, measured, evidence = [], remedy, steps = [] } = finding;
   const { verdict, title, why, act } = findingTextOf(finding);

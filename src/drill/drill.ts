@@ -61,7 +61,7 @@ export interface DrillResult extends Partial<DrillStats> {
   readonly reason?: string;
   /** Sentences that list the API server encryption keys that the restored data needs. */
   readonly needs?: readonly string[];
-  /** The code of the error that stopped the drill (docs/errors.md). */
+  /** The code of the error that stopped the drill (docs/reference/errors.md). */
   readonly code?: ErrorCode;
 }
 

@@ -9,7 +9,7 @@ import { MAX_TEXT_LENGTH } from './json-readers.ts';
 import { SUCCESSION_FIELDS } from './succession.ts';
 import type { Acceptance, StoredCheck, Manifest } from './types.ts';
 
-const page = readFileSync(new URL('../../docs/formats.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/reference/formats.md', import.meta.url), 'utf8');
 
 /** The type requires this manifest to contain every field. */
 const fullManifest: Required<Manifest> = {
@@ -90,7 +90,7 @@ const fullAcceptance: Required<Acceptance> = {
   signature: 'x',
 };
 
-describe('docs/formats.md', () => {
+describe('docs/reference/formats.md', () => {
   test('lists the fields of a manifest in order, and marks the optional ones', () => {
     expect(Object.keys(fullManifest).sort()).toEqual(Object.keys(MANIFEST_FIELDS).sort());
     const written = JSON.parse(encodeManifest(fullManifest).toString()) as Record<string, unknown>;

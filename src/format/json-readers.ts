@@ -1,7 +1,7 @@
 /**
  * Readers for untrusted JSON. Each returns a typed value, or throws an error with the path in the
  * document and the expected form. The tables for {@link record} also define in which order fields are
- * written, and which ones docs/formats.md must list.
+ * written, and which ones docs/reference/formats.md must list.
  */
 import { WardenError } from '../errors.ts';
 import { parseFingerprint } from './fingerprint.ts';

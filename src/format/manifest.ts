@@ -1,6 +1,6 @@
 /**
  * The manifest describes a backup as it was taken, and is immutable. The field tables define how it is read and
- * written, and what the table in docs/formats.md lists.
+ * written, and what the table in docs/reference/formats.md lists.
  */
 import { WardenError } from '../errors.ts';
 import { plural } from '../util/plural.ts';

@@ -1,6 +1,6 @@
 /**
  * Signs stored JSON. The signature covers the object's bytes without the one line that holds the
- * signature, so `grep -v` and `ssh-keygen -Y verify` can check it (docs/formats.md).
+ * signature, so `grep -v` and `ssh-keygen -Y verify` can check it (docs/reference/formats.md).
  */
 import { createHash } from 'node:crypto';
 import { signedBy, type Signer } from './sshsig.ts';

@@ -1,5 +1,5 @@
 /**
- * Texts that are stored, and parsed when they are read. They are part of the stored formats (docs/formats.md), so do not reword
+ * Texts that are stored, and parsed when they are read. They are part of the stored formats (docs/reference/formats.md), so do not reword
  * any string in this file. No other module may depend on the wording of a stored text. Pure.
  */
 import type { Manifest } from './types.ts';

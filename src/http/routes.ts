@@ -1,4 +1,4 @@
-/** The routes of the probes and the API (docs/health.md, docs/api.md). */
+/** The routes of the probes and the API (docs/reference/health.md, docs/reference/api.md). */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
 import { healthResponse, LIVE } from './etcd-probes.ts';
@@ -97,7 +97,7 @@ export function apiRoutes(options: ApiOptions): Handler {
     if (backup !== undefined) return request.method === 'POST' ? startBackup(source, backup) : notAllowed('POST');
     const job = JOB.exec(request.path)?.[1];
     if (job === undefined && request.path !== '/api/v1/status')
-      return problem(404, 'not-found', 'no such path; docs/api.md lists the paths');
+      return problem(404, 'not-found', 'no such path; docs/reference/api.md lists the paths');
     const rejection = onlyGet(request);
     if (rejection !== undefined) return rejection;
     if (job === undefined) return status();

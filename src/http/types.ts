@@ -3,7 +3,7 @@ import type { PageModel } from './page/model.ts';
 
 export interface Reason {
   readonly cluster?: string;
-  /** A code in docs/findings.md. */
+  /** A code in docs/reference/findings.md. */
   readonly code: string;
   readonly message: string;
   /** With `no-quorum`: no member responds, so the quorum is unknown. */

@@ -35,7 +35,7 @@ export async function addDiskSettings(draft: Draft, facts: HostFacts, context: J
     if (dataDir !== undefined && `${await resolveLinks(path)}/`.startsWith(`${await resolveLinks(dataDir)}/`))
       throw refused(`the store ${path} is inside etcd's data directory ${dataDir}`, 'choose a directory outside it');
   if (paths.length === stores.length) {
-    warnings.push('unless the store is a network share, the backups are lost with this host: add a bucket (docs/stores.md)');
+    warnings.push('unless the store is a network share, the backups are lost with this host: add a bucket (docs/guides/stores.md)');
     if (facts.view.members.length > 1)
       warnings.push('only one daemon of a cluster takes backups: to run it on several hosts, give them the same store');
   }
@@ -55,7 +55,9 @@ async function addDrills(draft: Draft, config: Config, { view, etcd, identity, e
   if (turnsOff && !draft.decides('drill.schedule')) {
     const obstacle = lacksKey ? 'this host has no age identity' : `${scratch} has too little free space`;
     draft.set(schedule, 'off', obstacle);
-    return hasObstacle ? [`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/drill.md)`] : [];
+    return hasObstacle
+      ? [`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/guides/drill.md)`]
+      : [];
   }
   if (!draft.decides('drill.sharedDisk') && (await findDataDirOnSameDevice(scratch, dataDir, { endpoints })) !== undefined)
     draft.set(sharedDisk, true, "the weekly drill runs on etcd's disk; if this host has another one, set drill.folder instead");

@@ -18,7 +18,7 @@ const HEADER =
   ' Written by `etcd-warden init`. `etcd-warden config docs` describes all options.\n After a change: etcd-warden config check && systemctl reload etcd-warden';
 /** These options keep their paths: the service runs binaries in place, and finds the API server's keys by their path. */
 const NAMED_BY_PATH: ReadonlySet<string> = new Set(['drill.etcd', 'restore.etcdutl', 'kubernetes.encryptionConfig']);
-/** The names that docs/install.md uses. Other files are named after their flag. */
+/** The names that docs/guides/install.md uses. Other files are named after their flag. */
 const FILE_CREDENTIALS: Readonly<Record<string, string>> = { cacert: 'etcd-ca.crt', cert: 'etcd-client.crt', key: 'etcd-client.key' };
 
 /** The file to which a draft adds its cluster. */

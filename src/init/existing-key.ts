@@ -31,7 +31,7 @@ export async function checkExistingKey(draft: Draft, source: IdentitySource | un
   if (found === undefined) return undefined;
   const path = credentialStorePath(draft.credential(IDENTITY));
   if (source === 'kept')
-    return `the age identity of this host cannot decrypt ${found.id}, the newest encrypted backup of ${clusterText(cluster)}. Keep the identity of that backup too. Unless you are rotating the key, give all hosts the same one (docs/install.md#several-hosts)`;
+    return `the age identity of this host cannot decrypt ${found.id}, the newest encrypted backup of ${clusterText(cluster)}. Keep the identity of that backup too. Unless you are rotating the key, give all hosts the same one (docs/guides/install.md#several-hosts)`;
   throw refused(
     `the store has encrypted backups of ${clusterText(cluster)}, such as ${found.id}, and new ones need the same key`,
     `add --identity-file with ${path} of the host that took them. For another cluster, add --cluster NAME`,

@@ -42,7 +42,7 @@ export async function addNetworkAccess(
   for (const [name, value] of Object.entries(wanted)) {
     if (saved !== undefined && saved.inside[name] === undefined) {
       warnings.push(
-        `init keeps its earlier drop-in, which lacks ${name}: if the service needs it, see docs/systemd-reference.md#proxy-and-private-ca`,
+        `init keeps its earlier drop-in, which lacks ${name}: if the service needs it, see docs/reference/systemd.md#proxy-and-private-ca`,
       );
     } else if (!CA_VARIABLES.includes(name)) {
       environment[name] = value;
@@ -62,7 +62,7 @@ export async function addNetworkAccess(
   const savedCas = CA_VARIABLES.filter((name) => name in environment || name in credentialVariables);
   for (const name of savedCas)
     warnings.push(
-      `the service keeps ${name}=${wanted[name]} of ${origin}: to remove it, see docs/systemd-reference.md#proxy-and-private-ca`,
+      `the service keeps ${name}=${wanted[name]} of ${origin}: to remove it, see docs/reference/systemd.md#proxy-and-private-ca`,
     );
   return {
     environment: { ...environment, ...stores.environment },

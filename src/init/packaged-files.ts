@@ -26,7 +26,7 @@ export async function readMissingUnits(names: readonly string[]): Promise<{ read
     const content = (await readPackagedFile(join('systemd', name))) ?? (await readTarballUnit(name));
     if (content !== undefined) files.push({ path: join(UNIT_DIRECTORY, name), content });
     else if (name === DAEMON_UNIT)
-      warnings.push(`${name} is not installed: unpack the tarball of this release into /usr/local or /opt (docs/install.md)`);
+      warnings.push(`${name} is not installed: unpack the tarball of this release into /usr/local or /opt (docs/guides/install.md)`);
   }
   return { files, warnings };
 }
@@ -43,7 +43,7 @@ export async function findBinaryWarnings(systemd: number | undefined, newUnits: 
   if (hasPathInUnit || (hasPathInDropIn && dropInWorks)) return [];
   const where = dropInWorks ? 'in a drop-in' : 'with `systemctl edit --full etcd-warden`, because a drop-in needs systemd 247';
   return [
-    `systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= ${where} (docs/systemd-reference.md#drop-ins)`,
+    `systemd will not find etcd-warden: install it in /usr/local/bin, or set ExecStart= ${where} (docs/reference/systemd.md#drop-ins)`,
   ];
 }
 

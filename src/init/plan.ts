@@ -66,7 +66,7 @@ export async function planInit(request: InitRequest, context: InitContext): Prom
   if (mergeGiven(OPTIONS.cluster, { env, flags: request.flags }).has('backup.enabled'))
     throw usageError(
       'init sets up backups, so it does not accept --no-backups or ETCD_WARDEN_BACKUPS',
-      'for maintenance alone, write the configuration in docs/maintenance.md#maintenance-without-backups',
+      'for maintenance alone, write the configuration in docs/guides/maintenance.md#maintenance-without-backups',
     );
   const text = (await isExample(path)) ? undefined : orUndefined(() => realFiles.read(path));
   if (text !== undefined && request.flags['noConfig'] === true)

@@ -295,7 +295,7 @@ function credentialWarningsOf({ version }: Systemd, readsSecretsDirectly: boolea
   const warnings: string[] = [];
   if (version !== undefined && version < FIRST_WITH_CREDSTORE)
     warnings.push(
-      `systemd ${version} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/systemd-reference.md#systemd-versions)`,
+      `systemd ${version} does not search /etc/credstore: a secret that you add later may need a drop-in (docs/reference/systemd.md#systemd-versions)`,
     );
   if (readsSecretsDirectly)
     warnings.push(`systemd before ${FIRST_WITH_CREDENTIALS} has no credentials, so the service gets permission to read every file`);

@@ -20,7 +20,7 @@ const MOUNT_WAIT_SECONDS = 30;
 const DEFAULT_MOUNT_TIMEOUT_SECONDS = 90;
 /** No service starts without the file systems of these directories, so they are never away. */
 const ESSENTIAL_DIRECTORIES = ['/usr', '/etc', '/run', '/dev/shm', '/tmp', '/var/tmp', '/var/lib/private'];
-const MANUAL = 'docs/systemd-reference.md#stores-on-a-mount';
+const MANUAL = 'docs/reference/systemd.md#stores-on-a-mount';
 
 export interface StoreOpening {
   /** The directory that the sandbox opens for the store. */

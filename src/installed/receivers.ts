@@ -70,10 +70,10 @@ async function probeReceivers(unit: InstalledUnit, { notify }: Config, signal: A
   for (const { kind } of notify.receivers) {
     const probed = result.report.receivers.find((each) => each.kind === kind);
     if (probed === undefined) {
-      const message = `${unit.name} does not get this receiver's credential: add a drop-in (docs/systemd-reference.md#systemd-versions)`;
+      const message = `${unit.name} does not get this receiver's credential: add a drop-in (docs/reference/systemd.md#systemd-versions)`;
       differences.push({ receiver: kind, message });
     } else if (probed.error !== undefined) {
-      const remedy = 'Give it the proxy and the CAs of this shell (docs/systemd-reference.md#proxy-and-private-ca)';
+      const remedy = 'Give it the proxy and the CAs of this shell (docs/reference/systemd.md#proxy-and-private-ca)';
       differences.push({ receiver: kind, message: `inside ${unit.name}, ${probed.error.message}. ${remedy}` });
     }
   }

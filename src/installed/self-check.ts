@@ -137,7 +137,7 @@ async function checkCaFiles(): Promise<string[]> {
     for (const path of value.split(':')) {
       const failure = await requireAccess(path, constants.R_OK).then(() => undefined, readFailure);
       if (failure !== undefined)
-        problems.push(`${name} names ${path}, but ${failure} (see docs/systemd-reference.md#proxy-and-private-ca)`);
+        problems.push(`${name} names ${path}, but ${failure} (see docs/reference/systemd.md#proxy-and-private-ca)`);
       else if ((await readText(path)) === MISSING_FILE)
         problems.push(`the file of ${name} is gone (\`systemctl cat etcd-warden\` shows its path)`);
     }

@@ -7,7 +7,7 @@ const SKIPPED_CREDENTIAL = /^Couldn't read inherited credential .*, skipping/;
 const CREDENTIALS_FAILURE = /243\/CREDENTIALS|at step CREDENTIALS/;
 const SELINUX_ADVICE = [
   'SELinux may forbid systemd to read a file of LoadCredential=, such as one in /root (admin_home_t) or of RKE2 (rke2_tls_t).',
-  '`ausearch -m avc -ts recent` shows a denial. Allow it with audit2allow, or load a copy in /etc, as in docs/systemd-reference.md#selinux',
+  '`ausearch -m avc -ts recent` shows a denial. Allow it with audit2allow, or load a copy in /etc, as in docs/reference/systemd.md#selinux',
 ].join(' ');
 
 /**

@@ -5,7 +5,7 @@ import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { METRICS } from '../telemetry/metric-table.ts';
 import { RULES } from './planner/types.ts';
 
-const page = ['maintenance', 'maintenance-reference']
+const page = ['guides/maintenance', 'reference/maintenance']
   .map((name) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8'))
   .join('\n');
 
@@ -24,7 +24,7 @@ function rowsUnder(heading: string): string[][] {
 }
 
 test('every documented NOSPACE recovery command is one that the active daemon does not block', () => {
-  const troubleshooting = readFileSync(new URL('../../docs/troubleshooting.md', import.meta.url), 'utf8');
+  const troubleshooting = readFileSync(new URL('../../docs/guides/troubleshooting.md', import.meta.url), 'utf8');
   const lines = [troubleshooting, page].flatMap((text) =>
     text.split('\n').filter((line) => /NOSPACE.*defrag --all|defrag --all.*NOSPACE/.test(line)),
   );

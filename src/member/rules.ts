@@ -1,4 +1,4 @@
-/** The rules for membership changes. docs/members.md and docs/replace.md explain each of them. */
+/** The rules for membership changes. docs/guides/members.md and docs/guides/replace.md explain each of them. */
 import { refused } from '../errors.ts';
 import type { Member } from '../etcd/types.ts';
 

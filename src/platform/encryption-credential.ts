@@ -37,5 +37,5 @@ export function withKeysAdvice(problem: string, path: string | undefined, env: E
     return `${problem}; in the Helm chart, set controlPlane.encryptionConfig to its path on the control-plane nodes: ${file}`;
   if (path === undefined) return `${problem}; set kubernetes.encryptionConfig to ${file}`;
   const name = keysCredentialOf(path);
-  return `${problem}; if the file exists, add \`LoadCredential=${name}:${path}\` and \`SetCredential=${name}:${MISSING_FILE}\` to the service, and restart it (docs/systemd-reference.md#drop-ins)`;
+  return `${problem}; if the file exists, add \`LoadCredential=${name}:${path}\` and \`SetCredential=${name}:${MISSING_FILE}\` to the service, and restart it (docs/reference/systemd.md#drop-ins)`;
 }

@@ -1,4 +1,4 @@
-/** Builds the report of one cluster from its record and from the backups that exist. docs/json.md describes the fields. */
+/** Builds the report of one cluster from its record and from the backups that exist. docs/reference/json.md describes the fields. */
 import { collectGarbage } from '../archive/free-memory.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import { settingsOf, trustOf } from '../catalog/signing/settings.ts';

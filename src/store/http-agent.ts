@@ -55,7 +55,7 @@ export function routeOf(config: Pick<ObjectStoreConfig, 'proxy'>, endpoint: URL,
   const isOfStore = config.proxy !== undefined;
   const origin = URL.parse(config.proxy ?? proxyUrlFor(endpoint, env) ?? '')?.origin;
   const variable = endpoint.protocol === 'http:' ? 'HTTP_PROXY' : 'HTTPS_PROXY';
-  const ofEnvironment = isProxyBorrowed() ? `the service's ${variable} (docs/systemd-reference.md#proxy-and-private-ca)` : variable;
+  const ofEnvironment = isProxyBorrowed() ? `the service's ${variable} (docs/reference/systemd.md#proxy-and-private-ca)` : variable;
   const setting = isOfStore ? '`proxy` of this store' : ofEnvironment;
   if (origin === undefined) return { endpoint, proxy: undefined, hasResponded };
   if (!canUseProxy()) return { endpoint, proxy: undefined, ignoredProxySetting: setting, hasResponded };

@@ -12,9 +12,9 @@ import { bugsOf } from '../etcd/known-bugs.ts';
 test.each([
   ['deploy/prometheus/etcd-warden.rules.yaml', rulesYaml],
   ['deploy/grafana/etcd-warden.json', dashboardJson],
-  ['docs/alerts.md', alertsMarkdown],
-  ['docs/findings.md', findingsMarkdown],
-  ['docs/metrics.md', metricsMarkdown],
+  ['docs/reference/alerts.md', alertsMarkdown],
+  ['docs/reference/findings.md', findingsMarkdown],
+  ['docs/reference/metrics.md', metricsMarkdown],
 ])('%s is up to date', (path, write) => expectGenerated(path, write()));
 
 test('dashboard panels do not overlap', () => {

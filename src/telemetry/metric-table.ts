@@ -1,5 +1,5 @@
 /**
- * Defines all metrics. docs/metrics.md is generated from this table.
+ * Defines all metrics. docs/reference/metrics.md is generated from this table.
  *
  * Labels have bounded cardinality: names from the configuration, error codes, or the values listed in `values`. Never
  * use text that a server controls: a thousand different errors would become a thousand series.
@@ -57,7 +57,11 @@ export const METRICS = {
     ['cluster', 'outcome'],
     'outcome: complete, partial, skipped, failed',
   ),
-  etcd_warden_backup_failures_total: counter('Failed backup attempts by error code.', ['cluster', 'code'], 'code: docs/errors.md'),
+  etcd_warden_backup_failures_total: counter(
+    'Failed backup attempts by error code.',
+    ['cluster', 'code'],
+    'code: docs/reference/errors.md',
+  ),
   etcd_warden_backup_consecutive_failures: gauge(
     'Number of backup attempts that failed or had a shortfall since the last success.',
     CLUSTER,
@@ -171,7 +175,7 @@ export const METRICS = {
   etcd_warden_retention_failures_total: counter(
     'Failed attempts to prune backups, by error code.',
     ['cluster', 'code'],
-    'code: docs/errors.md',
+    'code: docs/reference/errors.md',
   ),
 
   etcd_warden_changes_revision: gauge(
@@ -261,7 +265,7 @@ export const METRICS = {
   etcd_warden_finding: gauge(
     '1 while this finding is active, or was and cannot be checked. Findings about the daemon itself have an empty cluster label.',
     ['cluster', 'code', 'verdict'],
-    'code: docs/findings.md; verdict: warn, bad',
+    'code: docs/reference/findings.md; verdict: warn, bad',
   ),
   etcd_warden_doctor_last_timestamp_seconds: gauge('Time when the daemon last ran the doctor checks on the cluster.', CLUSTER),
   etcd_warden_certificate_expires_timestamp_seconds: gauge(
@@ -275,7 +279,11 @@ export const METRICS = {
     ['cluster', 'outcome'],
     'outcome: done, nothing (no work was due), refused (a rule blocked it), failed (a step had an unexpected result), error (planning failed)',
   ),
-  etcd_warden_maintenance_failures_total: counter('Failed maintenance rounds by error code.', ['cluster', 'code'], 'code: docs/errors.md'),
+  etcd_warden_maintenance_failures_total: counter(
+    'Failed maintenance rounds by error code.',
+    ['cluster', 'code'],
+    'code: docs/reference/errors.md',
+  ),
   etcd_warden_maintenance_actions_total: counter(
     'Completed maintenance steps.',
     ['cluster', 'action'],
@@ -289,12 +297,12 @@ export const METRICS = {
   etcd_warden_maintenance_refusals_total: counter(
     'Maintenance rounds in which the rule blocked a step.',
     ['cluster', 'rule'],
-    'rule: docs/maintenance-reference.md',
+    'rule: docs/reference/maintenance.md',
   ),
   etcd_warden_maintenance_refused: gauge(
     '1 for each rule that blocked a step in the last round; other rules are absent.',
     ['cluster', 'rule'],
-    'rule: docs/maintenance-reference.md',
+    'rule: docs/reference/maintenance.md',
   ),
   etcd_warden_maintenance_running: gauge('1 while a maintenance round is running.', CLUSTER),
   etcd_warden_maintenance_next_timestamp_seconds: gauge('Time of the next scheduled maintenance check.', CLUSTER),

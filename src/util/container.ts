@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { isWithin, type Mount, mountOf, readMounts } from './mounts.ts';
 import { tracePath } from './path-trace.ts';
 
-export const COMPOSE_TUTORIAL = 'docs/tutorial-compose.md';
+export const COMPOSE_TUTORIAL = 'docs/tutorials/compose.md';
 
 /** A container's UIDs then differ from the host's, so a `chown` on the host gives the files to another user. */
 export const ROOTLESS_NOTE =

@@ -33,7 +33,7 @@ export function partitionPoint(length: number, isBefore: (index: number) => bool
   return low;
 }
 
-/** JSON omits `undefined` fields. The fields that docs/json.md and the API guarantee become `null` instead. */
+/** JSON omits `undefined` fields. The fields that docs/reference/json.md and the API guarantee become `null` instead. */
 export function nullable(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null]));
 }

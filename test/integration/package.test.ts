@@ -163,14 +163,14 @@ describe('a release', () => {
     const prefix = join(work, 'usr-local');
     for (const directory of ['man', 'share']) mkdirSync(join(prefix, directory), { recursive: true, mode: 0o750 });
     symlinkSync('../man', join(prefix, 'share/man'));
-    const [, command = ''] = /^ {4}(tar .* etcd-warden-.*)$/m.exec(readFileSync(join(ROOT, 'docs/install.md'), 'utf8')) ?? [];
+    const [, command = ''] = /^ {4}(tar .* etcd-warden-.*)$/m.exec(readFileSync(join(ROOT, 'docs/guides/install.md'), 'utf8')) ?? [];
     await run('bash', ['-ec', command.replace('/usr/local', prefix)], { cwd: packages.directory, env: process.env });
     expect(await run(join(prefix, 'bin/etcd-warden'), ['--version'])).toBe(`${version}\n`);
     expect(readdirSync(join(prefix, 'lib/systemd/system')).toSorted()).toEqual(readdirSync(join(ROOT, 'systemd')).toSorted());
     expect(readdirSync(join(prefix, 'man/man1'))).toEqual(['etcd-warden.1.gz']);
     const readPage = (name: string) => readFileSync(join(prefix, 'share/doc/etcd-warden', name), 'utf8');
-    expect(readPage('CHANGELOG.md')).toContain('](compatibility.md)');
-    expect(readPage('compatibility.md')).toContain('](CHANGELOG.md');
+    expect(readPage('CHANGELOG.md')).toContain('](reference/compatibility.md)');
+    expect(readPage('reference/compatibility.md')).toContain('](../CHANGELOG.md');
     expect(statSync(join(prefix, 'share')).mode & 0o777).toBe(0o750);
     expectMonitoringFiles(join(prefix, 'share/etcd-warden'));
   });
@@ -184,7 +184,7 @@ describe('a release', () => {
 
   test('is signed with an SSH key, and ssh-keygen verifies it as the manual shows', async () => {
     writeFileSync(join(packages.directory, 'signers'), `etcd-warden ${readFileSync(`${key}.pub`, 'utf8')}`);
-    const manual = readFileSync(join(ROOT, 'docs/install-reference.md'), 'utf8');
+    const manual = readFileSync(join(ROOT, 'docs/reference/install.md'), 'utf8');
     const [command] = /^ssh-keygen -Y verify .*$/m.exec(manual.replaceAll(/^ {4}/gm, ''))!;
     expect(await run('bash', ['-ec', command], { cwd: packages.directory, env: process.env })).toContain('Good "file" signature');
     writeFileSync(join(packages.directory, 'other'), 'another text');
@@ -339,8 +339,8 @@ describe('the npm package', () => {
     expect(stderr).toMatch(/Error: unexpected\n[^]*\(src\/cli\/main\.ts:\d+:\d+/);
   });
 
-  test('after the commands in docs/systemd-reference.md, the daemon takes its first backup as its service user', async () => {
-    const page = readFileSync(join(ROOT, 'docs/systemd-reference.md'), 'utf8');
+  test('after the commands in docs/reference/systemd.md, the daemon takes its first backup as its service user', async () => {
+    const page = readFileSync(join(ROOT, 'docs/reference/systemd.md'), 'utf8');
     const commands = [...page.matchAll(/^ {4}(lib=.*|install .*\$lib.*)$/gm)].map(([, command]) => command!);
     expect(commands).toHaveLength(3);
     const root = join(work, 'root');

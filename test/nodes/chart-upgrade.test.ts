@@ -1,4 +1,4 @@
-/** Upgrades a release of the last chart and image in each mode, with the command of docs/install.md. */
+/** Upgrades a release of the last chart and image in each mode, with the command of docs/guides/install.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ import { LAST_RELEASE } from '../support/releases.ts';
 
 type Mode = 'cronjob' | 'deployment' | 'control-plane' | 'sidecar';
 
-const MANUAL = readFileSync(join(import.meta.dirname, '../../docs/install.md'), 'utf8');
+const MANUAL = readFileSync(join(import.meta.dirname, '../../docs/guides/install.md'), 'utf8');
 /** The tag of the old image is a commit, so the release has pinned it. */
 const UPGRADE = `${/^ +(helm upgrade .+)$/m.exec(MANUAL)![1]} --set image.tag=`;
 const kubectl = 'kubectl -n etcd-warden';

@@ -33,7 +33,8 @@ test('a workstation without the keys of the bucket lists the backup', async () =
   expect(JSON.parse(listed)).toHaveProperty('backups.0.state', 'complete');
 });
 
-test('another command runs in a Job as docs/kubernetes.md shows', async () => {
-  const [lines = ''] = /^ {4}kubectl -n NAMESPACE create job manual.*\n(?: {4}.*\n)+/m.exec(readProjectFile('docs/kubernetes.md')) ?? [];
+test('another command runs in a Job as docs/guides/kubernetes.md shows', async () => {
+  const [lines = ''] =
+    /^ {4}kubectl -n NAMESPACE create job manual.*\n(?: {4}.*\n)+/m.exec(readProjectFile('docs/guides/kubernetes.md')) ?? [];
   expect(await cluster.paste(lines.replaceAll('NAMESPACE', 'backups'))).toMatch(/\d{8}T\S+ .*offsite/);
 });

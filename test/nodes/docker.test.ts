@@ -58,7 +58,7 @@ test.for([
     BACKUP_ID: 'latest',
   };
   const reader = { hosts: { host: [host] }, placeholders, env: { HOME: project.directory } };
-  const type = async (step: number): Promise<string> => (await runStep('tutorial-compose.md', step, reader)).join('\n');
+  const type = async (step: number): Promise<string> => (await runStep('tutorials/compose.md', step, reader)).join('\n');
 
   await type(1);
   expect(await project.sh('docker compose ls --all --quiet')).toBe(`${PROJECT}\n`);
@@ -79,7 +79,7 @@ test.for([
 test('the shipped service reports that the container of etcd was removed, and recovers without a restart', async () => {
   await using project = new Project(host, 'removed');
   await project.up({ etcd: ETCD_BY_FLAGS });
-  await runStep('tutorial-compose.md', 1, {
+  await runStep('tutorials/compose.md', 1, {
     hosts: { host: [host] },
     placeholders: { CHECKOUT, PROJECT: 'removed' },
     env: { HOME: project.directory },
@@ -262,10 +262,10 @@ describe('on the host', () => {
 
       await project.sh('docker compose down -v');
       const advice = await outputOf(project, 'etcd-warden status --from ./backups');
-      expect(advice).toContain('tutorial-compose.md');
+      expect(advice).toContain('tutorials/compose.md');
       expect(advice).not.toContain('etcd-warden recover');
       const plan = await outputOf(project, `${PLAN} --platform docker`);
-      expect(plan).toContain('tutorial-compose.md');
+      expect(plan).toContain('tutorials/compose.md');
       expect(plan).not.toMatch(/docker (?:start|stop)/);
     },
   );

@@ -1,4 +1,4 @@
-/** Uses the backups of the chart with only what docs/recovery.md says to keep: on a node, and in a Job. */
+/** Uses the backups of the chart with only what docs/guides/recovery.md says to keep: on a node, and in a Job. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { KEYS_DIR } from '../../src/restore/plan/commands.ts';
 import { bitnamiManifest } from '../support/kubernetes/statefulsets.ts';

@@ -1,6 +1,6 @@
 // @programs debian-root ip
 /**
- * Types the first screen of the README on a Debian host, and then two cases of docs/restore.md. Each test
+ * Types the first screen of the README on a Debian host, and then two cases of docs/guides/restore.md. Each test
  * continues the one before. The lines for Kubernetes have their own tests: cronjob and sidecar-patch.
  */
 import { readFileSync, realpathSync } from 'node:fs';
@@ -141,9 +141,9 @@ test('--replace without --data-dir is refused before anything is written, and pr
   expect(await readKeys()).toBe(KEYS);
 });
 
-test.each(variants(['One key'], ['One member']))('"%s" in docs/restore.md brings a deleted key back', async (heading) => {
+test.each(variants(['One key'], ['One member']))('"%s" in docs/guides/restore.md brings a deleted key back', async (heading) => {
   await host.sh('etcd-warden backup');
   await deleteKeys();
-  for (const line of readCommands('docs/restore.md', `## ${heading}\n`)) await type(line);
+  for (const line of readCommands('docs/guides/restore.md', `## ${heading}\n`)) await type(line);
   expect(await readKeys()).toBe(KEYS);
 });

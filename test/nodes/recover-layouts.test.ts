@@ -13,9 +13,9 @@ let site: Site;
 beforeAll(async () => void (site = await startSite()));
 afterAll(() => site.stop());
 
-const fields = documentedFields(readFileSync(new URL('../../docs/json.md', import.meta.url), 'utf8')).get('recover')!;
+const fields = documentedFields(readFileSync(new URL('../../docs/reference/json.md', import.meta.url), 'utf8')).get('recover')!;
 
-/** Also checks the output against docs/json.md. */
+/** Also checks the output against docs/reference/json.md. */
 async function recoverJson(...[host, args, options]: Parameters<typeof recover>) {
   const document = JSON.parse(await recover(host, [...args, '--json'], options));
   expect(pathsOf(document).filter((path) => isUndocumented(path, fields))).toEqual([]);

@@ -1,4 +1,4 @@
-/** Follows docs/sidecar.md on an etcd that already runs, with TLS, a password and a ResourceQuota. Each test continues the one before. */
+/** Follows docs/reference/sidecar.md on an etcd that already runs, with TLS, a password and a ResourceQuota. Each test continues the one before. */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { createCa } from '../support/network/certificates.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';

@@ -41,7 +41,7 @@ const INSTALLATIONS: Readonly<Record<string, Installation>> = {
     namespace: 'own',
     values: [`--values=${CURRENT.chart}/examples/sidecar.yaml`, '--set-string=config.clusters.main.backup.schedule=off'],
     backUp: ['kubectl -n own exec etcd-0 -c etcd-warden -- etcd-warden backup'],
-    // These are the commands from docs/kubernetes.md.
+    // These are the commands from docs/guides/kubernetes.md.
     plan: [
       'kubectl -n own get statefulset etcd -o yaml',
       'kubectl -n own exec -i etcd-2 -c etcd-warden -- etcd-warden restore --latest --plan --manifest - --json',

@@ -26,7 +26,7 @@ const API_SERVER = [
   `--encryption-provider-config=${KEYS_FILE}`,
 ].join(' ');
 
-/** The allowed differences, by their row in docs/systemd-reference.md. */
+/** The allowed differences, by their row in docs/reference/systemd.md. */
 const DIFFERENCES: Readonly<Record<string, RegExp>> = {
   'the size and growth of the WAL': /\.member-disk-low\.(?:measured|remedy|steps\.notes):/,
   'private settings that are not recorded': /\.members\.measured:/,
@@ -85,6 +85,6 @@ test("the service's diagnosis differs from root's only as the manual says", asyn
   const rowOf = (line: string): string => Object.keys(DIFFERENCES).find((row) => DIFFERENCES[row]!.test(line)) ?? line;
   expect(new Set(differences.map(rowOf))).toEqual(new Set(Object.keys(DIFFERENCES)));
 
-  const manual = readFileSync(new URL('../../docs/systemd-reference.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../docs/reference/systemd.md', import.meta.url), 'utf8');
   for (const row of Object.keys(DIFFERENCES)) expect(manual).toContain(`\n| ${row}`);
 });

@@ -165,7 +165,7 @@ test('an encrypted and signed backup in a directory reaches the other hosts', as
 });
 
 test('the recipe without etcd-warden works with each block typed twice, and leaves no snapshot', async () => {
-  const page = readFileSync(new URL('../../docs/restore.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/guides/restore.md', import.meta.url), 'utf8');
   const section = page.split('\n## ').find((each) => each.startsWith('Restore without etcd-warden'))!;
   const [values = '', ...blocks] = Array.from(section.matchAll(/```bash\n(.*?)```/gs), ([, block]) => block!);
   const tools = { age: program('age'), zstd: program('zstd'), etcdutl: program('etcdutl', '3.6') };

@@ -171,7 +171,7 @@ test('doctor warns of an added directory that the service cannot write, and the 
   const doctor = 'etcd-warden doctor --json || true';
   expect(await host.sh(doctor)).toContain('store offsite lacks the newest backup');
 
-  const [prepare = ''] = blocksOf('reconfigure.md', '## Add a store');
+  const [prepare = ''] = blocksOf('guides/reconfigure.md', '## Add a store');
   const override = '/etc/systemd/system/etcd-warden.service.d/override.conf';
   const edit = `printf '[Service]\\nReadWritePaths=/srv/offsite\\n' >${override}; systemctl daemon-reload`;
   await host.sh(prepare.replace(/systemctl edit .*/, edit));
@@ -180,7 +180,7 @@ test('doctor warns of an added directory that the service cannot write, and the 
   await untilSucceeds(host, '! (etcd-warden doctor --json || true) | grep copies-missing');
 
   await host.write('/run/systemd/system/etcd-warden-once.timer.d/now.conf', '[Timer]\nRandomizedDelaySec=0\nAccuracySec=1s\n');
-  for (const block of blocksOf('once.md', '### Switch from the daemon')) await host.sh(block);
+  for (const block of blocksOf('reference/once.md', '### Switch from the daemon')) await host.sh(block);
   await untilSucceeds(host, 'journalctl -u etcd-warden-once | grep Finished');
   expect(await host.journal('etcd-warden-once')).toMatch(/backup:? +done.*offsite.*Finished/s);
   expect(await host.sh('etcd-warden status')).toContain('this host uses a timer instead');
@@ -193,8 +193,8 @@ test("with the steps of the manual, the timer writes its metrics, and leaves the
   await host.sh(`etcd-warden init --yes; install -d -o daemon -g daemon -m 775 ${collector}`);
   await runUnit(host);
 
-  const [prepare = '', check = ''] = blocksOf('messages.md', '## Metrics without a daemon');
-  const [dropIn = ''] = /^\[Service\]\n[^`]*--metrics-file[^`]*/m.exec(readPage('messages.md')) ?? [];
+  const [prepare = '', check = ''] = blocksOf('guides/monitoring.md', '## Metrics without a daemon');
+  const [dropIn = ''] = /^\[Service\]\n[^`]*--metrics-file[^`]*/m.exec(readPage('guides/monitoring.md')) ?? [];
   await host.sh(`umask 077\n${prepare}${prepare}`);
   for (const command of ['run --once', 'backup --prune']) {
     await host.write('/etc/systemd/system/etcd-warden-once.service.d/override.conf', dropIn.replace('run --once', command));

@@ -93,7 +93,7 @@ test.each(Object.keys(INSTALL) as Format[])(
 );
 
 test('the switch of the manual keeps the old timer if the new service fails, and otherwise takes over its schedule', async () => {
-  const manual = readFileSync(new URL('../../docs/once.md', import.meta.url), 'utf8');
+  const manual = readFileSync(new URL('../../docs/reference/once.md', import.meta.url), 'utf8');
   const [steps] = /^ {4}old=.*\n(?: {4}.*\n)+/m.exec(manual)!;
   const host = await addHost('deb');
   await setUpWithOldTimer(host);

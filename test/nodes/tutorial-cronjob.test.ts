@@ -1,5 +1,5 @@
 /**
- * Follows docs/tutorial-cronjob.md, in a restricted namespace with a ResourceQuota. Step 1 needs AWS and a registry, so
+ * Follows docs/tutorials/cronjob.md, in a restricted namespace with a ResourceQuota. Step 1 needs AWS and a registry, so
  * the test network provides its results. Each test continues the one before.
  */
 import { beforeAll, expect, test } from 'vitest';
@@ -19,7 +19,7 @@ let cluster: Cluster;
 let failedJob: string;
 
 async function step(number: number): Promise<string> {
-  const outputs = await runStep('tutorial-cronjob.md', number, { hosts: { workstation: [cluster.workstation] }, placeholders, env: {} });
+  const outputs = await runStep('tutorials/cronjob.md', number, { hosts: { workstation: [cluster.workstation] }, placeholders, env: {} });
   return outputs.join('\n');
 }
 

@@ -1,5 +1,5 @@
 // @programs helm prometheus-crds
-/** Follows docs/tutorial-kubeadm.md. Step 1 needs AWS and a registry, so the test network provides its results. */
+/** Follows docs/tutorials/kubeadm.md. Step 1 needs AWS and a registry, so the test network provides its results. */
 import { beforeAll, expect, test } from 'vitest';
 import { program } from '../../tools/programs.ts';
 import type { Cluster } from '../support/nodes/cluster.ts';
@@ -19,7 +19,7 @@ let cluster: Cluster;
 
 function step(number: number): Promise<string[]> {
   const [first, ...others] = cluster.nodes;
-  return runStep('tutorial-kubeadm.md', number, {
+  return runStep('tutorials/kubeadm.md', number, {
     hosts: { workstation: [cluster.workstation], first: [first], others },
     placeholders: { ...placeholders, FIRST_NODE: first.address },
     env: { AWS_ENDPOINT_URL: S3.endpoint, AWS_EC2_METADATA_DISABLED: 'true' },

@@ -1,5 +1,5 @@
 // @programs helm
-/** Follows docs/tutorial-statefulset.md. Step 1 needs AWS and a registry, so the test network provides its results. */
+/** Follows docs/tutorials/statefulset.md. Step 1 needs AWS and a registry, so the test network provides its results. */
 import { expect, test } from 'vitest';
 import { CURRENT } from '../support/nodes/product.ts';
 import { S3 } from '../support/nodes/services.ts';
@@ -16,7 +16,7 @@ const placeholders = {
 test('after the loss of two volumes, the key that no backup has is back on all members', { timeout: 1_500_000 }, async () => {
   const cluster = await useCluster();
   const step = (number: number) =>
-    runStep('tutorial-statefulset.md', number, { hosts: { workstation: [cluster.workstation] }, placeholders, env: {} });
+    runStep('tutorials/statefulset.md', number, { hosts: { workstation: [cluster.workstation] }, placeholders, env: {} });
   await cluster.paste(`
     cd; rm -rf deploy etcd-keys
     mkdir -p deploy/helm etcd-keys

@@ -1,5 +1,5 @@
 // @programs debian-root etcd-3.6 ip versitygw
-/** Follows docs/tutorial-systemd.md. Each test continues the one before, and does what the page says in prose. */
+/** Follows docs/tutorials/systemd.md. Each test continues the one before, and does what the page says in prose. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GATEWAY, SHARED } from '../support/nodes/network.ts';
 import { ETCD_PKI, startEtcd, type SystemdEtcd } from '../support/nodes/systemd/etcd.ts';
@@ -14,7 +14,7 @@ let site: Site;
 let etcd: SystemdEtcd;
 let hosts: [SystemdHost, SystemdHost, SystemdHost];
 let reader: Reader;
-const step = (number: number, env = reader.env): Promise<string[]> => runStep('tutorial-systemd.md', number, { ...reader, env });
+const step = (number: number, env = reader.env): Promise<string[]> => runStep('tutorials/systemd.md', number, { ...reader, env });
 
 beforeAll(async () => {
   site = await startSite();

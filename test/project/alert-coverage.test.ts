@@ -50,7 +50,7 @@ function canBeExported(metric: string, matchers: string): boolean {
 
 /** The table lists the values, or names the page that does. */
 function labelValuesOf({ values = '' }: MetricDefinition): string[] {
-  const pages = values.match(/docs\/[\w-]+\.md/g) ?? [];
+  const pages = values.match(/docs\/[\w/-]+\.md/g) ?? [];
   const quoted = pages.flatMap((page) => readFileSync(join(ROOT, page), 'utf8').match(/(?<=`)[\w-]+(?=`)/g) ?? []);
   return [...values.split(/[^\w-]+/), ...quoted];
 }

@@ -5,7 +5,7 @@ import { type Cost, formatResults, isWithinLimits, type Result } from '../../ben
 import { isRequest, nameOf, ROWS, WITHOUT_ROW } from '../../bench/growth/rows.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
 
-const API_PAGE = readFileSync(join(import.meta.dirname, '../../docs/api.md'), 'utf8');
+const API_PAGE = readFileSync(join(import.meta.dirname, '../../docs/reference/api.md'), 'utf8');
 const ENDPOINTS = [...API_PAGE.matchAll(/`((?:GET|POST) \/[^`?]*)`/g)].map(([, endpoint]) => endpoint!);
 const SUBJECTS = new Set([...COMMANDS.map(({ name }) => name), ...ENDPOINTS]);
 const MEASURED = new Set(ROWS.map((row) => (isRequest(row) ? row.call : row.call.split(' ')[0]!)));

@@ -27,20 +27,22 @@ test('every link leads to a file and a heading that exist', () => {
   expect(broken).toEqual([]);
 });
 
-test('every link in a message leads to a page and a heading that exist', () => {
-  const sources = globSync('src/**/*.ts', { cwd: ROOT }).filter((path) => !path.endsWith('.test.ts'));
+test('every link in a message, an alert, a unit or an example leads to a page and a heading that exist', () => {
+  const sources = globSync(['src/**/*.ts', '{config,deploy,systemd}/**/*.{yaml,tpl,json,sh,service,timer}'], { cwd: ROOT }).filter(
+    (path) => !path.endsWith('.test.ts'),
+  );
   const links = new Set(sources.flatMap((path) => read(path).match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []));
   const broken = [...links].filter((link) => {
     const [page = '', anchor] = link.split('#');
     return !PAGES.includes(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor));
   });
-  expect(links).toContain('docs/systemd-reference.md#drop-ins');
+  expect(links).toContain('docs/reference/systemd.md#drop-ins');
   expect(broken).toEqual([]);
 });
 
 test('the index links to every page of the manual', () => {
   const linked = linksOf(INDEX).map((link) => join('docs', link));
-  const manual = PAGES.filter((page) => dirname(page) === 'docs' && page !== INDEX);
+  const manual = PAGES.filter((page) => /^docs\/(?:tutorials|guides|reference)\//.test(page));
   expect(manual.filter((page) => !linked.includes(page))).toEqual([]);
 });
 
@@ -55,8 +57,8 @@ test('both READMEs have the same commands and figures', () => {
   expect(chinese?.toSorted()).toEqual(english?.toSorted());
 });
 
-test('the terminal picture shows the transcript of docs/demo.md', () => {
-  expectGenerated('docs/images/daemon.svg', terminalSvg(transcriptOf(read('docs/demo.md'), 'The daemon at work')));
+test('the terminal picture shows the transcript of docs/tutorials/demo.md', () => {
+  expectGenerated('docs/images/daemon.svg', terminalSvg(transcriptOf(read('docs/tutorials/demo.md'), 'The daemon at work')));
 });
 
 test('every image tag in the examples is the current version', () => {

@@ -11,15 +11,15 @@ type Promises = ReadonlyMap<string, string>;
 
 const CHART = 'deploy/helm/etcd-warden';
 const READERS: Readonly<Record<string, (page: string) => Entry[]>> = {
-  'docs/cli.md': commandLine,
-  'docs/errors.md': errors,
-  'docs/configuration.md': options,
-  'docs/findings.md': (page) => Array.from(page.matchAll(/^### (\S+)$/gm), ([, code]) => entry('finding ', code!)),
-  'docs/metrics.md': metrics,
+  'docs/reference/cli.md': commandLine,
+  'docs/reference/errors.md': errors,
+  'docs/reference/configuration.md': options,
+  'docs/reference/findings.md': (page) => Array.from(page.matchAll(/^### (\S+)$/gm), ([, code]) => entry('finding ', code!)),
+  'docs/reference/metrics.md': metrics,
   'deploy/prometheus/etcd-warden.rules.yaml': alerts,
   [`${CHART}/templates/_rules.tpl`]: alerts,
-  'docs/json.md': json,
-  'docs/api.md': api,
+  'docs/reference/json.md': json,
+  'docs/reference/api.md': api,
   [`${CHART}/values.yaml`]: (page) => pathsOf(parse(page), '').map((path) => entry('chart value ', path)),
 };
 export const REFERENCE_PAGES = Object.keys(READERS);

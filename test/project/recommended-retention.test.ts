@@ -20,7 +20,7 @@ function readRules(path: string): Set<string> {
   return new Set(withoutComments.match(/keep[A-Z]\w+: \w+/g));
 }
 
-test.each(['config/etcd-warden.yaml', 'deploy/sidecar/config.yaml', 'deploy/sidecar/bitnami-values.yaml', 'docs/install.md'])(
+test.each(['config/etcd-warden.yaml', 'deploy/sidecar/config.yaml', 'deploy/sidecar/bitnami-values.yaml', 'docs/guides/install.md'])(
   '%s has the recommended retention',
   (path) => expect(readRules(path)).toEqual(new Set(RULES)),
 );

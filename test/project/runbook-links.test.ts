@@ -20,7 +20,7 @@ function sectionAt(link: string): string | undefined {
 function remedyAt(link: string): string | undefined {
   const section = sectionAt(link) ?? '';
   const onward = /\*\*Problem and remedy:\*\* \[.+?\]\((.+?)\)/.exec(section)?.[1];
-  const entry = onward === undefined ? section : (sectionAt(onward) ?? '');
+  const entry = onward === undefined ? section : (sectionAt(`reference/${onward}`) ?? '');
   return /^\* \*\*Action:\*\* (.+)/m.exec(entry)?.[1];
 }
 
@@ -34,11 +34,11 @@ test('the runbook link of every alert leads to the remedy for that alert', () =>
 });
 
 test('the link of every finding leads to its remedy', () => {
-  for (const [code, { act }] of Object.entries(FINDINGS)) expect(remedyAt(`findings.md#${code}`), code).toBe(withDocLinks(act));
+  for (const [code, { act }] of Object.entries(FINDINGS)) expect(remedyAt(`reference/findings.md#${code}`), code).toBe(withDocLinks(act));
 });
 
-test('docs/alerts.md does not repeat the reason or the remedy of a finding', () => {
-  const page = read('docs/alerts.md');
+test('docs/reference/alerts.md does not repeat the reason or the remedy of a finding', () => {
+  const page = read('docs/reference/alerts.md');
   const texts = Object.values(FINDINGS).flatMap(({ why, act }) => [withDocLinks(why), withDocLinks(act)]);
   expect(texts.filter((text) => page.includes(text))).toEqual([]);
 });

@@ -20,7 +20,7 @@ test.each([
 });
 
 test('no example puts a secret into /etc/etcd-warden, where every user would have to be able to read it', () => {
-  // The help texts are in docs/cli.md and docs/configuration.md.
+  // The help texts are in docs/reference/cli.md and docs/reference/configuration.md.
   const files = ['docs', 'config', 'systemd', 'deploy']
     .flatMap((directory) => readdirSync(join(ROOT, directory), { recursive: true, encoding: 'utf8' }).map((path) => join(directory, path)))
     .filter((path) => /\.(md|yaml|txt|service)$/.test(path));

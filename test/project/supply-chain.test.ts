@@ -61,6 +61,6 @@ describe('Dependabot', () => {
     const watched = [...read(`${directory}/Dockerfile`).matchAll(/^FROM (\S+)/gm)].map(([, image]) => image!);
     const used = [...read('Dockerfile').matchAll(/^ARG \w+_IMAGE=(\S+)/gm)].map(([, image]) => image);
     expect(used).toEqual(watched);
-    expect(watched.filter((image) => !read('docs/install-reference.md').includes(`\`${image}\``))).toEqual([]);
+    expect(watched.filter((image) => !read('docs/reference/install.md').includes(`\`${image}\``))).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-/** Parses docs/json.md. */
+/** Parses docs/reference/json.md. */
 
 export interface Documented {
   readonly path: string;

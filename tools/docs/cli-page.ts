@@ -1,6 +1,6 @@
 /**
- * Writes docs/cli.md. An option that several commands describe in the same words is printed once, and they link to it.
- * A flag that docs/configuration.md describes links there.
+ * Writes docs/reference/cli.md. An option that several commands describe in the same words is printed once, and they link to it.
+ * A flag that docs/reference/configuration.md describes links there.
  */
 import type { CommandDefinition, CommandEntry, NamedCommand } from '../../src/cli/command.ts';
 import { COMMAND_GROUPS } from '../../src/cli/commands.ts';

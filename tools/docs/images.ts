@@ -10,7 +10,7 @@ import { terminalSvg, transcriptOf } from './terminal.ts';
 
 const DOCS = join(import.meta.dirname, '../../docs');
 
-const transcript = transcriptOf(readFileSync(join(DOCS, 'demo.md'), 'utf8'), 'The daemon at work');
+const transcript = transcriptOf(readFileSync(join(DOCS, 'tutorials/demo.md'), 'utf8'), 'The daemon at work');
 writeFileSync(join(DOCS, 'images/daemon.svg'), terminalSvg(transcript));
 
 const source = {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the transcript of docs/demo.md from a real run. It needs root, and `npm run setup -- etcd-3.6 ip`.
+# Prints the transcript of docs/tutorials/demo.md from a real run. It needs root, and `npm run setup -- etcd-3.6 ip`.
 # The namespaces hide the host's network, processes and directories, and end everything with this script.
 set -eu
 if [ $$ != 1 ]; then exec unshare --net --mount --pid --mount-proc --kill-child bash "$0"; fi

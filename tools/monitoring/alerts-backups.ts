@@ -79,7 +79,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       summary:
         'The last {{ if gt $value 1.0 }}{{ $value }} attempts{{ else }}attempt{{ end }} to back up cluster {{ $labels.cluster }} failed',
       check:
-        'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)). A daemon fires it after three attempts, and a timer after one run. One backup with a [shortfall](backups-reference.md#shortfalls) fires it too: `etcd-warden status` names the cause.',
+        'The daemon log, and the `code` label of `etcd_warden_backup_failures_total` ([codes](errors.md)). A daemon fires it after three attempts, and a timer after one run. One backup with a [shortfall](backups.md#shortfalls) fires it too: `etcd-warden status` names the cause.',
       ends: 'With the next successful backup. A timer with `--no-backups` keeps an earlier failure until you delete its metrics file.',
     },
     {
@@ -152,7 +152,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: 'No restore drill of cluster {{ $labels.cluster }} from {{ $labels.store }} has succeeded recently',
-      check: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](drill.md)).',
+      check: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](../guides/drill.md)).',
     },
     {
       name: 'EtcdWardenStoreUnreachable',
@@ -215,7 +215,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       summary: 'etcd-warden cannot deliver notifications to {{ $labels.receiver }}',
       means: 'All notifications in the last six hours failed. This receiver would not notify you of failed backups.',
       check: 'The daemon log, and `etcd-warden notify test`.',
-      act: 'Fix the URL or the key of the [receiver](messages.md). The daemon keeps retrying.',
+      act: 'Fix the URL or the key of the [receiver](../guides/monitoring.md). The daemon keeps retrying.',
     },
     {
       name: 'EtcdWardenReloadRefused',

@@ -164,7 +164,7 @@ export const ETCD_ALERTS: AlertGroup = {
       severity: 'critical',
       summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota',
       check:
-        '`etcd-warden status` shows the next maintenance step and what it is waiting for. With [one or two members](maintenance.md#one-or-two-members), the alert goes by the bytes in use until the file reaches 99 %.',
+        '`etcd-warden status` shows the next maintenance step and what it is waiting for. With [one or two members](../guides/maintenance.md#one-or-two-members), the alert goes by the bytes in use until the file reaches 99 %.',
     },
     {
       name: 'EtcdBadRelease',
@@ -173,7 +173,7 @@ export const ETCD_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: '{{ $labels.job }} runs etcd {{ $labels.server_version }}, which may lose data',
-      check: 'The [maintenance reference](maintenance-reference.md#known-etcd-bugs) lists the bugs.',
+      check: 'The [maintenance reference](maintenance.md#known-etcd-bugs) lists the bugs.',
     },
   ],
 };

@@ -135,8 +135,7 @@ export const MAINTENANCE_ALERTS: AlertGroup = {
       after: '1d',
       severity: 'warning',
       summary: 'The rule {{ $labels.rule }} has blocked maintenance of cluster {{ $labels.cluster }} for a day',
-      check:
-        '`etcd-warden status` shows the member and the reason. The [maintenance reference](maintenance-reference.md#rules) explains each rule.',
+      check: '`etcd-warden status` shows the member and the reason. The [maintenance reference](maintenance.md#rules) explains each rule.',
     },
   ],
 };

@@ -11,13 +11,13 @@ const check = 'The summary of the run: `journalctl -u etcd-warden-once`.';
 export const RUN_ALERTS: AlertGroup = {
   name: 'etcd-warden-runs',
   title: 'Timers and CronJobs',
-  introduction: `With a timer, give \`run --once\` or \`backup\` a [\`--metrics-file\`](messages.md#metrics-without-a-daemon). The file changes only with a run. To end an alert after a fix, start one: \`systemctl start etcd-warden-once\`. **A run with \`--no-backups\` keeps what the file says about backups,** including an old failure, until you delete the file. The chart's CronJob has [other alerts](kubernetes.md#jobs), on the metrics of kube-state-metrics.
+  introduction: `With a timer, give \`run --once\` or \`backup\` a [\`--metrics-file\`](../guides/monitoring.md#metrics-without-a-daemon). The file changes only with a run. To end an alert after a fix, start one: \`systemctl start etcd-warden-once\`. **A run with \`--no-backups\` keeps what the file says about backups,** including an old failure, until you delete the file. The chart's CronJob has [other alerts](../guides/kubernetes.md#jobs), on the metrics of kube-state-metrics.
 
 | problem | [exit code](once.md#exit-codes) | timer | CronJob of the chart |
 |---|---|---|---|
 | no run, or no complete backup | | \`EtcdWardenBackupTooOld\`, \`EtcdWardenNoBackup\`, \`EtcdWardenGone\` | \`EtcdWardenJobBackupTooOld\`, \`EtcdWardenJobNotStarted\`, \`EtcdWardenJobSuspended\`, \`EtcdWardenJobGone\` |
 | the backup failed | 1, 2, 12 | \`EtcdWardenBackupsFail\`, \`EtcdWardenDiskFull\` | \`EtcdWardenJobFails\` |
-| it has a [shortfall](backups-reference.md#shortfalls) | 3 | \`EtcdWardenBackupsFail\` | \`EtcdWardenJobFails\` |
+| it has a [shortfall](backups.md#shortfalls) | 3 | \`EtcdWardenBackupsFail\` | \`EtcdWardenJobFails\` |
 | some stores lack it | 3 | \`EtcdWardenRunCopiesMissing\` | \`EtcdWardenJobFails\`, unless a retry succeeds |
 | the lock is taken | 11 | none | \`EtcdWardenJobFails\`, unless a retry succeeds |
 | the backup is suspect | 13 | \`EtcdWardenBackupSuspect\`, \`EtcdMembersDisagree\` | \`EtcdWardenJobFails\` |

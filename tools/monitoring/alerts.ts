@@ -1,4 +1,4 @@
-/** Writes deploy/prometheus/etcd-warden.rules.yaml and docs/alerts.md. */
+/** Writes deploy/prometheus/etcd-warden.rules.yaml and docs/reference/alerts.md. */
 import { stringify } from 'yaml';
 import { BACKUP_ALERTS, reported } from './alerts-backups.ts';
 import { FINDINGS, type FindingCode } from '../../src/telemetry/findings/findings.ts';
@@ -30,7 +30,7 @@ const DOCTOR_ALERTS = doctorAlerts(DAEMON_GROUPS.flatMap(({ alerts }) => alerts)
 export const ALERT_GROUPS: readonly AlertGroup[] = [...DAEMON_GROUPS, RUN_ALERTS, ETCD_ALERTS, DOCTOR_ALERTS];
 
 const RULES_HEADER = `# Alerting rules for backups, maintenance and etcd, for Prometheus 2.42 or newer.
-# docs/alerts.md explains each alert. Generated from tools/monitoring.
+# docs/reference/alerts.md explains each alert. Generated from tools/monitoring.
 # Do not copy rules on etcd_http_* from older guides: etcd 3.5 to 3.7 do not export these metrics.
 `;
 
@@ -57,7 +57,7 @@ export const CLUSTER_RELABELING = `metric_relabel_configs:
 
 const PAGE_HEADER = `# Alerts
 
-All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheus/etcd-warden.rules.yaml):
+All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../../deploy/prometheus/etcd-warden.rules.yaml):
 
     rule_files: [/etc/prometheus/etcd-warden.rules.yaml]
     scrape_configs:
@@ -66,9 +66,9 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../deploy/prometheu
       - job_name: etcd
         static_configs: [{ targets: ['10.0.0.1:2381', '10.0.0.2:2381', '10.0.0.3:2381'] }]
 
-The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. No rule links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](contributing/decisions/alerts.md)).
+The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. No rule links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](../contributing/decisions/alerts.md)).
 
-**Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](reconfigure.md#rename-a-cluster).
+**Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](../guides/reconfigure.md#rename-a-cluster).
 
 There is also a [Grafana dashboard](#dashboard). The Debian package installs the rules, the dashboard and the [Alertmanager example](#routing) under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 
@@ -93,7 +93,7 @@ The daemon reports a voter that has been missing for 14 to 16 minutes, and the a
 
 ## Dashboard
 
-Import [deploy/grafana/etcd-warden.json](../deploy/grafana/etcd-warden.json) into Grafana. It shows backups, stores, drills, the change log and etcd.
+Import [deploy/grafana/etcd-warden.json](../../deploy/grafana/etcd-warden.json) into Grafana. It shows backups, stores, drills, the change log and etcd.
 
 | a tile shows | meaning |
 |---|---|
@@ -107,11 +107,11 @@ The selector \`cluster\` filters every panel. The last four panels need the metr
 
 ## Routing
 
-One incident can fire ten alerts. Merge [alertmanager.example.yaml](../deploy/alertmanager/alertmanager.example.yaml) into your Alertmanager configuration, and add your integrations to its two receivers. It groups the alerts by cluster, and mutes those that only follow from a lost quorum. An incident then pages once, or twice if etcd is scraped too. A later critical alert updates the page of its group.
+One incident can fire ten alerts. Merge [alertmanager.example.yaml](../../deploy/alertmanager/alertmanager.example.yaml) into your Alertmanager configuration, and add your integrations to its two receivers. It groups the alerts by cluster, and mutes those that only follow from a lost quorum. An incident then pages once, or twice if etcd is scraped too. A later critical alert updates the page of its group.
 
 **If several Prometheus servers share an Alertmanager, give each its own value of the external label \`prometheus\`.** Otherwise a cluster \`main\` of one server mutes the \`main\` of another. The Prometheus Operator sets this label to the namespace and name of the server, which are often the same in each Kubernetes cluster. It ignores an entry \`prometheus\` in \`spec.externalLabels\`, unless you also set \`spec.prometheusExternalLabelName: ""\`. Set both, or use another label in the example.
 
-An \`AlertmanagerConfig\` gets only alerts with its \`namespace\`, which the chart [can add](kubernetes.md#labels-on-alerts).
+An \`AlertmanagerConfig\` gets only alerts with its \`namespace\`, which the chart [can add](../guides/kubernetes.md#labels-on-alerts).
 
 ## If you have a label \`cluster\`
 
@@ -142,8 +142,8 @@ function hasRunbookEntry({ check }: Alert): boolean {
 
 function runbookOf(alert: Alert): string {
   return hasRunbookEntry(alert) || !('finding' in alert)
-    ? `docs/alerts.md#${alert.name.toLowerCase()}`
-    : `docs/findings.md#${alert.finding}`;
+    ? `docs/reference/alerts.md#${alert.name.toLowerCase()}`
+    : `docs/reference/findings.md#${alert.finding}`;
 }
 
 function findingLink(code: FindingCode): string {
@@ -180,7 +180,7 @@ function descriptionOf(alert: Alert): string {
   return alert.extensive === true ? `${means} This alert requires etcd to run with \`--metrics=extensive\`.` : means;
 }
 
-/** An alert on a finding adds only its check to the entry in docs/findings.md. */
+/** An alert on a finding adds only its check to the entry in docs/reference/findings.md. */
 function runbookEntryOf(alert: Alert): string {
   const { name, after, delay, severity, check = '' } = alert;
   const when = delay ?? (after === undefined ? 'immediately' : `after ${after}`);

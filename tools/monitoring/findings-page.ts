@@ -1,4 +1,4 @@
-/** Writes docs/findings.md. */
+/** Writes docs/reference/findings.md. */
 import { FINDING_TOPICS, FINDINGS } from '../../src/telemetry/findings/findings.ts';
 import type { FindingText } from '../../src/telemetry/findings/types.ts';
 
@@ -6,7 +6,7 @@ const UNREADY_LINKS = Object.entries(FINDINGS).flatMap(([code, { unready }]) => 
 
 const HEADER = `# Findings
 
-This page lists the findings that \`etcd-warden doctor\`, \`status\`, the status page, [\`/readyz\`](api.md), [notifications](messages.md) and [alerts](alerts.md) can report. They all use the same codes.
+This page lists the findings that \`etcd-warden doctor\`, \`status\`, the status page, [\`/readyz\`](api.md), [notifications](../guides/monitoring.md) and [alerts](alerts.md) can report. They all use the same codes.
 
 *bad*: something is failing, or will fail soon. *warn*: investigate today. While a finding marked *not ready* is active, \`/readyz\` returns 503: ${UNREADY_LINKS.toSorted().join(', ')}.
 `;
@@ -24,9 +24,9 @@ function section(code: string, { verdict, unready, title, why, act }: FindingTex
   return `### ${code}\n\n*${mark}.* ${sentence(title)} ${withDocLinks(why)}\n\n* **Action:** ${withDocLinks(act)}\n`;
 }
 
-/** Turns page paths, which finding texts give relative to the project root, into links. */
+/** Turns page paths, which finding texts give relative to the project root, into links of a reference page. */
 export function withDocLinks(text: string): string {
-  return text.replaceAll(/\bdocs\/([\w-]+\.md(?:#[\w-]+)?)/g, (_, page: string) => `[${page}](${page})`);
+  return text.replaceAll(/\bdocs\/([\w/-]+\.md(?:#[\w-]+)?)/g, (_, page: string) => `[${page}](../${page})`);
 }
 
 /** Formats a title as a sentence. */

@@ -1,4 +1,4 @@
-/** Writes docs/metrics.md. */
+/** Writes docs/reference/metrics.md. */
 import { METRICS, type MetricDefinition } from '../../src/telemetry/metric-table.ts';
 
 const HEADER = `# Metrics

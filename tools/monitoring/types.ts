@@ -1,6 +1,6 @@
 import type { FindingCode } from '../../src/telemetry/findings/findings.ts';
 
-/** An alert rule and its entry in the runbook (docs/alerts.md). */
+/** An alert rule and its entry in the runbook (docs/reference/alerts.md). */
 export type Alert = AlertRule & (FindingRunbook | CustomRunbook);
 
 interface AlertRule {
@@ -23,7 +23,7 @@ interface AlertRule {
 /** The alert represents a finding: its rule uses that finding's text, and its entry links to it. */
 interface FindingRunbook {
   readonly finding: FindingCode;
-  /** What to check. If undefined, the entry in docs/findings.md is the complete runbook. */
+  /** What to check. If undefined, the entry in docs/reference/findings.md is the complete runbook. */
   readonly check?: string;
 }
 

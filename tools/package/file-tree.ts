@@ -1,5 +1,5 @@
 /** Writes the files that the Debian package, the RPM and the tarball install. */
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, globSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { COMMANDS } from '../../src/cli/commands.ts';
@@ -38,9 +38,9 @@ export async function writeFileTree(prefix: string, { executable, licences }: Co
   copy(join(ROOT, 'docs'), 'share/doc/etcd-warden');
   // Here the changelog is among the pages, and not one directory above them.
   write('share/doc/etcd-warden/CHANGELOG.md', readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').replaceAll('](docs/', ']('));
-  for (const page of readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md'))) {
+  for (const page of globSync('**/*.md', { cwd: join(ROOT, 'docs') })) {
     const text = readFileSync(join(ROOT, 'docs', page), 'utf8');
-    write(`share/doc/etcd-warden/${page}`, text.replaceAll('](../CHANGELOG.md', '](CHANGELOG.md'));
+    write(`share/doc/etcd-warden/${page}`, text.replaceAll('../CHANGELOG.md', 'CHANGELOG.md'));
   }
   write('share/doc/etcd-warden/copyright', licences);
   write('share/man/man1/etcd-warden.1.gz', gzipSync(manPage(commands), { level: 9 }));

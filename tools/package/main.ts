@@ -85,7 +85,7 @@ function writeChecksums(): void {
   process.stdout.write(sums);
 }
 
-/** docs/install-reference.md shows how users verify the signature. ssh-keygen prompts if the key has a passphrase. */
+/** docs/reference/install.md shows how users verify the signature. ssh-keygen prompts if the key has a passphrase. */
 function sign(key: string): void {
   execFileSync('ssh-keygen', ['-Y', 'sign', '-n', 'file', '-f', key, join(OUTPUT, 'SHA256SUMS')], { stdio: 'inherit' });
 }

@@ -281,7 +281,7 @@ const PROGRAMS = {
   // The completions are tested in these shells.
   zsh: { commands: ['zsh'], debian: ['zsh', 'zsh-common'], librariesOf: 'zsh', install: 'the package zsh' },
   fish: { commands: ['fish'], debian: ['fish', 'fish-common'], librariesOf: 'fish', install: 'the package fish' },
-  // A script in docs/formats.md needs it.
+  // A script in docs/reference/formats.md needs it.
   python3: {
     commands: ['python3'],
     debian: ['python3-minimal', 'python3.11-minimal', 'libpython3.11-minimal', 'libpython3.11-stdlib'],

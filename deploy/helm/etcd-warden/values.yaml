@@ -1,4 +1,4 @@
-# README.md describes all values, and docs/kubernetes.md describes the installation.
+# README.md describes all values, and docs/guides/kubernetes.md describes the installation.
 
 # `cronjob` runs Jobs that take, verify and prune backups, and with `clusterDefaults.maintenance.enabled: true` also maintain etcd.
 # `deployment` runs the daemon for an external etcd. `sidecar` runs an etcd cluster with a daemon in each pod. `control-plane` runs the
@@ -24,7 +24,7 @@ clusterDefaults:
   drill:
     schedule: 'off'
 
-# Secret whose keys are named as in docs/configuration.md#secrets, such as s3-access-key-id. `credential:KEY` in `config` names any other.
+# Secret whose keys are named as in docs/reference/configuration.md#secrets, such as s3-access-key-id. `credential:KEY` in `config` names any other.
 existingSecret: ''
 
 etcdTls:
@@ -109,7 +109,7 @@ controlPlane:
   dnsPolicy: Default
 
 drill:
-  # The etcd image that the cluster runs, such as `registry.k8s.io/etcd:3.7.0-0`. Setting it enables drills (docs/drill.md), which need the
+  # The etcd image that the cluster runs, such as `registry.k8s.io/etcd:3.7.0-0`. Setting it enables drills (docs/guides/drill.md), which need the
   # etcd binary.
   image: ''
   # Memory for the restored data: twice the database size plus 256 MiB.
@@ -130,7 +130,7 @@ monitoring:
     # `metricRelabelings` of each endpoint, which apply to its samples. The alerts need their metrics and labels.
     metricRelabelings: []
   prometheusRule:
-    # Creates the alerts in docs/alerts.md. In `cronjob` mode, it creates alerts on the Jobs instead, which require kube-state-metrics 2.9 or newer.
+    # Creates the alerts in docs/reference/alerts.md. In `cronjob` mode, it creates alerts on the Jobs instead, which require kube-state-metrics 2.9 or newer.
     enabled: false
     # Labels that your Prometheus uses to select this resource.
     labels: {}

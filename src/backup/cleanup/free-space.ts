@@ -55,7 +55,7 @@ const ENLARGE_OR_KEEP_FEWER = `the store needs space for one more backup than th
 const ENLARGE_OR_RECOVER = [
   ENLARGE,
   'If the cluster has lost its data, `etcd-warden doctor` shows how to get it back',
-  'If you have rebuilt it, see "Full disk" in docs/backups.md',
+  'If you have rebuilt it, see "Full disk" in docs/guides/backups.md',
 ].join('. ');
 
 const REMOVAL_IS_FUTILE: Obstacle = {

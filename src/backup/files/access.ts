@@ -13,9 +13,9 @@ export function accessAdviceOf(path: string, errno: string | undefined, sandbox:
   if (sandbox !== 'service') return undefined;
   if (isHiddenFromService(path) && (isMissing || isDenied)) {
     const directives = isInHome(path) ? 'ProtectHome=tmpfs and BindReadOnlyPaths=' : 'BindReadOnlyPaths=';
-    return `the service sees this path only with ${directives}, and needs a restart if the path is new (docs/systemd-reference.md#drop-ins)`;
+    return `the service sees this path only with ${directives}, and needs a restart if the path is new (docs/reference/systemd.md#drop-ins)`;
   }
-  return isDenied ? 'the service needs the drop-in for backup.files (docs/systemd-reference.md#drop-ins)' : undefined;
+  return isDenied ? 'the service needs the drop-in for backup.files (docs/reference/systemd.md#drop-ins)' : undefined;
 }
 
 /** Returns the mounts that still show a file or directory that the host has since replaced or deleted. */

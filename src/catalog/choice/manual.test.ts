@@ -19,7 +19,7 @@ const PAGE = `# Which backup counts
 
 A command that gets no backup ID chooses the newest backup that is good enough for its purpose. So \`latest\` can be a different backup for \`restore\` than for \`export\`. An ID selects its backup, whatever marks it has. This page is generated from \`src/catalog/choice\` by \`npm run generate\`.
 
-Newest means by the time of the data, not by revision, because a restore can lower the revision. With [trusted keys](signing.md), a backup without a trusted signature never counts, and an unsigned mark [never selects an older backup](signing.md#unsigned-backups).
+Newest means by the time of the data, not by revision, because a restore can lower the revision. With [trusted keys](../guides/encryption.md), a backup without a trusted signature never counts, and an unsigned mark [never selects an older backup](../guides/encryption.md#unsigned-backups).
 
 ## Marks
 
@@ -39,7 +39,7 @@ For \`verify\`, a damaged backup counts, or a second run would verify an older o
 
 A schedule backs up whatever runs at its endpoints, so the newest backup can be of a cluster that nobody has accepted. If \`latest\`, a time or a revision selects such a backup, every command that hands out data refuses: \`restore\`, \`recover\`, \`export\`, \`copy\`, \`get\`, and \`history\` or \`diff\` with \`--values\`. It prints two commands: for that backup, and for the same point in the accepted cluster. Run one of them, or \`accept-cluster\` if the cluster was rebuilt. \`recover\` without a source, listings, drills and \`verify\` go on.
 
-If the cluster has [lost its data](backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups-reference.md#retention-rules) has its own rules.
+If the cluster has [lost its data](../guides/backups.md#a-cluster-that-started-empty), \`restore\`, \`recover\` and the commands that read a backup refuse \`latest\` instead of choosing an earlier backup. The cluster may have been emptied on purpose. [Retention](backups.md#retention-rules) has its own rules.
 
 ## Times
 
@@ -49,5 +49,5 @@ A time without a zone is UTC, unless the host's local time would select differen
 `;
 
 test('the manual shows what the commands mean by latest', () => {
-  expectGenerated('docs/backup-choice.md', PAGE);
+  expectGenerated('docs/reference/backup-choice.md', PAGE);
 });

@@ -13,27 +13,27 @@ interface MarkDefinition {
 /** A message names only the first mark of a backup, so a cause comes before the marks that it implies. */
 export const MARKS = {
   imported: {
-    meaning: 'It is a [snapshot from another tool](backups-reference.md#imported-snapshots), and can be of any cluster.',
+    meaning: 'It is a [snapshot from another tool](backups.md#imported-snapshots), and can be of any cluster.',
     isOn: isImported,
     describe: () => 'it was imported',
   },
   clone: {
-    meaning: 'It is of a [clone](backups.md#clones) whose original kept running. It is also superseded.',
+    meaning: 'It is of a [clone](../guides/backups.md#clones) whose original kept running. It is also superseded.',
     isOn: ({ clone }) => clone === true,
     describe: ({ manifest }) => `it is from a clone (cluster ${manifest.clusterId}), beside which the original kept running`,
   },
   superseded: {
-    meaning: 'When it was taken, another cluster counted instead of its own, as after a [recovery](recovery.md).',
+    meaning: 'When it was taken, another cluster counted instead of its own, as after a [recovery](../guides/recovery.md).',
     isOn: ({ supersededBy }) => supersededBy !== undefined,
     describe: ({ manifest, supersededBy }) => `its cluster ${manifest.clusterId} is superseded by cluster ${supersededBy}`,
   },
   suspect: {
-    meaning: 'Its [content may be wrong](backups-reference.md#backup-states-in-list). It is also unverified.',
+    meaning: 'Its [content may be wrong](backups.md#backup-states-in-list). It is also unverified.',
     isOn: ({ suspect }) => suspect !== undefined,
     describe: ({ suspect }) => `it is suspect: ${suspect}`,
   },
   emptied: {
-    meaning: 'It was taken after the cluster [lost its data](backups.md#a-cluster-that-started-empty).',
+    meaning: 'It was taken after the cluster [lost its data](../guides/backups.md#a-cluster-that-started-empty).',
     isOn: ({ emptiedAfter }) => emptiedAfter !== undefined,
     describe: ({ emptiedAfter }) => `its cluster lacks many keys of backup ${emptiedAfter}`,
   },

@@ -87,5 +87,5 @@ export function howToRecover(backupId: string): string {
   const recover = command('etcd-warden', 'recover', backupId);
   const restore = command('restore', backupId, '--data-dir', 'DATA_DIR', '--replace');
   // Only the first command gets the flags of this run: a workstation lacks the configuration file of a pod.
-  return `run \`${recover}\` on an etcd host, or for pods \`${recover} --statefulset NAMESPACE/NAME\`. Under Docker, use \`${restore}\` instead (docs/tutorial-compose.md)`;
+  return `run \`${recover}\` on an etcd host, or for pods \`${recover} --statefulset NAMESPACE/NAME\`. Under Docker, use \`${restore}\` instead (docs/tutorials/compose.md)`;
 }

@@ -81,7 +81,7 @@ export function loadTrustedSigner(settings: Pick<ClusterConfig, 'signing'> | und
   if (signer === undefined)
     throw usageError(
       'no signing key is configured',
-      'set signing.keyFile, or --signing-key-file without a configuration file (docs/signing.md)',
+      'set signing.keyFile, or --signing-key-file without a configuration file (docs/guides/encryption.md)',
     );
   const trust = trustOf(settings);
   if (trust?.keys.has(signer.publicKey) === false)

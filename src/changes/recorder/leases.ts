@@ -122,7 +122,7 @@ export function unresolvedLeases(localSegment: Buffer): readonly bigint[] {
   const resolved = new Set<bigint>();
   for (let at = 0; localSegment.length - at > 4; at += 4 + localSegment.readUInt32LE(at)) {
     const entry = localSegment.subarray(at + 4, at + 4 + localSegment.readUInt32LE(at));
-    // `P`, a revision of 17 bytes, and the KeyValue; or `L`, and the lease ID (docs/formats.md).
+    // `P`, a revision of 17 bytes, and the KeyValue; or `L`, and the lease ID (docs/reference/formats.md).
     if (entry[0] === 0x50) referenced.add(parseKeyValue(entry.subarray(18)).lease);
     else if (entry[0] === 0x4c) resolved.add(entry.readBigInt64LE(1));
   }

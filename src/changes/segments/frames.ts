@@ -1,5 +1,5 @@
 /**
- * The plaintext of a segment (docs/formats.md) is a sequence of entries. Each entry starts with its length (four bytes,
+ * The plaintext of a segment (docs/reference/formats.md) is a sequence of entries. Each entry starts with its length (four bytes,
  * little-endian) and a letter for its kind. Records are identical to those in etcd's `key` bucket, so a database can be
  * built from them without conversion.
  */

@@ -24,7 +24,7 @@ function headingOf(name: string): string {
   return `== cluster ${name}`;
 }
 
-/** Streams the document that docs/json.md describes. */
+/** Streams the document that docs/reference/json.md describes. */
 export function jsonView(run: WholeRun): View {
   const output = run.reporter.commandOutput();
   let separator = '{\n  "clusters": [';

@@ -97,7 +97,7 @@ function openInput(file: string): { readonly input: Readable; readonly size: num
   return { input: createReadStream(file, { highWaterMark: CHUNK_BYTES }), size: stat?.isFile() === true ? stat.size : undefined };
 }
 
-/** The fields are documented in docs/json.md. */
+/** The fields are documented in docs/reference/json.md. */
 function logJson(report: LogReport): unknown {
   const { verdict, findings, gaps, members, names, elections, lines, unrecognizedLines, subsecondSlowRequests, startMs, endMs } = report;
   return {

@@ -9,7 +9,7 @@ import { nextText, stepsText } from '../output/steps.ts';
 import { type Color, colored, indented, labelled, type Text } from '../output/text.ts';
 import { headline } from '../status/findings-text.ts';
 
-/** The fields are documented in docs/json.md. */
+/** The fields are documented in docs/reference/json.md. */
 export function doctorRunJson({ cluster, atMs, checks, steps: next = [] }: DoctorRun): object {
   return {
     cluster,

@@ -33,7 +33,7 @@ const headingOf = (name: string): string | undefined => Object.keys(HEADINGS).fi
 const STORE_FLAGS = ['s3-endpoint', 's3-region', 's3-cacert', 'azure-account', 'azure-cacert'];
 
 const OTHER_FLAGS = Object.entries({
-  json: 'print one JSON document (docs/json.md)',
+  json: 'print one JSON document (docs/reference/json.md)',
   quiet: 'do not print progress',
   'insecure-transport': 'as in etcdctl: with =false, addresses without a scheme use https',
 }).map(([name, text]) => ({ name, section: 'call', flags: `--${name}`, describe: () => text, repeatable: false }));

@@ -177,7 +177,7 @@ function withFormerHistory(missing: WardenError, sources: Sources, backup: Backu
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
+/** Builds a table row, whose fields are also the JSON fields in docs/reference/json.md. */
 function rowOf({ revision, when, heldBy }: HistoryLine) {
   const put = revision.tombstone ? undefined : revision;
   return {

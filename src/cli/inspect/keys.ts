@@ -45,7 +45,7 @@ export async function keys(invocation: KeysInvocation): Promise<CommandResult> {
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
+/** Builds a table row, whose fields are also the JSON fields in docs/reference/json.md. */
 function rowOf(key: Buffer, { createRevision, main: modRevision, version, valueBytes, lease }: KeyRevision) {
   return { key, createRevision, modRevision, version, valueBytes, lease: leaseJson(lease) };
 }

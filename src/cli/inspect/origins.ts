@@ -71,7 +71,7 @@ function keysText({ origin, spread: { namespaces, apiServers } }: Merged<Row>): 
   return safeLine([kind, ...flags.filter((flag) => flag !== false)].join(' '));
 }
 
-/** Returns the JSON fields that docs/json.md describes. */
+/** Returns the JSON fields that docs/reference/json.md describes. */
 function originJson(origin: Origin | undefined): Record<string, unknown> {
   const key = origin === undefined || origin.kind !== undefined ? { key: null, keyEncoding: null } : keyJson(origin.prefix);
   const { kind, namespace, writer, registry } = origin?.kind === undefined ? NO_OBJECT : origin;

@@ -25,7 +25,7 @@ export interface Result {
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
+/** Builds a table row, whose fields are also the JSON fields in docs/reference/json.md. */
 function rowOf(change: Change, put?: Put) {
   const { entry, revision, preview } = change;
   const live = change.kind === 'added' ? undefined : change;

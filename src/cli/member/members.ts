@@ -16,7 +16,7 @@ import { memberArgument, memberText } from '../../util/names.ts';
 
 type Row = ReturnType<typeof rowOf>;
 
-/** Builds a table row, whose fields are also the JSON fields in docs/json.md. */
+/** Builds a table row, whose fields are also the JSON fields in docs/reference/json.md. */
 function rowOf(member: Member, leader: bigint | undefined) {
   const { id, name, learner, status, lag, readMs, endpoint, peerUrls, clientUrls, error } = member;
   return {
@@ -48,7 +48,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'CLIENT URLS', wrap: true, value: ({ clientUrls }) => clientUrls.join(' ') || '-' },
 ];
 
-/** The statuses are documented in docs/members.md. */
+/** The statuses are documented in docs/guides/members.md. */
 function statusOf(member: Member): 'unstarted' | 'silent' | 'started' | 'no quorum' {
   if (!member.started) return 'unstarted';
   if (!member.reachable) return 'silent';

@@ -9,7 +9,7 @@ import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 
 export interface CommandFailure {
   readonly exitCode: number;
-  /** The error document described in docs/json.md. */
+  /** The error document described in docs/reference/json.md. */
   readonly json: unknown;
   readonly text: string;
 }

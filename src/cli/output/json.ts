@@ -1,4 +1,4 @@
-/** Prints JSON documents to standard output. Their fields are a public interface (docs/json.md). */
+/** Prints JSON documents to standard output. Their fields are a public interface (docs/reference/json.md). */
 import { errorDetails, ERRORS } from '../../errors.ts';
 import type { Output } from './terminal.ts';
 

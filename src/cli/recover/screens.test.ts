@@ -161,8 +161,8 @@ test('going back warns that disks are not rolled back, only if a volume is affec
 });
 
 test('the manual has the commands for new kubeadm hosts, which the result leaves out', async () => {
-  expect((await screensOf({ platform: 'kubeadm', size: 3, source: 'disk' })).after).toContain('will not return: docs/recovery.md');
-  const manual = readFileSync(new URL('../../../docs/recovery.md', import.meta.url), 'utf8');
+  expect((await screensOf({ platform: 'kubeadm', size: 3, source: 'disk' })).after).toContain('will not return: docs/guides/recovery.md');
+  const manual = readFileSync(new URL('../../../docs/guides/recovery.md', import.meta.url), 'utf8');
   const commands = newHostCommands({ here: 'this host', lost: ['NAME'], hasEndpoint: true }).flatMap((step) => step.commands);
   expect(manual).toContain(commands.join('\n    '));
 });

@@ -63,7 +63,7 @@ export const RESTORE_FLAGS = [
     'repeatable',
   ],
   ['--image <image>', 'with --manifest: etcd-warden image for the Jobs (default: the image in the manifest)'],
-  ['--credentials <secret>', 'with --manifest: the Secret with the store credentials; docs/configuration.md lists its keys'],
+  ['--credentials <secret>', 'with --manifest: the Secret with the store credentials; docs/reference/configuration.md lists its keys'],
   'New database:',
   ['--bump-revision <count>', 'bump revisions by this number, and mark older ones as compacted (default: 1000000000)'],
   ['--etcd-version <version>', 'etcd release that will use the data (default: the release in the backup)'],

@@ -111,7 +111,7 @@ function contentsOf(objects: readonly JsonObject[], set: EtcdStatefulSet, named:
   if (image === undefined || image === '')
     throw usageError(
       'no etcd-warden container was found with the StatefulSet, so the image that works on its volumes is unknown',
-      'specify it with --image REGISTRY/etcd-warden:VERSION (docs/kubernetes.md explains how to build it), or add the manifest of an etcd-warden Deployment in the same namespace',
+      'specify it with --image REGISTRY/etcd-warden:VERSION (docs/guides/kubernetes.md explains how to build it), or add the manifest of an etcd-warden Deployment in the same namespace',
     );
   return { set, warden, image };
 }

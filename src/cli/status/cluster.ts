@@ -12,7 +12,7 @@ import type { MaintenanceReport } from '../../maintenance/status.ts';
 import { type Column, table } from '../output/table.ts';
 import { colored, labelled, type Text } from '../output/text.ts';
 
-/** A table row, whose fields are also the JSON fields in docs/json.md. */
+/** A table row, whose fields are also the JSON fields in docs/reference/json.md. */
 export interface MemberReport extends Partial<Pick<MemberStatus, 'version' | 'dbSize' | 'dbSizeInUse' | 'revision' | 'raftTerm'>> {
   readonly endpoint: string;
   readonly name: string | undefined;

@@ -45,7 +45,7 @@ export function headline(finding: Finding): string {
   return subject === undefined ? title : `${title} (${subject})`;
 }
 
-/** Returns the JSON fields that docs/json.md describes. */
+/** Returns the JSON fields that docs/reference/json.md describes. */
 export function findingsJson(findings: readonly Finding[]): unknown {
   return findings
     .toSorted((a, b) => Number(FINDINGS[b.code].verdict === 'bad') - Number(FINDINGS[a.code].verdict === 'bad'))

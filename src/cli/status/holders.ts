@@ -23,7 +23,7 @@ export function firstBackupSince({ elected, lock }: WorkReport, nowMs: number): 
   return electedMs !== undefined && nowMs - electedMs < STARTUP_GRACE_MS ? electedMs : undefined;
 }
 
-/** Returns the JSON fields that docs/json.md describes. */
+/** Returns the JSON fields that docs/reference/json.md describes. */
 export function describeWork({ elected, lock, error }: WorkReport): Record<'elected' | 'lock' | 'error', string | undefined> {
   return { elected: elected && describeHolder(elected), lock: lock && describeHolder(lock), error };
 }

@@ -21,7 +21,7 @@ type Protection = ReturnType<typeof protectionOf>;
 type ReportedDrill = Omit<DrillRecord, 'atMs'> & { readonly time: string };
 
 /**
- * Returns the JSON fields that docs/json.md describes. Only the running cluster's own backups count as `latest`.
+ * Returns the JSON fields that docs/reference/json.md describes. Only the running cluster's own backups count as `latest`.
  * @param view the current members of the cluster, or undefined if they are unknown
  */
 export function protectionOf(catalog: Catalog, view?: ClusterView) {

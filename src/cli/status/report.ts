@@ -44,7 +44,7 @@ const DETAILED_CODES: ReadonlySet<Finding['code']> = new Set([
   'writes-left-behind',
 ]);
 
-/** Returns the fields that docs/json.md describes. */
+/** Returns the fields that docs/reference/json.md describes. */
 export function statusJson(report: StatusReport): Record<string, unknown> {
   const { cluster, name, etcd, maintenance, forecast, largestWriter, daemon, work, advice } = report;
   return {

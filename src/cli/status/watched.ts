@@ -92,7 +92,8 @@ export async function watchedStatus({ loaded: given, context: givenContext }: In
 
 /** With --watched, the configuration may also define its own clusters. */
 function requireWatched({ config: { clusters, watched }, selected: { cluster = '' } }: LoadedConfig): void {
-  if (watched === undefined) throw usageError('the configuration does not watch other clusters', 'set `watch: true` (docs/watch.md)');
+  if (watched === undefined)
+    throw usageError('the configuration does not watch other clusters', 'set `watch: true` (docs/reference/watch.md)');
   if (Object.hasOwn(clusters, cluster))
     throw usageError(
       `${cluster} is a configured cluster, not a watched cluster`,

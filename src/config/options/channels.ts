@@ -11,7 +11,7 @@ interface Channel {
 
 const CHANNELS = {
   webhook: {
-    urlDoc: 'Webhook URL that receives a JSON notification for each problem (docs/messages.md).',
+    urlDoc: 'Webhook URL that receives a JSON notification for each problem (docs/guides/monitoring.md).',
     secret: { suffix: 'Token', doc: 'Bearer token for `notify.webhookUrl`.' },
   },
   alertmanager: { urlDoc: 'Alertmanager URL, such as `http://alertmanager:9093`. It may contain a user name and password.' },

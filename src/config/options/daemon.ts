@@ -24,7 +24,7 @@ export const DAEMON_OPTIONS = [
     path: 'detectEtcd',
     format: 'boolean',
     default: true,
-    doc: 'If nothing sets endpoints, TLS or a user, connect to the only etcd on this host, with its client certificate (docs/platforms.md).',
+    doc: 'If nothing sets endpoints, TLS or a user, connect to the only etcd on this host, with its client certificate (docs/reference/platforms.md).',
     help: 'Without --endpoints, connect to 127.0.0.1:2379 instead of the only etcd on this host',
     flag: 'detect-etcd',
   },
@@ -119,7 +119,7 @@ export const DAEMON_OPTIONS = [
     path: 'watch',
     format: 'boolean',
     default: false,
-    doc: 'Also watch every cluster that has backups in the stores but is not listed in `clusters`, which may then be empty (docs/watch.md).',
+    doc: 'Also watch every cluster that has backups in the stores but is not listed in `clusters`, which may then be empty (docs/reference/watch.md).',
   },
   ...CHANNEL_OPTIONS,
   {

@@ -1,4 +1,4 @@
-/** Generates docs/configuration.md, which `config docs` also prints. */
+/** Generates docs/reference/configuration.md, which `config docs` also prints. */
 import { placeholder } from './flags.ts';
 import { describeDefault, envName, flagName, type Option } from './option.ts';
 import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
@@ -30,7 +30,7 @@ The file is \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-war
 | | with a file | with the default file put aside |
 |---|---|---|
 | where | the file. [Most flags](#flags-beside-a-file) are errors, and environment variables are ignored with a warning | flags, then environment variables, then detection |
-| protection | the file. An environment variable can only add to it | flags, then the file's [matching cluster](backups-reference.md#inherited-protection). A second etcd inherits nothing |
+| protection | the file. An environment variable can only add to it | flags, then the file's [matching cluster](backups.md#inherited-protection). A second etcd inherits nothing |
 | keep rules | the file, plus those of environment variables. A cluster without rules keeps everything | flags, then environment variables |
 | top level | flags, then environment variables, then the file | flags, then environment variables |
 
@@ -38,7 +38,7 @@ The file is \`--config PATH\`, else \`ETCD_WARDEN_CONFIG\`, else \`/etc/etcd-war
 
 ### Flags beside a file
 
-\`--cluster NAME\` selects a cluster; without it, [some commands](clusters.md) cover all. These flags override the file:
+\`--cluster NAME\` selects a cluster; without it, [some commands](../guides/clusters.md) cover all. These flags override the file:
 
 * in all commands: \`--identity-file\`, \`--encryption-config\`, \`--no-proof\`, \`--drill-folder\` and \`--drill-shared-disk\`
 * in \`maintain\`, \`compact\`, \`defrag\`, \`disarm\` and \`member\`: \`--no-coordinate\` and the \`maintenance\` flags
@@ -89,7 +89,7 @@ Files may be UTF-8, or UTF-16 with a byte order mark, as PowerShell writes them.
 
 \`\${NAME}\` is not expanded, and causes a warning. For a secret, write \`env:NAME\`. For other values, render the file first, for example with \`envsubst\`.
 
-The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on. An empty one is unset. An empty flag is refused for each protection. An empty \`--backup-files\` is a [shortfall](backups-reference.md#shortfalls) if it drops host files.
+The environment variable for \`--log-level\` is \`ETCD_WARDEN_LOG_LEVEL\`, and so on. An empty one is unset. An empty flag is refused for each protection. An empty \`--backup-files\` is a [shortfall](backups.md#shortfalls) if it drops host files.
 
 With a default of *unset (VALUE)*, etcd-warden uses VALUE, but writing it means more. For example, \`emergencyKeep: 10m\` limits NOSPACE recovery, and the default does not. \`config print\` shows such options and computed defaults as comments, so you can copy its output.
 

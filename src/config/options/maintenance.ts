@@ -10,7 +10,7 @@ export const MAINTENANCE_OPTIONS = [
     format: 'boolean',
     protects: 'history',
     default: true,
-    doc: 'Let the daemon compact, defragment and disarm NOSPACE (docs/maintenance.md). The `maintain`, `compact`, `defrag` and `disarm` commands work regardless.',
+    doc: 'Let the daemon compact, defragment and disarm NOSPACE (docs/guides/maintenance.md). The `maintain`, `compact`, `defrag` and `disarm` commands work regardless.',
     help: 'Disable automatic maintenance: the daemon neither compacts nor defragments',
     flag: 'maintenance',
   },

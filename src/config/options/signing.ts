@@ -9,7 +9,7 @@ export const SIGNING_OPTIONS = [
     protects: 'data',
     validate: validateSigningKey,
     use: 'daemon',
-    doc: 'Private ed25519 key that signs each backup, generated with `ssh-keygen -t ed25519 -N ""` or in PEM format (docs/signing.md). Only hosts that take backups need it.',
+    doc: 'Private ed25519 key that signs each backup, generated with `ssh-keygen -t ed25519 -N ""` or in PEM format (docs/guides/encryption.md). Only hosts that take backups need it.',
     flag: 'signing-key',
   },
   {

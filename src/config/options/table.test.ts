@@ -58,8 +58,8 @@ describe('the option table', () => {
 });
 
 describe('the option documentation', () => {
-  test('docs/configuration.md is up to date', () => {
-    expectGenerated('docs/configuration.md', docsMarkdown());
+  test('docs/reference/configuration.md is up to date', () => {
+    expectGenerated('docs/reference/configuration.md', docsMarkdown());
   });
 
   test('config/etcd-warden.yaml is valid', () => {

@@ -1,4 +1,4 @@
-/** All options. Flags, environment variables, validation, `config print` and docs/configuration.md use this table. */
+/** All options. Flags, environment variables, validation, `config print` and docs/reference/configuration.md use this table. */
 import { withSecretFiles, type Option } from './option.ts';
 import { CLUSTER_OPTIONS } from './cluster.ts';
 import { DAEMON_OPTIONS } from './daemon.ts';

@@ -1,4 +1,4 @@
-/** Selects the problems that a run without a daemon exports in its metrics file. docs/alerts.md says which alerts they fire. */
+/** Selects the problems that a run without a daemon exports in its metrics file. docs/reference/alerts.md says which alerts they fire. */
 import type { BackupResult } from '../../backup/backup.ts';
 import { storeWarningsOf } from '../../backup/inventory/limits.ts';
 import { pruneShortcomingsOf } from '../../backup/shortcomings.ts';

@@ -1,4 +1,4 @@
-/** Builds the JSON responses of the API (docs/api.md). Times are RFC 3339, and unknown values are `null`. */
+/** Builds the JSON responses of the API (docs/reference/api.md). Times are RFC 3339, and unknown values are `null`. */
 import { findingJson } from '../../doctor/json.ts';
 import { worst } from '../../doctor/report.ts';
 import type { DoctorRun } from '../../doctor/types.ts';

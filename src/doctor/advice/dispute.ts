@@ -22,7 +22,7 @@ function compareStep({ selected, rival }: Dispute): Step {
     notes: [
       ...[selected, rival].map((party) => `cluster ${party.clusterId} responds at ${endpointsOf(party)}`),
       'save each with `etcdctl --endpoints MEMBER snapshot save FILE`, and compare the files with `etcd-warden diff`',
-      'then follow "Two clusters run" in docs/troubleshooting.md',
+      'then follow "Two clusters run" in docs/guides/troubleshooting.md',
     ],
     decision: true,
   };

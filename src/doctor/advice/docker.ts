@@ -7,7 +7,7 @@ import type { Step } from '../../step.ts';
 import { COMPOSE_TUTORIAL } from '../../util/container.ts';
 import type { AdviceFacts, DockerFacts } from './types.ts';
 
-const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your credentials. Yours is then down: start it, or restore it (docs/recovery.md; under Compose, ${COMPOSE_TUTORIAL})`;
+const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your credentials. Yours is then down: start it, or restore it (docs/guides/recovery.md; under Compose, ${COMPOSE_TUTORIAL})`;
 
 /**
  * Call this only if no member responds.

@@ -13,7 +13,7 @@ import { COMPOSE_TUTORIAL, isStandaloneContainer } from '../../util/container.ts
 
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
 const ANSWER = 'the restore plan; the command changes nothing';
-const MANUAL_NOTE = 'docs/restore.md has the steps';
+const MANUAL_NOTE = 'docs/guides/restore.md has the steps';
 export const MANUAL_REASON = 'the plan also works on hosts without kubeadm or systemd';
 
 /**

@@ -78,7 +78,7 @@ function downFinding(endpoints: readonly string[], error: Error): Finding {
     measured: `${finding.measured}; only ${endpoints[0] ?? ''} is configured, so other members may be healthy`,
     ...remedyWithNote(
       'List all members with `--endpoints` or in the configuration, and retry.',
-      'If the endpoint is a tunnel or a proxy, check that first. If etcd has only this member, start it. Run `etcd-warden recover` only if its data is lost or damaged: docs/recovery.md. Under Docker, follow docs/tutorial-compose.md instead.',
+      'If the endpoint is a tunnel or a proxy, check that first. If etcd has only this member, start it. Run `etcd-warden recover` only if its data is lost or damaged: docs/guides/recovery.md. Under Docker, follow docs/tutorials/compose.md instead.',
     ),
   };
 }

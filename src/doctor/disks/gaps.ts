@@ -25,7 +25,7 @@ export function hiddenDiskGapOf(member: string, path: string | undefined, origin
   const remedy =
     origin === 'detected' ? `${REMEDY}, and restart the service` : 'check that this directory is mounted, and that this user can reach it';
   const where = path === undefined ? '' : ` (${path})`;
-  return `this user cannot see the disk of ${memberText(member)}${where}, so its free space is not guarded: ${remedy} (docs/systemd-reference.md#what-the-service-can-see)`;
+  return `this user cannot see the disk of ${memberText(member)}${where}, so its free space is not guarded: ${remedy} (docs/reference/systemd.md#what-the-service-can-see)`;
 }
 
 /** These are no gaps, because the operator has nothing to fix: they hold for every remote client, and for every service. */

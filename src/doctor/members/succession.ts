@@ -21,7 +21,7 @@ const SELECTION_CODES: ReadonlySet<Finding['code']> = new Set(['no-backup', 'gen
 
 const POD_REMEDY = remedyWithNote(
   'Save what was written to the superseded cluster, then replace or stop its pods.',
-  '`etcd-warden doctor` prints the commands: docs/recovery-statefulset.md.',
+  '`etcd-warden doctor` prints the commands: docs/guides/recovery-statefulset.md.',
 );
 
 export function evaluateSuccession(state: SuccessionState, hasStore: boolean): Finding[] {
@@ -60,7 +60,7 @@ export function deferToSuccession(findings: readonly Finding[], view: ClusterVie
       return [
         {
           ...finding,
-          ...remedyWithNote('Leave the members as they are until only one cluster runs.', 'See docs/recovery.md.'),
+          ...remedyWithNote('Leave the members as they are until only one cluster runs.', 'See docs/guides/recovery.md.'),
           steps: [],
           isFinal: true,
         },
@@ -86,7 +86,7 @@ function unidentified(finding: Finding, endpoint: string): Finding {
     commands: [command('etcd-warden', 'doctor')],
     notes: [
       'its succession record cannot be read from here',
-      'if the report there names no superseded cluster, replace that member: docs/replace.md',
+      'if the report there names no superseded cluster, replace that member: docs/guides/replace.md',
     ],
     decision: true,
   };
@@ -214,7 +214,7 @@ function growStep(own: Succession | undefined, voters: number): Step {
       notes: ['it adds an existing pod that is no member. For more pods, follow the scaling procedure of your chart'],
     };
   const join = own === undefined ? [] : [`on each old member that comes back:\n${command('etcd-warden', 'recover', '--join', own.host)}`];
-  return { ...step, where: 'the other hosts', notes: [...join, 'for a new host, see docs/replace.md'] };
+  return { ...step, where: 'the other hosts', notes: [...join, 'for a new host, see docs/guides/replace.md'] };
 }
 
 function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {

@@ -30,7 +30,7 @@ export function majorityClusterOf(identities: readonly Identity[]): bigint | und
 
 export const OTHER_CLUSTER_HINT = 'specify the endpoints of only one cluster, with --endpoints or with `endpoints` in the configuration';
 /** An operator who only drops one of the endpoints may keep the empty cluster. */
-const TIE_HINT = `${OTHER_CLUSTER_HINT}. If these hosts should be one cluster, a member may have started without its data: list the correct endpoints of all members, and see "Two clusters run" in docs/troubleshooting.md`;
+const TIE_HINT = `${OTHER_CLUSTER_HINT}. If these hosts should be one cluster, a member may have started without its data: list the correct endpoints of all members, and see "Two clusters run" in docs/guides/troubleshooting.md`;
 
 /**
  * Selects the cluster that a majority of the responding members belong to. Without a majority, selects the only cluster

@@ -1,5 +1,5 @@
 /**
- * The format of a key index (docs/formats.md, "Key index"): blocks of entries sorted by key, a list of the blocks, and a
+ * The format of a key index (docs/reference/formats.md, "Key index"): blocks of entries sorted by key, a list of the blocks, and a
  * footer. A reader needs the footer, the list and one block. The list has about 40 bytes for each block of 64 KiB.
  */
 import { WardenError } from '../../errors.ts';

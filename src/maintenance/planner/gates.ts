@@ -40,7 +40,7 @@ function corruptAlarm({ state, members }: View): RuleCheck {
   if (corruptAlarms.length === 0) return passedCheck('corrupt-alarm', 'no CORRUPT alarm is active');
   const names = corruptAlarms.map(({ memberId }) => members.find(({ id }) => id === memberId)?.name ?? `member ID ${memberId}`).sort();
   return refusedCheck('corrupt-alarm', `CORRUPT is active for ${names.join(', ')}: members may have different data`, {
-    hint: 'find and replace the corrupt member, then disarm CORRUPT with etcdctl; see docs/maintenance-reference.md for the steps',
+    hint: 'find and replace the corrupt member, then disarm CORRUPT with etcdctl; see docs/reference/maintenance.md for the steps',
   });
 }
 
@@ -54,7 +54,7 @@ function disagreement({ state, members }: View): RuleCheck {
     'members-disagree',
     `${names.join(', ')} ${plural(names.length, 'has', 'have')} different data: ${state.disagreement.reason}`,
     {
-      hint: 'find and replace the corrupt member; see docs/maintenance-reference.md for the steps',
+      hint: 'find and replace the corrupt member; see docs/reference/maintenance.md for the steps',
     },
   );
 }

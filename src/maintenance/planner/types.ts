@@ -399,7 +399,7 @@ export type Action =
   /** `orphans`: the alarms belong to removed members. */
   | { readonly kind: 'disarm'; readonly members: readonly string[]; readonly orphans: boolean; readonly why: string };
 
-/** The names are metric labels and keys in docs/maintenance-reference.md, so they must not change. */
+/** The names are metric labels and keys in docs/reference/maintenance.md, so they must not change. */
 export const RULES = {
   'corrupt-alarm': 'CORRUPT is active',
   'members-disagree': 'members have different data',

@@ -13,7 +13,7 @@ export interface NewHostOptions {
 }
 
 /** These steps are often needed days later, when the screen is gone, so the manual has them. */
-export const NEW_HOSTS_SUMMARY = 'replace each host that will not return: docs/recovery.md';
+export const NEW_HOSTS_SUMMARY = 'replace each host that will not return: docs/guides/recovery.md';
 
 export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): Step[] {
   const removal: Step = {

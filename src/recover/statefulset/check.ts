@@ -122,7 +122,7 @@ async function requireNoAlarm(before: readonly MemberStatus[], record: RestoreRe
   const names = alarms.filter(({ type }) => type === 'NOSPACE').map(({ memberId }) => nameOf(record, hex(memberId)));
   if (names.length === 0) return;
   throw new WardenError('no-space', `etcd has the data, but rejects writes: the NOSPACE alarm is active for ${names.join(', ')}`, {
-    hint: 'start that member if it is down. Otherwise see "NOSPACE recovery" in docs/maintenance.md. Then run the same command again',
+    hint: 'start that member if it is down. Otherwise see "NOSPACE recovery" in docs/guides/maintenance.md. Then run the same command again',
   });
 }
 

@@ -29,7 +29,7 @@ export async function requirePermissions(kubectl: Kubectl, permissions: readonly
   if (denied.length === 0) return;
   throw refused(
     `this context lacks these permissions in the namespace ${kubectl.namespace}: ${denied.join(', ')}`,
-    'use a context that has them; docs/recovery-statefulset.md lists all',
+    'use a context that has them; docs/guides/recovery-statefulset.md lists all',
   );
 }
 

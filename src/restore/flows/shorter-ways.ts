@@ -37,14 +37,16 @@ export function recoverSteps(
 ): Step[] {
   const { cluster, oldMembers = [], rejoining, targets, planPods } = input;
   if (planPods !== undefined)
-    return [{ title: '`recover --statefulset` does these steps itself: docs/recovery-statefulset.md', commands: [] }];
+    return [{ title: '`recover --statefulset` does these steps itself: docs/guides/recovery-statefulset.md', commands: [] }];
   const hasOldMembers = cluster.members.every((member) => isListed(member, [...oldMembers, ...replacement.members]));
   const hasAllMembers = rejoining !== undefined || replacement.omitted.length === 0;
   const keepsDirectories = targets.every(({ movedFrom }) => movedFrom === undefined);
   const isSupported = mayRecover(platform) && options.platform !== 'plain';
   if (!hasOldMembers || !hasAllMembers || !keepsDirectories || !isSupported) return [];
   if (platform.local === undefined)
-    return [{ title: "on a member's host with systemd or kubeadm, `recover` does these steps itself: docs/recovery.md", commands: [] }];
+    return [
+      { title: "on a member's host with systemd or kubeadm, `recover` does these steps itself: docs/guides/recovery.md", commands: [] },
+    ];
   // Without a source, it finds the same disk.
   const source = options.foundIn === undefined ? sourceArgsOf(options.source, input) : [];
   const content = contentArgs({ ...options.content, revision: input.content.revision });

@@ -16,6 +16,6 @@ test('data or a WAL on a volume is refused only if that volume has a device', as
   writeFileSync(join(volume, 'opts.json'), JSON.stringify({ MountDevice: '', Quota: { Size: 1 } }));
   expect(await hintFor(`${volume}/_data`)).toBeUndefined();
   writeFileSync(join(volume, 'opts.json'), JSON.stringify({ MountType: 'nfs', MountDevice: ':/etcd' }));
-  expect(await hintFor(`${volume}/_data`)).toContain('tutorial-compose.md');
-  expect(await hintFor('/srv/etcd', `${volume}/_data/wal`)).toContain('tutorial-compose.md');
+  expect(await hintFor(`${volume}/_data`)).toContain('tutorials/compose.md');
+  expect(await hintFor('/srv/etcd', `${volume}/_data/wal`)).toContain('tutorials/compose.md');
 });

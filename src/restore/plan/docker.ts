@@ -42,7 +42,7 @@ export function shellEndpointsOf(input: PlanInput, members: readonly MemberPlan[
 export function unreachableContainerNotes({ targets }: PlanInput): string[] {
   const isUnreachable = targets.some(({ container }) => container !== undefined && container.shellEndpoint === undefined);
   return isUnreachable
-    ? ["it is unknown how this host reaches the container: run the check in etcd's network, as in docs/tutorial-compose.md"]
+    ? ["it is unknown how this host reaches the container: run the check in etcd's network, as in docs/tutorials/compose.md"]
     : [];
 }
 

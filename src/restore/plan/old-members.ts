@@ -76,7 +76,7 @@ function stopOmitted(stop: PlanStep, member: ListedVoter, { platform, omittedUni
     where: locationOf(member),
     member: member.name,
     commands: unit === undefined ? stop.commands : PLATFORM_TABLE[platform].stop(unit).commands,
-    notes: [...stop.notes, 'a reboot must not start it either. If its host is unreachable, keep that host off. See docs/members.md'],
+    notes: [...stop.notes, 'a reboot must not start it either. If its host is unreachable, keep that host off. See docs/guides/members.md'],
   };
 }
 
@@ -132,7 +132,7 @@ function joinSteps({ rejoining = [] }: PlanInput, [restored]: readonly MemberPla
       answer: join === undefined ? 'the commands for that host' : JOIN_ANSWER,
       notes: [
         join !== undefined && noteWith('on a host that has other paths than this one, print the command with:', ownPlan),
-        'for a host that does not return, add a new one: docs/members.md',
+        'for a host that does not return, add a new one: docs/guides/members.md',
       ].filter((note) => note !== false),
     }),
   );

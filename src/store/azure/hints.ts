@@ -7,7 +7,7 @@ const BY_CODE: Readonly<Record<string, string>> = {
   AuthorizationFailure:
     'the storage account firewall probably blocks this host: allow its address or network under Networking in the Azure portal',
   AuthorizationSourceIPMismatch: 'the SAS token does not allow the IP address of this host',
-  KeyBasedAuthenticationNotPermitted: 'the account does not allow shared key access: use an identity (docs/stores-reference.md)',
+  KeyBasedAuthenticationNotPermitted: 'the account does not allow shared key access: use an identity (docs/reference/stores.md)',
   AccountRequiresHttps: 'the account requires TLS: set the endpoint to https://…',
   ENOTFOUND: 'check the name of the storage account: there is no such host',
 };
@@ -79,7 +79,7 @@ function reasonFor({ fault, code, message }: Diagnosis, credentials: AzureCreden
       sentence: `failed: the store has no key or SAS token, and no managed identity is available on this host: ${message}`,
       hint:
         credentials.ignored === undefined
-          ? 'set accountKeyFile, sasTokenFile or connectionStringFile, or assign a managed identity to this host (docs/stores-reference.md)'
+          ? 'set accountKeyFile, sasTokenFile or connectionStringFile, or assign a managed identity to this host (docs/reference/stores.md)'
           : `correct ${credentials.ignored.join(' and ')}: the value is malformed, or for a different account`,
     };
   const hint = fault === 'login' ? undefined : BY_CODE[code];

@@ -51,7 +51,7 @@ type Traits = Partial<Pick<Service, 'conditional' | 'checksum' | 'receipt' | 'un
 /** These services return no CRC32. */
 const CHECKS_MD5: Traits = { checksum: 'md5', receipt: 'success' };
 
-/** Known services by host name suffix. docs/stores-reference.md lists their differences. */
+/** Known services by host name suffix. docs/reference/stores.md lists their differences. */
 const KNOWN: Readonly<Record<string, Traits>> = {
   'storage.googleapis.com': { ...CHECKS_MD5, conditional: false },
   'backblazeb2.com': { conditional: false },

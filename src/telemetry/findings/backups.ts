@@ -141,14 +141,14 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'a store has lost backups or changes that retention keeps',
     why: 'They were deleted or damaged. The daemon copies them from another store or takes a new backup, but the cause may remove those too.',
-    act: 'Set `expireAfter` for the store if a lifecycle rule or a job removes backups by design. Otherwise check the access log of the bucket, or the disk. The finding clears 6 hours after the last loss: docs/detection.md.',
+    act: 'Set `expireAfter` for the store if a lifecycle rule or a job removes backups by design. Otherwise check the access log of the bucket, or the disk. The finding clears 6 hours after the last loss: docs/reference/detection.md.',
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'soon', alert: 'active-daemon' },
   },
   'lifecycle-conflict': {
     verdict: 'warn',
     title: 'the lifecycle rules of a store conflict with retention',
     why: 'A store expires and archives objects by their age, regardless of retention rules, holds and the change log.',
-    act: 'Change the lifecycle rule, or give the store retention rules that fit it. Copy held backups to a store without expiry: docs/stores-reference.md.',
+    act: 'Change the lifecycle rule, or give the store retention rules that fit it. Copy held backups to a store without expiry: docs/reference/stores.md.',
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'retention-failed': {
@@ -169,7 +169,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'a store is running short of space',
     why: 'The backups that its retention rules keep do not fit on its disk. The store rejects new backups when the disk is full, or before they take the space that etcd or the kubelet needs.',
-    act: 'Free up space, move the store to a larger disk, or give it shorter retention rules (docs/backups.md). The finding clears with the next backup after that.',
+    act: 'Free up space, move the store to a larger disk, or give it shorter retention rules (docs/guides/backups.md). The finding clears with the next backup after that.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',
@@ -233,7 +233,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'bad',
     title: 'a restored API server would be unable to read some data',
     why: 'Some values in etcd are encrypted with a key that is missing from the encryption configuration. The running API server either still has the key in memory or cannot read these objects either.',
-    act: 'Add the key back to the encryption configuration of each API server. Remove an old key only after all objects have been rewritten: docs/backups-reference.md.',
+    act: 'Add the key back to the encryption configuration of each API server. Remove an old key only after all objects have been rewritten: docs/reference/backups.md.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',
@@ -247,7 +247,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'older backups need an encryption key that was removed',
     why: 'After a restore of one of these backups, the API server could not read the objects that this key encrypted.',
-    act: 'Add the key back below the current one, and keep it until retention has removed these backups. If the key is lost, delete them. With the encryption configuration in `backup.files`, each backup has its own keys: docs/backups-reference.md.',
+    act: 'Add the key back below the current one, and keep it until retention has removed these backups. If the key is lost, delete them. With the encryption configuration in `backup.files`, each backup has its own keys: docs/reference/backups.md.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',
@@ -282,7 +282,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'the keys for encrypted data are unknown',
     why: 'Without these encryption keys, a restored API server cannot read the encrypted objects. Recovery then depends on a copy of the keys outside the cluster.',
-    act: "Let etcd-warden read the API server's encryption configuration: docs/backups-reference.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/systemd-reference.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
+    act: "Let etcd-warden read the API server's encryption configuration: docs/reference/backups.md. In the Helm chart, set `controlPlane.encryptionConfig` to its path on the nodes. The systemd service needs it as a credential: docs/reference/systemd.md. If the file is not found, set `kubernetes.encryptionConfig`. `kubernetes.checkKeys: false` disables this check.",
     behavior: { scope: 'backups', foundBy: 'daemon', needs: ['any-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'files-incomplete': {
@@ -310,7 +310,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'the backups can restore the cluster, but not rebuild it',
     why: 'A new control plane needs the CA and the service account key. With other ones, it rejects all nodes and tokens.',
-    act: 'Store these files with `backup.files` (docs/backups.md), or in the Helm chart with `controlPlane.backupFiles=true`. If you keep them elsewhere, set `kubernetes.checkFiles: false`. The next backup clears this finding.',
+    act: 'Store these files with `backup.files` (docs/guides/backups.md), or in the Helm chart with `controlPlane.backupFiles=true`. If you keep them elsewhere, set `kubernetes.checkFiles: false`. The next backup clears this finding.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',
@@ -403,14 +403,14 @@ export const BACKUP_FINDINGS = {
     verdict: 'bad',
     title: 'backups were deleted, but the store still keeps them',
     why: 'A deleted or overwritten backup is still locked, or is newer than every visible backup. Retention never does this; ransomware does. The old versions may be the only copies, and a lifecycle rule can expire them.',
-    act: 'Find out who deleted them, and keep the old versions. `list`, `restore` and `export` read them with --include-deleted: docs/stores.md.',
+    act: 'Find out who deleted them, and keep the old versions. `list`, `restore` and `export` read them with --include-deleted: docs/guides/stores.md.',
     behavior: { scope: 'backups', foundBy: 'doctor', needs: ['its-store'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'old-versions-stay': {
     verdict: 'warn',
     title: 'a bucket keeps deleted backups',
     why: 'The bucket has versioning enabled, but no lifecycle rule that expires noncurrent versions. Deleted backups therefore still incur storage costs.',
-    act: 'Add a lifecycle rule that expires noncurrent versions: docs/stores.md.',
+    act: 'Add a lifecycle rule that expires noncurrent versions: docs/guides/stores.md.',
     behavior: {
       scope: 'backups',
       foundBy: 'doctor',
@@ -424,7 +424,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'a bucket holds every backup indefinitely',
     why: 'The bucket puts an event hold on every new object. Such a hold lasts until it is released, and etcd-warden releases none. So `prune` removes nothing, and the storage costs keep growing.',
-    act: 'Give the bucket a fixed default retention period instead, and release the holds of old backups: docs/stores-reference.md.',
+    act: 'Give the bucket a fixed default retention period instead, and release the holds of old backups: docs/reference/stores.md.',
     behavior: {
       scope: 'backups',
       foundBy: 'doctor',
@@ -438,7 +438,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'backups are on no persistent volume',
     why: "The store is in the container's own file system, or on an emptyDir of its pod. Its backups are lost when the container or the pod is removed or created again, as in an upgrade.",
-    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorial-compose.md. If something else copies the backups out, set `ephemeral: true` for the store.',
+    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/guides/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorials/compose.md. If something else copies the backups out, set `ephemeral: true` for the store.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',

@@ -8,7 +8,7 @@ export const DAEMON_FINDINGS = {
     title: 'the disk of a store is unresponsive',
     why: "The store's backups cannot be read, and new backups go only to the other stores. Processes that are blocked on the disk cannot be killed.",
     ...actWithNote(
-      'Check the disk or its NFS server, and the kernel log: docs/backups-reference.md.',
+      'Check the disk or its NFS server, and the kernel log: docs/reference/backups.md.',
       'When the disk responds again, the daemon or the next `run --once` copies the missing backups.',
     ),
     behavior: { scope: 'daemon-host', foundBy: 'daemon', needs: [], standby: false, notify: 'soon', alert: 'any-daemon' },
@@ -65,7 +65,7 @@ export const DAEMON_FINDINGS = {
     verdict: 'warn',
     title: 'a safety rule blocks maintenance',
     why: 'Maintenance is due, and until it runs, the database grows toward its quota.',
-    act: "Follow the rule's hint in `etcd-warden status`. docs/maintenance-reference.md explains each rule.",
+    act: "Follow the rule's hint in `etcd-warden status`. docs/reference/maintenance.md explains each rule.",
     behavior: { scope: 'cluster', foundBy: 'maintenance', needs: [], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
   },
 } as const satisfies Readonly<Record<string, FindingRow>>;

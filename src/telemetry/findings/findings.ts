@@ -65,7 +65,7 @@ export function findingTextOf({
 
 type Topic = Readonly<Partial<Record<FindingCode, FindingText>>>;
 
-/** The topics appear in this order in docs/findings.md. */
+/** The topics appear in this order in docs/reference/findings.md. */
 export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   Backups: BACKUP_FINDINGS,
   Leadership: LEADERSHIP_FINDINGS,

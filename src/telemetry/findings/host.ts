@@ -6,7 +6,7 @@ export const HOST_FINDINGS = {
     verdict: 'bad',
     title: 'a recovery on this host is unfinished',
     why: 'Until it ends, `recover` can keep etcd and its clients stopped, or etcd on a private port.',
-    act: 'Run the same `etcd-warden recover` command again to continue, or `etcd-warden recover --undo` to take it back: docs/recovery.md.',
+    act: 'Run the same `etcd-warden recover` command again to continue, or `etcd-warden recover --undo` to take it back: docs/guides/recovery.md.',
     // The other causes accompany a member that is down, which has its alert.
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'any-daemon' },
   },
@@ -56,7 +56,7 @@ export const HOST_FINDINGS = {
     verdict: 'bad',
     title: "etcd's static pod manifest is missing",
     why: 'The kubelet runs etcd only while the manifest is in its directory.',
-    act: 'Put the manifest back. If it is lost, run `etcd-warden recover`: docs/recovery.md.',
+    act: 'Put the manifest back. If it is lost, run `etcd-warden recover`: docs/guides/recovery.md.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'kubelet-down': {
@@ -77,7 +77,7 @@ export const HOST_FINDINGS = {
     verdict: 'bad',
     title: 'etcd is waiting for other members',
     why: 'After a start, etcd serves no clients until a majority of the members runs.',
-    act: 'Start the other members. Run `etcd-warden recover` only if their hosts are permanently lost: docs/recovery.md.',
+    act: 'Start the other members. Run `etcd-warden recover` only if their hosts are permanently lost: docs/guides/recovery.md.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'etcd-unresponsive': {
@@ -91,7 +91,7 @@ export const HOST_FINDINGS = {
     verdict: 'bad',
     title: 'the cluster was recovered without this member',
     why: 'If a majority of the old members starts, two clusters accept writes.',
-    act: 'Do not start etcd. Run `etcd-warden recover --join HOST`: docs/recovery.md.',
+    act: 'Do not start etcd. Run `etcd-warden recover --join HOST`: docs/guides/recovery.md.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'disk-not-mounted': {

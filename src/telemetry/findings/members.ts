@@ -15,7 +15,7 @@ export const MEMBER_FINDINGS = {
     why: 'Without a majority of its members, etcd rejects writes.',
     ...actWithNote(
       'Start the stopped members.',
-      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden recover --plan`: docs/recovery.md.',
+      'If a majority of the members is permanently lost, run `etcd-warden recover` on a surviving host. Without kubeadm or systemd, follow `etcd-warden recover --plan`: docs/guides/recovery.md.',
     ),
     behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
@@ -45,7 +45,7 @@ export const MEMBER_FINDINGS = {
     why: 'They apply the same raft entries to different data, so a read depends on the member that serves it. etcd does not repair this.',
     ...actWithNote(
       'Run `etcd-warden doctor`: it names the member with the wrong data, if that is clear.',
-      'Replace no member before that, because the majority may be the side that lost its data: docs/maintenance-reference.md.',
+      'Replace no member before that, because the majority may be the side that lost its data: docs/reference/maintenance.md.',
     ),
     behavior: { scope: 'cluster', foundBy: 'probe', needs: ['every-voter'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
@@ -56,7 +56,7 @@ export const MEMBER_FINDINGS = {
     why: 'Clients of the member cannot write or get leases, although its health check may pass.',
     ...actWithNote(
       "Check the member's log and disk, and its connection to the leader.",
-      'If its WAL was deleted, replace the member. If it is the only member, take a backup and restore it: docs/troubleshooting.md.',
+      'If its WAL was deleted, replace the member. If it is the only member, take a backup and restore it: docs/guides/troubleshooting.md.',
     ),
     behavior: { scope: 'cluster', foundBy: 'probe', needs: ['every-voter'], standby: true, notify: 'soon', alert: 'active-daemon' },
   },
@@ -64,7 +64,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'bad',
     title: 'one more failure will cause a loss of quorum',
     why: 'Only as many members are healthy as quorum requires. If one of them fails or restarts, etcd rejects writes.',
-    ...actWithNote('Start the missing member, or replace it: docs/replace.md.', 'Do not restart any other member until then.'),
+    ...actWithNote('Start the missing member, or replace it: docs/guides/replace.md.', 'Do not restart any other member until then.'),
     behavior: {
       scope: 'cluster',
       foundBy: 'probe-then-doctor',
@@ -78,7 +78,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'warn',
     title: 'a member is down',
     why: 'The cluster is available, but tolerates fewer failures.',
-    act: 'Start the member, or replace it: docs/replace.md.',
+    act: 'Start the member, or replace it: docs/guides/replace.md.',
     behavior: {
       scope: 'cluster',
       foundBy: 'probe-then-doctor',
@@ -106,14 +106,17 @@ export const MEMBER_FINDINGS = {
     verdict: 'bad',
     title: "a different cluster responds at one of this cluster's addresses",
     why: 'Clients that use this address read stale or different data, and their writes never reach this cluster.',
-    ...actWithNote('If the member was started as a new cluster by mistake, replace it: docs/replace.md.', 'Otherwise correct the address.'),
+    ...actWithNote(
+      'If the member was started as a new cluster by mistake, replace it: docs/guides/replace.md.',
+      'Otherwise correct the address.',
+    ),
     behavior: { scope: 'cluster', foundBy: 'probe', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'cluster-split': {
     verdict: 'bad',
     title: 'the hosts in `initial-cluster` run as separate clusters',
     why: 'An etcd that has data ignores `initial-cluster`, as when its package has started it before it was configured. Each host accepts writes, and clients see different data.',
-    act: 'Choose the host whose data you keep, and run `etcd-warden recover --from-data-dir DATA_DIR` there: docs/recovery.md.',
+    act: 'Choose the host whose data you keep, and run `etcd-warden recover --from-data-dir DATA_DIR` there: docs/guides/recovery.md.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'any-daemon' },
   },
   'peer-port-unreachable': {
@@ -127,7 +130,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'warn',
     title: 'the member list has an outdated peer URL',
     why: "Members connect to the URLs in the member list, which etcd's settings do not change. The member receives no snapshot, and two such members cannot reach each other.",
-    act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/troubleshooting.md. Before etcd 3.5.31 and 3.6.12, remove a learner and add it again instead: the update would list it as a voter.',
+    act: 'Run `etcdctl member update ID --peer-urls=URL`, which needs a quorum, or give the host its old address back: docs/guides/troubleshooting.md. Before etcd 3.5.31 and 3.6.12, remove a learner and add it again instead: the update would list it as a voter.',
     behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
   'endpoint-silent': {

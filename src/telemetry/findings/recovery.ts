@@ -4,7 +4,7 @@ import type { FindingRow } from './types.ts';
 const TWO_CLUSTERS = 'Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.';
 const JOIN = actWithNote(
   'Save what was written to the superseded cluster, then run `etcd-warden recover --join HOST` on each of its members.',
-  'If the recovery was undone or overruled, run `etcd-warden recover --undo` there instead. `etcd-warden doctor` prints the commands: docs/recovery.md.',
+  'If the recovery was undone or overruled, run `etcd-warden recover --undo` there instead. `etcd-warden doctor` prints the commands: docs/guides/recovery.md.',
 );
 
 export const RECOVERY_FINDINGS = {
@@ -31,7 +31,7 @@ export const RECOVERY_FINDINGS = {
     why: 'The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.',
     ...actWithNote(
       'Compare the writes of both clusters, then run `etcd-warden accept-cluster` on the one to keep.',
-      'If the old cluster certainly kept its quorum, nothing is pruned until then; otherwise, `hold` the backups to keep: docs/recovery.md.',
+      'If the old cluster certainly kept its quorum, nothing is pruned until then; otherwise, `hold` the backups to keep: docs/guides/recovery.md.',
     ),
     behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
   },
@@ -42,7 +42,7 @@ export const RECOVERY_FINDINGS = {
     why: 'Hosts that start without their data form a new cluster. It can have a quorum and most of the endpoints, while a member without a quorum has the real data.',
     ...actWithNote(
       'Stop or replace no member until you know which cluster has the real data.',
-      '`etcd-warden doctor` shows the evidence and the next steps: docs/troubleshooting.md.',
+      '`etcd-warden doctor` shows the evidence and the next steps: docs/guides/troubleshooting.md.',
     ),
     behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
   },
@@ -51,7 +51,7 @@ export const RECOVERY_FINDINGS = {
     title: 'the cluster has fewer voters than before its restore',
     why: 'It tolerates fewer failures than it was built for.',
     ...actWithNote(
-      'Add the missing members: docs/recovery.md.',
+      'Add the missing members: docs/guides/recovery.md.',
       'If the smaller cluster is intended, run `etcd-warden accept-cluster --voters N`.',
     ),
     behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },

@@ -17,7 +17,7 @@ export interface FindingText {
   readonly why: string;
   /**
    * The general remedy. An individual finding can have more specific advice for its cluster. Refer to a page as
-   * `docs/restore.md`, which the generated pages turn into a link.
+   * `docs/guides/restore.md`, which the generated pages turn into a link.
    */
   readonly act: string;
   /** Set by `actWithNote`. */

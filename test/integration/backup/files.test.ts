@@ -31,7 +31,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 /** The commands from the documentation, verbatim. */
 const MANUAL_RECOVERY_SCRIPT = /```sh files-by-hand\n(.*?)```/s.exec(
-  readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8'),
 )![1]!;
 
 const SECRET = 'this-is-the-key-of-the-certificate-authority';

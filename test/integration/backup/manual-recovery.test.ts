@@ -11,7 +11,7 @@ import { product } from '../../support/product.ts';
 
 /** The commands from the documentation that operators will type in an emergency. They are executed here verbatim. */
 const MANUAL_RECOVERY_SCRIPT =
-  /```sh recover-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'))?.[1] ?? '';
+  /```sh recover-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8'))?.[1] ?? '';
 
 let gateway: Gateway;
 beforeAll(async () => {

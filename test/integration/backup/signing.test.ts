@@ -376,8 +376,8 @@ test('a daemon passes the key to its jobs, which sign backups and the change log
   expect(daemon.output()).not.toContain('b3BlbnNzaC1rZXk');
 });
 
-test('docs/formats.md shows how to verify a signature manually', async () => {
-  const page = readFileSync(join(import.meta.dirname, '../../../docs/formats.md'), 'utf8');
+test('docs/reference/formats.md shows how to verify a signature manually', async () => {
+  const page = readFileSync(join(import.meta.dirname, '../../../docs/reference/formats.md'), 'utf8');
   const script = /```sh verify-by-hand\n(.*?)```/s.exec(page)![1]!;
   const manifest = pathOf(await backup(oldKey, cluster, '--label', 'größer'));
   const PUBLIC = join(directory, 'key.pub');

@@ -11,7 +11,8 @@ import { recordChanges } from '../../support/backups/change-log.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 const SCRIPT =
-  /```python replay-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/formats.md', import.meta.url), 'utf8'))?.[1] ?? '';
+  /```python replay-by-hand\n(.*?)```/s.exec(readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8'))?.[1] ??
+  '';
 const directory = temporaryDirectory('by-hand');
 afterAll(() => removeDirectory(directory));
 

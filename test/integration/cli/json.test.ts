@@ -1,5 +1,5 @@
 // @programs age etcd-3.6
-/** Checks docs/json.md against the output of the commands: every documented field is printed, and no other. */
+/** Checks docs/reference/json.md against the output of the commands: every documented field is printed, and no other. */
 import { mkdirSync, readdirSync, renameSync, rmSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -22,7 +22,7 @@ import { sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
 function documented(): Map<string, Documented[]> {
-  return documentedFields(readFileSync(new URL('../../../docs/json.md', import.meta.url), 'utf8'));
+  return documentedFields(readFileSync(new URL('../../../docs/reference/json.md', import.meta.url), 'utf8'));
 }
 
 const seen = new Map<string, Set<string>>();

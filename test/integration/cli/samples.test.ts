@@ -42,10 +42,10 @@ async function run(command: string): Promise<string> {
 }
 
 test.each([
-  { page: 'backups.md', prefix: 'list', except: /^$/ },
+  { page: 'guides/backups.md', prefix: 'list', except: /^$/ },
   // This cluster has one member, and no drill has run.
-  { page: 'doctor.md', prefix: 'status', except: /follower|^last successful drill/ },
-  { page: 'restore.md', prefix: 'restore --latest --plan', except: /^ +find / },
+  { page: 'guides/doctor.md', prefix: 'status', except: /follower|^last successful drill/ },
+  { page: 'guides/restore.md', prefix: 'restore --latest --plan', except: /^ +find / },
 ])('docs/$page shows what `$prefix` prints', async ({ page, prefix, except }) => {
   const { command, output } = exampleOf(readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8'), prefix);
   const text = await run(prefix.startsWith('restore') ? `${command} --data-dir ${cluster.members[0]!.dataDir}` : command);

@@ -30,18 +30,18 @@ const METRICS_FILE = '/var/lib/node_exporter/textfile/etcd-warden/etcd-warden.pr
 
 /** A call may read what an earlier one has stored. */
 const CALLS: readonly Call[] = [
-  { line: 'backup --prune', shownIn: 'docs/once.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
+  { line: 'backup --prune', shownIn: 'docs/reference/once.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: 'run --once', shownIn: 'systemd/etcd-warden-once.service', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: `backup --metrics-file ${METRICS_FILE}`, withoutFile: OWN_STORE },
-  { line: `run --once --metrics-file ${METRICS_FILE}`, shownIn: 'docs/messages.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
-  { line: 'list --cluster prod --json', shownIn: 'docs/cli.md', withoutFile: '--from /srv/own' },
-  { line: 'drill', shownIn: 'docs/drill.md', withoutFile: '--from /srv/own --drill-shared-disk' },
-  { line: 'maintain --endpoints 127.0.0.1:2379', shownIn: 'docs/cli.md' },
-  { line: `run --once --to /srv/backups ${RETENTION}`, shownIn: 'docs/cli.md' },
-  { line: `run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd ${RETENTION}`, shownIn: 'docs/once.md' },
+  { line: `run --once --metrics-file ${METRICS_FILE}`, shownIn: 'docs/guides/monitoring.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
+  { line: 'list --cluster prod --json', shownIn: 'docs/reference/cli.md', withoutFile: '--from /srv/own' },
+  { line: 'drill', shownIn: 'docs/guides/drill.md', withoutFile: '--from /srv/own --drill-shared-disk' },
+  { line: 'maintain --endpoints 127.0.0.1:2379', shownIn: 'docs/reference/cli.md' },
+  { line: `run --once --to /srv/backups ${RETENTION}`, shownIn: 'docs/reference/cli.md' },
+  { line: `run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd ${RETENTION}`, shownIn: 'docs/reference/once.md' },
   {
     line: 'backup --to /var/backups/etcd --heartbeat-url-file /etc/credstore/etcd-warden.heartbeat-url',
-    shownIn: 'docs/messages.md',
+    shownIn: 'docs/guides/monitoring.md',
   },
   { line: 'backup --endpoints SECOND --to /srv/second' },
   { line: 'backup --endpoints SECOND --to /srv/named --cluster main' },
@@ -93,7 +93,7 @@ test('the table has the timers, and the examples of the manual for timers and sc
   const timers = globSync('systemd/etcd-warden-*.service', { cwd: ROOT }).map(
     (unit) => /^ExecStart=etcd-warden (.*)/m.exec(read(unit))![1],
   );
-  const examples = read('docs/cli.md').matchAll(/# .*\b(?:timer|cron|scripts)\b.*\n +etcd-warden (.*)/g);
+  const examples = read('docs/reference/cli.md').matchAll(/# .*\b(?:timer|cron|scripts)\b.*\n +etcd-warden (.*)/g);
   const lines = [...timers, ...Array.from(examples, ([, line]) => line)];
   expect(CALLS.map(({ line }) => line)).toEqual(expect.arrayContaining(lines));
   for (const { line, shownIn } of CALLS) if (shownIn !== undefined) expect(read(shownIn)).toContain(`etcd-warden ${line}`);

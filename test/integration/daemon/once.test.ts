@@ -21,7 +21,7 @@ import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
 
 const MAINTENANCE = { settle: '0s', freeShare: '40%', minFree: '4MiB', minGain: '256KiB', emergencyKeepRevisions: 5 };
-const JSON_FIELDS = documentedFields(readFileSync(new URL('../../../docs/json.md', import.meta.url), 'utf8')).get('run')!;
+const JSON_FIELDS = documentedFields(readFileSync(new URL('../../../docs/reference/json.md', import.meta.url), 'utf8')).get('run')!;
 const S3_KEYS = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy', AWS_EC2_METADATA_DISABLED: 'true' };
 
 let cluster: Cluster;

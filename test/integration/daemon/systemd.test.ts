@@ -67,8 +67,8 @@ describe('the systemd units', () => {
     },
   );
 
-  test.each(['kubeadm', 'RKE2', 'k3s'])('systemd-analyze accepts the drop-in of docs/systemd-reference.md for %s', async (platform) => {
-    const manual = readFileSync(new URL('../../../docs/systemd-reference.md', import.meta.url), 'utf8');
+  test.each(['kubeadm', 'RKE2', 'k3s'])('systemd-analyze accepts the drop-in of docs/reference/systemd.md for %s', async (platform) => {
+    const manual = readFileSync(new URL('../../../docs/reference/systemd.md', import.meta.url), 'utf8');
     const [, dropIn = ''] = new RegExp(`^# ${platform}\\n(\\[Service\\]\\n(?:LoadCredential=.*\\n)+)`, 'm').exec(manual) ?? [];
     const directories = join(directory, 'etcd-warden.service.d');
     mkdirSync(directories, { recursive: true });
@@ -78,7 +78,7 @@ describe('the systemd units', () => {
     expect(stdout + stderr).toBe('');
     const named = [...dropIn.matchAll(/^LoadCredential=([^:]+):\/(.*)$/gm)].map(([, name]) => `credential:${name}`);
     expect(named).toHaveLength(3);
-    const guide = readFileSync(new URL('../../../docs/install.md', import.meta.url), 'utf8');
+    const guide = readFileSync(new URL('../../../docs/guides/install.md', import.meta.url), 'utf8');
     for (const credential of named) expect(guide).toContain(`File: ${credential}\n`);
   });
 

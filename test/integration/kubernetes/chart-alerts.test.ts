@@ -18,8 +18,8 @@ async function renderGroups(mode: string, values: object): Promise<RuleGroup[]> 
 }
 
 test.each([
-  ['deployment', 'EtcdSlowFsync', 'alerts.md#etcdwardengone'],
-  ['cronjob', 'EtcdWardenJobGone', 'kubernetes.md#jobs'],
+  ['deployment', 'EtcdSlowFsync', 'reference/alerts.md#etcdwardengone'],
+  ['cronjob', 'EtcdWardenJobGone', 'guides/kubernetes.md#jobs'],
 ])('in %s mode, an alert can be left out, and the others link to a runbook only with an address', async (mode, alert, page) => {
   const rulesOf = async (values: object): Promise<Rule[]> => (await renderGroups(mode, values)).flatMap(({ rules }) => rules as Rule[]);
   // `null` removes the keys, which the values of an older release lack too.

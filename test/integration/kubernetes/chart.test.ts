@@ -140,8 +140,8 @@ describe('the API server', () => {
     return server.kubectl(['apply', '--validate=strict', ...flags, '-f', '-'], { input: JSON.stringify(object) });
   }
 
-  test('receives all objects from the command in docs/kubernetes.md', async () => {
-    const [command = ''] = /helm install (?:.*\\\n)*.*/.exec(readFileSync(join(ROOT, 'docs/kubernetes.md'), 'utf8')) ?? [];
+  test('receives all objects from the command in docs/guides/kubernetes.md', async () => {
+    const [command = ''] = /helm install (?:.*\\\n)*.*/.exec(readFileSync(join(ROOT, 'docs/guides/kubernetes.md'), 'utf8')) ?? [];
     const [, ...args] = command.replaceAll('\\\n', ' ').split(/\s+/);
     await run(program('helm'), [...args, '--create-namespace'], { cwd: ROOT, env: server.env });
     expect(await server.kubectl(['get', 'daemonset,configmap', '--namespace=etcd-warden', '--output=name'])).toContain(

@@ -1,5 +1,5 @@
 // @programs etcd-3.6 kube-apiserver kubeadm helm
-/** Follows docs/inspect.md with a real API server and its controllers. The tests build on each other. */
+/** Follows docs/guides/keys.md with a real API server and its controllers. The tests build on each other. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -15,7 +15,7 @@ import { type Product, product } from '../../support/product.ts';
 import { WARDEN } from '../../support/run-warden.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';
 
-const GUIDE = readFileSync(join(import.meta.dirname, '../../../docs/inspect.md'), 'utf8');
+const GUIDE = readFileSync(join(import.meta.dirname, '../../../docs/guides/keys.md'), 'utf8');
 const SHOP = '/api/v1/namespaces/shop';
 
 let directory: string;

@@ -1,5 +1,5 @@
 // @programs prometheus
-/** Checks the times that docs/alerts.md gives under "When a member dies". */
+/** Checks the times that docs/reference/alerts.md gives under "When a member dies". */
 import { expect, test } from 'vitest';
 import { DEAD_VOTER_MS } from '../../../src/doctor/members/dead-voters.ts';
 import { MINUTE_MS } from '../../../src/util/units.ts';

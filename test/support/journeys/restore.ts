@@ -1,4 +1,4 @@
-/** Restores as docs/restore.md says, or by a plan, and rolls back as the restore has printed. */
+/** Restores as docs/guides/restore.md says, or by a plan, and rolls back as the restore has printed. */
 import { credentialStorePath } from '../../../src/config/load/secret.ts';
 import { IDENTITY } from '../../../src/init/encryption.ts';
 import type { Host } from '../nodes/host.ts';

@@ -98,7 +98,7 @@ export class World {
   plan: { readonly generation: string; readonly omitted: readonly Host[] } | undefined;
   /** The writes that those hosts have brought into the store meanwhile. */
   readonly besidePlan = new Set<number>();
-  /** The limits that this story has met. docs/recovery.md and docs/recovery-reference.md describe them. */
+  /** The limits that this story has met. docs/guides/recovery.md and docs/reference/recovery.md describe them. */
   readonly limits = new Set<Limit>();
   /** Something other than `recover` has begun a new history. */
   isTampered = false;

@@ -14,7 +14,7 @@ export function listFiles(directory: string): string[] {
   }
 }
 
-/** Returns the IDs of the backups that have a manifest and data, by the names in docs/formats.md. */
+/** Returns the IDs of the backups that have a manifest and data, by the names in docs/reference/formats.md. */
 export function listBackupIds(directory: string): string[] {
   const files = listFiles(directory);
   const idsBy = (name: RegExp): string[] => files.flatMap((path) => name.exec(path)?.[1] ?? []);

@@ -49,7 +49,7 @@ function readExampleWithBucket(): ConfigFile {
   return config;
 }
 
-/** Declares the other tool, as docs/stores-reference.md says. Keep rules would conflict with it. */
+/** Declares the other tool, as docs/reference/stores.md says. Keep rules would conflict with it. */
 function readExampleAsOutbox(): ConfigFile {
   const config = readExample();
   for (const store of Object.values(config.stores)) store['expireAfter'] = '0s';

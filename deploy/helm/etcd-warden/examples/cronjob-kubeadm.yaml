@@ -9,7 +9,7 @@
 # Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 #
-# To list the backups: etcd-warden list --cronjob kube-system/etcd-warden. docs/kubernetes.md explains the restore.
+# To list the backups: etcd-warden list --cronjob kube-system/etcd-warden. docs/guides/kubernetes.md explains the restore.
 mode: cronjob
 cronjob:
   onControlPlane: true

@@ -10,7 +10,7 @@
 # Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.
 #
-# To list the backups: etcd-warden list --cronjob NAMESPACE/etcd-warden. docs/tutorial-cronjob.md rehearses a restore.
+# To list the backups: etcd-warden list --cronjob NAMESPACE/etcd-warden. docs/tutorials/cronjob.md rehearses a restore.
 mode: cronjob
 existingSecret: etcd-warden
 etcdTls:

@@ -1,5 +1,5 @@
 # Maintenance without backups: every ten minutes, a Job compacts and defragments what is due. It cannot clear NOSPACE in the etcd of its own
-# Kubernetes cluster; docs/kubernetes.md shows the daemon for that.
+# Kubernetes cluster; docs/guides/kubernetes.md shows the daemon for that.
 #
 # Before you apply this file, build the image (docker build .), push it to your registry, and set its name.
 # Also set the endpoints, and create a Secret:

@@ -7,7 +7,7 @@
 #
 # Only pods in this namespace with the label `etcd-client: 'true'` can connect to etcd. IF THIS ETCD ALREADY RUNS, LABEL ITS CLIENTS FIRST,
 # or leave out the NetworkPolicy. If your network plugin ignores policies, as Flannel does, etcd is open to every pod: use the chart with
-# client certificates (docs/kubernetes.md#who-can-connect).
+# client certificates (docs/guides/kubernetes.md#who-can-connect).
 #
 # Backups reach the bucket UNENCRYPTED, with every Secret in etcd, unless you set recipients. Run age-keygen, keep its file outside the
 # cluster, and add `encryption: { recipients: [age1...] }` to clusters.main.

@@ -31,7 +31,7 @@ EtcdWardenGone reads its own alerts, and would take one with an added `job` for 
   {{- range $group := (include "etcd-warden.allRules" . | fromYaml).groups -}}
     {{- $rules := list -}}
     {{- range $rule := $group.rules -}}
-      {{- $page := $rule.annotations.runbook | default "docs/kubernetes.md#jobs" | trimPrefix "docs/" -}}
+      {{- $page := $rule.annotations.runbook | default "docs/guides/kubernetes.md#jobs" | trimPrefix "docs/" -}}
       {{- if $address }}{{ $_ := set $rule.annotations "runbook_url" (print $address "/" $page) }}{{ end -}}
       {{- include "etcd-warden.fillLabels" (list $rule $labels) -}}
       {{- if not (has $rule.alert $disabled) }}{{ $rules = append $rules $rule }}{{ end -}}

@@ -248,7 +248,7 @@ env:
   - { name: SIDECAR_INITIAL_CLUSTER, value: {{ include "etcd-warden.initialCluster" . | quote }} }
   {{- end }}
   {{- if $secrets }}
-  # etcd-warden looks up secrets here by name (docs/configuration.md#secrets).
+  # etcd-warden looks up secrets here by name (docs/reference/configuration.md#secrets).
   - { name: CREDENTIALS_DIRECTORY, value: /etc/secrets }
   {{- end }}
   {{- range .Values.env }}

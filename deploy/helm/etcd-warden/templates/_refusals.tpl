@@ -28,7 +28,7 @@
 {{- include "etcd-warden.flatten" (list $values "" (pick .Values "config" "clusterDefaults")) -}}
 {{- range $path, $value := $values -}}
   {{- if include "etcd-warden.hasSecretInUrl" (list $path $value) -}}
-    {{- $way := "Remove it, and put credentials into existingSecret (docs/configuration.md#secrets)" -}}
+    {{- $way := "Remove it, and put credentials into existingSecret (docs/reference/configuration.md#secrets)" -}}
     {{- if hasSuffix ".proxy" $path -}}
       {{- $way = "Remove the option, put HTTPS_PROXY into a Secret, and --set 'envFrom[0].secretRef.name=SECRET'" -}}
     {{- else if hasSuffix "Url" $path -}}

@@ -63,7 +63,7 @@ spec:
               terminationMessagePolicy: FallbackToLogsOnError
               {{- include "etcd-warden.env" $ | nindent 14 }}
               securityContext: {{ include "etcd-warden.containerSecurity" $ | nindent 16 }}
-              # The memory is enough for a database of 8 GiB (docs/benchmarks.md). A ResourceQuota can demand both limits.
+              # The memory is enough for a database of 8 GiB (docs/reference/benchmarks.md). A ResourceQuota can demand both limits.
               resources: {{ $.Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "256Mi") "limits" (dict "cpu" "1" "memory" "512Mi")) | toYaml | nindent 16 }}
               volumeMounts: {{ include "etcd-warden.volumeMounts" $ | nindent 16 }}
                 {{- include "etcd-warden.nodeVolumeMounts" $ | nindent 16 }}

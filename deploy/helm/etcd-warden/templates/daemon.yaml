@@ -56,7 +56,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           securityContext: {{ include "etcd-warden.containerSecurity" . | nindent 12 }}
-          # The limit is enough for the daemon and a backup (docs/benchmarks.md). The CPU request is low, because etcd matters more.
+          # The limit is enough for the daemon and a backup (docs/reference/benchmarks.md). The CPU request is low, because etcd matters more.
           resources: {{ include "etcd-warden.resources" (list . "192Mi" "1Gi") | nindent 12 }}
           volumeMounts: {{ include "etcd-warden.volumeMounts" . | nindent 12 }}
             {{- include "etcd-warden.nodeVolumeMounts" . | nindent 12 }}

@@ -113,7 +113,7 @@ spec:
           ports:
             - { name: warden, containerPort: {{ include "etcd-warden.port" . }} }
           securityContext: {{ include "etcd-warden.containerSecurity" . | nindent 12 }}
-          # The limit is enough for the daemon and a backup (docs/benchmarks.md). Beyond the limit, the container restarts.
+          # The limit is enough for the daemon and a backup (docs/reference/benchmarks.md). Beyond the limit, the container restarts.
           resources: {{ include "etcd-warden.resources" (list . "256Mi" "1Gi") | nindent 12 }}
           volumeMounts: {{ include "etcd-warden.volumeMounts" . | nindent 12 }}
       volumes: {{ include "etcd-warden.volumes" . | nindent 8 }}

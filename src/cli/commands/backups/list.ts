@@ -41,7 +41,7 @@ function usesKubectl(options: ParsedFlags<typeof LIST_FLAGS>): boolean {
 }
 
 export const definition = defineCommand({
-  description: `Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/backups-reference.md explains the columns.\n${COVERS_ALL_CLUSTERS}`,
+  description: `Lists backups, newest last: age, revision, size, stores, the result of the last verification, and what the retention rules would do. If there is a change log, it also shows the window for point-in-time recovery. docs/reference/backups.md explains the columns.\n${COVERS_ALL_CLUSTERS}`,
   examples: [
     ['etcd-warden list --from /var/backups/etcd', 'without a configuration file'],
     ['etcd-warden list --cluster prod --json', 'for scripts'],

@@ -3,7 +3,7 @@ import { REPORT_FLAGS, VERDICT_LABELS } from '../../report/flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Shows whether each cluster always had a recent backup: met, not met or unknown. The details follow: the slots of each schedule, each gap with its cause, the longest time without a backup in each store, and the verifications, drills, restores and recoveries. It reads the record of runs in the stores, which outlives the backups. docs/report.md explains the output.',
+    'Shows whether each cluster always had a recent backup: met, not met or unknown. The details follow: the slots of each schedule, each gap with its cause, the longest time without a backup in each store, and the verifications, drills, restores and recoveries. It reads the record of runs in the stores, which outlives the backups. docs/guides/report.md explains the output.',
   examples: [
     ['etcd-warden report --since 2026-01-01 --until 2026-04-01', 'the first quarter'],
     ['etcd-warden report --from s3://bucket/etcd --since 2026-01-01', 'on any host, without a configuration file'],

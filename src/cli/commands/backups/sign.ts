@@ -13,7 +13,7 @@ import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
   description:
-    'Signs backups that the key in --signing-key-file has not signed: older backups, or those signed by a key that you are rotating out. The snapshots are not read. By signing, you vouch for these backups, so review the list before you confirm.\nWithout an ID, the command signs all such backups, and previously accepted generations. docs/signing.md explains the keys.',
+    'Signs backups that the key in --signing-key-file has not signed: older backups, or those signed by a key that you are rotating out. The snapshots are not read. By signing, you vouch for these backups, so review the list before you confirm.\nWithout an ID, the command signs all such backups, and previously accepted generations. docs/guides/encryption.md explains the keys.',
   exitCodes: { ...FACT_EXIT_CODES, 14: 'not confirmed, or the manifests of the backup differ between stores' },
   examples: [
     ['etcd-warden sign --cluster prod', 'with a new signing key: lists the older backups and asks for confirmation'],

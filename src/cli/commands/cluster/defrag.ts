@@ -5,7 +5,7 @@ import { MAINTENANCE_EXIT_CODES } from './compact.ts';
 
 export const definition = defineCommand({
   description:
-    'Returns free space in the database files to the file system. Defragmentation pauses a member: it serves no requests in that time. The command therefore defragments one member at a time, the leader last, and continues only when the previous member is healthy again. It shows its plan and asks for confirmation first.\nWithout --all or --member, it defragments only members that exceed a configured threshold.\nIf the NOSPACE alarm is active ("database space exceeded"), `defrag --all` performs the full NOSPACE recovery: it compacts, defragments and disarms the alarm, so that etcd accepts writes again. If a daemon is running, add --no-coordinate. docs/maintenance-reference.md explains the steps and the rules.',
+    'Returns free space in the database files to the file system. Defragmentation pauses a member: it serves no requests in that time. The command therefore defragments one member at a time, the leader last, and continues only when the previous member is healthy again. It shows its plan and asks for confirmation first.\nWithout --all or --member, it defragments only members that exceed a configured threshold.\nIf the NOSPACE alarm is active ("database space exceeded"), `defrag --all` performs the full NOSPACE recovery: it compacts, defragments and disarms the alarm, so that etcd accepts writes again. If a daemon is running, add --no-coordinate. docs/reference/maintenance.md explains the steps and the rules.',
   exitCodes: { ...MAINTENANCE_EXIT_CODES, 130: 'interrupted; a member may still be paused' },
   examples: [
     ['etcd-warden defrag --dry-run', 'show the predicted pause of each member'],

@@ -3,7 +3,7 @@ import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
 import { STATUS_FLAGS } from '../../status/flags.ts';
 
 export const definition = defineCommand({
-  description: `Shows the members with their database sizes, quotas and alarms, the next maintenance step, and the newest backups and drills. For clusters that are only watched, it shows the backups (docs/watch.md).\nIf something is wrong, the last line gives the reason for exit code 1.\n${COVERS_ALL_CLUSTERS}`,
+  description: `Shows the members with their database sizes, quotas and alarms, the next maintenance step, and the newest backups and drills. For clusters that are only watched, it shows the backups (docs/reference/watch.md).\nIf something is wrong, the last line gives the reason for exit code 1.\n${COVERS_ALL_CLUSTERS}`,
   exitCodes: {
     0: 'the cluster is healthy and has a recent verified backup',
     1: 'a member is down, quorum is lost, an alarm is active, or the backups are missing, too old or invalid',

@@ -7,7 +7,7 @@ import { labelled } from '../../output/text.ts';
 
 export const definition = defineCommand({
   description:
-    'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon, `run --once` and `backup` report problems to these receivers (docs/messages.md).\nA receiver must have a certificate that this host trusts. For a private CA, set the environment variable NODE_EXTRA_CA_CERTS to its PEM file.',
+    'Sends a test notification to each receiver in the `notify` section of the configuration. The daemon, `run --once` and `backup` report problems to these receivers (docs/guides/monitoring.md).\nA receiver must have a certificate that this host trusts. For a private CA, set the environment variable NODE_EXTRA_CA_CERTS to its PEM file.',
   exitCodes: { 1: 'a receiver did not accept the notification, or the service of this host or pod would not reach it' },
   examples: [['etcd-warden notify test', 'after changing a receiver']],
   choices: ['test'],

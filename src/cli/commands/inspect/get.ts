@@ -3,7 +3,7 @@ import { GET_FLAGS } from '../../inspect/flags.ts';
 
 export const definition = defineCommand({
   description:
-    'Shows the value of a key in a backup, at any revision that the backup contains. For the running cluster, use `live` instead of an ID. ID can also be a file, such as ./snapshot.db.\nName Kubernetes objects as in kubectl: deployment/web, or deployment web. A key with exactly this name takes precedence. --yaml can print several objects: all of one kind, or all in a namespace. Secrets are masked.\nWith --put or --put-prefix, the command restores keys from the backup to the running cluster. It shows the changes and asks for confirmation first. It skips keys that had a lease or are modified concurrently, and deletes nothing. docs/inspect.md has the details.',
+    'Shows the value of a key in a backup, at any revision that the backup contains. For the running cluster, use `live` instead of an ID. ID can also be a file, such as ./snapshot.db.\nName Kubernetes objects as in kubectl: deployment/web, or deployment web. A key with exactly this name takes precedence. --yaml can print several objects: all of one kind, or all in a namespace. Secrets are masked.\nWith --put or --put-prefix, the command restores keys from the backup to the running cluster. It shows the changes and asks for confirmation first. It skips keys that had a lease or are modified concurrently, and deletes nothing. docs/guides/keys.md has the details.',
   exitCodes: {
     3: 'with --put: some keys were not written, or were skipped for their lease. With --yaml or --as-stored: some objects cannot be decrypted or decoded, and the rest was printed',
     10: 'there is no such key; the hint shows what is known about it',

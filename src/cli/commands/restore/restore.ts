@@ -11,7 +11,7 @@ const NOT_FOR_CHECK = RESTORE_FLAGS.flatMap((flag) => (typeof flag === 'string' 
 
 export const definition = defineCommand({
   description:
-    'Creates the data directories of a new cluster from a backup. After a disaster, try `recover` first: it does the whole recovery.\n`restore` restores the source that you name; after a lost quorum, `recover --plan` finds the newest data instead. Start with --plan: it prints every command for every host, and changes nothing. docs/restore.md explains the details.\nSOURCE is an ID or ID prefix, `latest`, a time, or a file such as ./snapshot.db (also .gz, .zip, .zst and .age). --latest, --at and --revision select only verified backups that are not suspect.\nFor point-in-time recovery (PITR), use --at or --revision. Restoring to a point between backups needs the change log (`run --changes-keep`).\nRun the same command on each host, with its own --member. Without --initial-cluster, the new cluster has one member. The flags of `etcdutl snapshot restore` work too.\nAfter starting etcd, run `restore --check`. Do not let clients connect until it succeeds.',
+    'Creates the data directories of a new cluster from a backup. After a disaster, try `recover` first: it does the whole recovery.\n`restore` restores the source that you name; after a lost quorum, `recover --plan` finds the newest data instead. Start with --plan: it prints every command for every host, and changes nothing. docs/guides/restore.md explains the details.\nSOURCE is an ID or ID prefix, `latest`, a time, or a file such as ./snapshot.db (also .gz, .zip, .zst and .age). --latest, --at and --revision select only verified backups that are not suspect.\nFor point-in-time recovery (PITR), use --at or --revision. Restoring to a point between backups needs the change log (`run --changes-keep`).\nRun the same command on each host, with its own --member. Without --initial-cluster, the new cluster has one member. The flags of `etcdutl snapshot restore` work too.\nAfter starting etcd, run `restore --check`. Do not let clients connect until it succeeds.',
   exitCodes: {
     0: 'the data directory is ready; with --check: all members have the restored data; with --preview: the data was compared',
     1: 'it has failed, or the disk has too little space; with --check: some members did not respond, or the data could not be compared; with --preview: there was nothing to compare with',
@@ -19,7 +19,7 @@ export const definition = defineCommand({
     10: 'there is no such backup, or no verified one',
     12: 'the key for the encrypted backup is missing or wrong',
     13: 'no intact copy of the backup exists; with --check: there is a mismatch, so do not let clients connect',
-    14: 'refused, and nothing was changed: docs/restore-reference.md lists the reasons; with --check: members of the old cluster still run',
+    14: 'refused, and nothing was changed: docs/reference/restore.md lists the reasons; with --check: members of the old cluster still run',
   },
   examples: [
     ['etcd-warden restore --latest --plan --config /etc/etcd-warden/config.yaml', 'print what to do on every host'],

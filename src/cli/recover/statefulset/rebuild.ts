@@ -15,7 +15,7 @@ import { QUORUM_TEXT, sourceJson, sourceText, uncheckedText } from '../rebuild-s
 import { olderVersionsWarningOf, saveWarningsOf } from './export.ts';
 import { confirmPlan, placeOf, podsJson, podsText, retainedSteps, type SetCall, subjectOf } from './screen.ts';
 
-const NO_BACKUP = 'the new cluster has no backup, because no store is configured. docs/kubernetes.md explains how to set backups up';
+const NO_BACKUP = 'the new cluster has no backup, because no store is configured. docs/guides/kubernetes.md explains how to set backups up';
 
 export async function rebuild(call: SetCall, plan: SetRebuild): Promise<CommandResult> {
   const { session, readings } = call;
