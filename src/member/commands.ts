@@ -13,13 +13,10 @@ import { probePeers } from '../etcd/cluster/address-probes.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member } from '../etcd/types.ts';
 import { labelOf, nameInOtherCase } from '../etcd/cluster/cluster-view.ts';
 import { clusterOf } from '../store/stores.ts';
-import { addMember, promoteMember, removeMember } from './requests.ts';
+import { addMember, lastingAccessOf, otherEndpointsOf, promoteMember, removeMember, transferLeadershipFrom } from './requests.ts';
 import { gatesFor } from './gates.ts';
-import { lastingAccessOf, otherEndpointsOf } from './lasting-access.ts';
-import { transferLeadershipFrom } from './leadership-transfer.ts';
 import { joinSettings, waitUntilCaughtUp, type JoinSettings } from './join.ts';
-import { chooseJoinRole } from './join-role.ts';
-import { type Addition, type Change, type MemberGate, stopIfRefused } from './rules.ts';
+import { type Addition, type Change, chooseJoinRole, type MemberGate, stopIfRefused } from './rules.ts';
 import { healthyOf, votersOf } from '../etcd/cluster/voters.ts';
 import { clusterText } from '../util/names.ts';
 

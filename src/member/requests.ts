@@ -1,17 +1,23 @@
-/**
- * Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
- * response it is never retried: the member list shows whether it was applied.
- */
+/** Sends membership changes and leadership transfers, and keeps the connection to the cluster through them. */
 import type { JobContext } from '../context.ts';
-import { asError, WardenError } from '../errors.ts';
+import { asError, refused, WardenError } from '../errors.ts';
 import { interruption } from '../etcd/client/call-errors.ts';
-import { hex } from '../etcd/ids.ts';
-import { MemberClient } from '../etcd/client/member-client.ts';
+import { credentialsOf } from '../etcd/client/credentials.ts';
+import { transferLeadership } from '../etcd/client/leadership-transfer.ts';
+import { MemberClient, withMember } from '../etcd/client/member-client.ts';
 import { changedNothing } from '../etcd/client/membership-errors.ts';
-import type { ClusterAccess, ClusterView, ListedMember } from '../etcd/types.ts';
-import { healthyOf } from '../etcd/cluster/voters.ts';
+import { labelOf } from '../etcd/cluster/cluster-view.ts';
+import { detectLoadBalancer } from '../etcd/cluster/load-balancer.ts';
+import { probeCluster } from '../etcd/cluster/probe.ts';
+import { healthyOf, successorIn } from '../etcd/cluster/voters.ts';
+import { hex } from '../etcd/ids.ts';
+import type { ClusterAccess, ClusterView, ListedMember, Member } from '../etcd/types.ts';
 import { clusterText } from '../util/names.ts';
-import { poll, AGAIN } from '../util/polling.ts';
+import { AGAIN, poll } from '../util/polling.ts';
+import { abortAfter } from '../util/timeouts.ts';
+
+// § Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
+// response it is never retried: the member list shows whether it was applied.
 
 export interface ChangeOptions {
   readonly access: ClusterAccess;
@@ -147,4 +153,74 @@ async function pollForOutcome<Result>(
       },
     );
   });
+}
+
+/** With the longest timeouts that etcd recommends, an election takes 5 s. */
+const TRANSFER_TIMEOUT_MS = 10_000;
+
+/**
+ * Transfers leadership away from a member before it is removed. Otherwise the cluster would accept no writes until the
+ * next election.
+ * @returns the cluster state afterwards; unchanged if the member is not the leader
+ * @throws WardenError `refused` if no other member takes over
+ */
+export async function transferLeadershipFrom(view: ClusterView, member: Member, options: ChangeOptions): Promise<ClusterView> {
+  const { endpoint } = member;
+  if (view.leader !== member.id || endpoint === undefined) return view;
+  const { access, context, timeoutMs = TRANSFER_TIMEOUT_MS } = options;
+  const { signal } = context;
+  const [from, successor] = [labelOf(member), successorIn(view, member)];
+  if (successor === undefined) throw transferRefused(`${from} is the leader, and no other voter can take over`);
+  const to = labelOf(successor);
+  context.progress({ step: 'move-leader', subject: to, message: `transferring leadership from ${from} to ${to}` });
+  const moved = await transferLeadership({
+    request: () => withMember(access, endpoint, (client) => client.moveLeader(successor.id, signal)),
+    probe: () => probeCluster(access, { signal, reads: true }),
+    pendingReason: ({ quorum, leader }) =>
+      quorum && leader !== undefined && leader !== member.id ? undefined : 'no other member has become leader',
+    timeoutMs,
+    pollMs: POLL_MS,
+    signal,
+  });
+  if ('view' in moved) return moved.view;
+  throw transferRefused(`${from} is still the leader after the leadership transfer to ${to}: ${moved.reason}`);
+}
+
+function transferRefused(message: string): WardenError {
+  return refused(message, 'no member was removed; check for an overloaded or partitioned member');
+}
+
+// § Keeps a command connected to the cluster after it has stopped or removed the member at the given endpoints.
+
+/** Returns the addresses at which the healthy voters other than `leaving` have responded. */
+export function otherEndpointsOf(view: ClusterView, leaving: Pick<Member, 'id'> | undefined): string[] {
+  return healthyOf(view).flatMap(({ id, endpoint }) => (id === leaving?.id ? [] : (endpoint ?? [])));
+}
+
+/** Also queries these discovered addresses. They do not receive the password, and discovery stays as configured. */
+export function lastingAccessOf(access: ClusterAccess, discovered: readonly string[]): ClusterAccess {
+  return { ...access, endpoints: [...access.endpoints, ...discovered], configured: access.configured ?? access.endpoints };
+}
+
+/** Whether a configured endpoint leads to a healthy voter other than `leaving`, directly or through a load balancer. */
+export async function reachesOtherVoter(access: ClusterAccess, view: ClusterView, leaving: Member, signal: AbortSignal): Promise<boolean> {
+  const urls = credentialsOf(access).endpoints.map(({ url }) => url);
+  if (otherEndpointsOf(view, leaving).some((url) => urls.includes(url))) return true;
+  async function leadsElsewhere(url: string): Promise<boolean> {
+    const limited = abortAfter(access.dialTimeoutMs, signal);
+    const status = await withMember(access, url, (client) => client.status(limited)).catch(() => undefined);
+    if (status?.clusterId !== view.clusterId) return false;
+    if (status.memberId === leaving.id) return detectLoadBalancer(access, url, leaving, view.members, signal);
+    return healthyOf(view).some(({ id }) => id === status.memberId);
+  }
+  const results = await Promise.all(urls.map(leadsElsewhere));
+  signal.throwIfAborted();
+  return results.includes(true);
+}
+
+/** False if a user is configured, but the cluster has authentication disabled. */
+export async function needsLogin(access: ClusterAccess, signal: AbortSignal): Promise<boolean> {
+  const credentials = credentialsOf(access);
+  const tokens = await Promise.all(credentials.endpoints.map((at) => credentials.fetchToken(at, { signal, optional: true })));
+  return tokens.some((token) => token !== undefined);
 }

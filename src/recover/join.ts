@@ -11,7 +11,7 @@ import { findFreshStartObstacle } from '../data-dir/data-dir.ts';
 import { lossLines } from '../restore/loss/account/account.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
-import { findObstacles } from '../member/replace/local/obstacles.ts';
+import { findObstacles } from '../member/replace/probe.ts';
 import { inspectDisk } from '../restore/candidates/collect.ts';
 import { formatSurvivorArg } from '../restore/candidates/survivor-arg.ts';
 import { readAccount } from '../restore/loss/compare.ts';

@@ -9,7 +9,7 @@ import { refusedBy } from '../../member/rules.ts';
 import { findSaveWarnings } from '../../member/replace/loss.ts';
 import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask } from '../../member/replace/replace.ts';
 import type { StepDone } from '../../member/procedure.ts';
-import type { ReplaceOutcome } from '../../member/replace/step-loop.ts';
+import type { ReplaceOutcome } from '../../member/replace/actions.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import { choiceOption, durationOption, firstGiven } from '../options.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { bitnamiManifest, plannedInPods, sidecarManifest } from '../../../test/support/kubernetes/statefulsets.ts';
 import { FULL_CONTENT, plannedInput, plannedPeers, plannedSource, repeatedBlocksIn } from '../../../test/support/restore/restore-plans.ts';
 import { Block, type Command, screenLinesOf } from '../../step.ts';
-import { rancherReplacement } from '../../member/replace/rancher.ts';
+import { rancherReplacement } from '../../member/replace/platforms.ts';
 import { moveDataCommand } from '../../member/replace/step-text.ts';
 import { setAsideClusterCommand, swapCommand } from '../../platform/data-commands.ts';
 import { PLATFORMS, serviceCommands } from '../../platform/platform-table.ts';

@@ -4,7 +4,7 @@ import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { refusedBy, type MemberGate } from '../../member/rules.ts';
 import { replaceGates } from '../../member/replace/gates.ts';
-import { rancherReplacement } from '../../member/replace/rancher.ts';
+import { rancherReplacement } from '../../member/replace/platforms.ts';
 import { type MemberSetup, setupFor } from '../../platform/platform.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Step } from '../../step.ts';

@@ -1,36 +1,64 @@
-/** Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe. */
-import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../step.ts';
-import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
-import { membershipChanges } from '../../platform/service/settings-text.ts';
-import { startWatched } from '../../platform/service/start.ts';
-import { pushAll } from '../../util/arrays.ts';
-import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
-import { formatDurationShort } from '../../util/units.ts';
-import { crashPoint } from '../../util/runtime/crash-points.ts';
+/** Replaces a member in a loop: probe, derive the next step, and execute it. */
+import { moveData } from '../../data-dir/data-dir.ts';
+import { stampOf } from '../../data-dir/moved-away.ts';
+import { findStayingNames, neededPathsOf } from '../../data-dir/other-files.ts';
 import { asError, refused, WardenError } from '../../errors.ts';
 import { interruption } from '../../etcd/client/call-errors.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Member } from '../../etcd/types.ts';
-import { moveData } from '../../data-dir/data-dir.ts';
-import { stampOf } from '../../data-dir/moved-away.ts';
-import { findStayingNames, neededPathsOf } from '../../data-dir/other-files.ts';
-import { USUAL_DATA_DIR } from '../../platform/platform.ts';
 import { serviceCommands } from '../../platform/platform-table.ts';
+import { USUAL_DATA_DIR } from '../../platform/platform.ts';
+import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
+import { membershipChanges } from '../../platform/service/settings-text.ts';
+import { startWatched } from '../../platform/service/start.ts';
+import { Block, type Command, lineOf, type Note, screenLinesOf } from '../../step.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
 import { command } from '../../util/quote.ts';
-import { addMember, promoteMember, removeMember } from '../requests.ts';
-import { otherEndpointsOf } from '../lasting-access.ts';
-import { transferLeadershipFrom } from '../leadership-transfer.ts';
-import { joinProgress, joinInstructions, joinSettings, type JoinSettings } from '../join.ts';
-import type { StepNote } from '../procedure.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
+import { formatDurationShort } from '../../util/units.ts';
+import { joinInstructions, joinProgress, joinSettings, type JoinSettings } from '../join.ts';
+import { type DueStep, type ProcedureOutcome, runProcedure, type StepDone, type StepNote } from '../procedure.ts';
+import { addMember, otherEndpointsOf, promoteMember, removeMember, transferLeadershipFrom } from '../requests.ts';
 import { stopIfRefused } from '../rules.ts';
-import type { LocalService } from './local/service-manager.ts';
-import { settingsProblems, startConfig } from './local/start-config.ts';
-import { nextStep, isRunning } from './next-step.ts';
-import { moveDataCommand } from './step-text.ts';
-import { nameOf, subjectOf } from './subject.ts';
-import type { StepContext } from './step-context.ts';
-import type { ReplaceState, Step } from './types.ts';
+import { isRunning, nameOf, nextStep, subjectOf } from './next-step.ts';
+import { settingsProblems, startConfig } from './start-config.ts';
+import type { LocalService, StepContext } from './step-context.ts';
+import { doneText, moveDataCommand } from './step-text.ts';
+import type { ReplaceState, Step, StepKind } from './types.ts';
+
+// § Replaces a member in a loop: probe, derive the next step, and execute it.
+
+export interface ReplaceOutcome extends ProcedureOutcome<StepKind> {
+  readonly state: ReplaceState;
+}
+
+/** @throws WardenError the error of a step; the same command resumes from that step */
+export async function runReplace(run: StepContext, onStep: (step: StepDone<StepKind>) => void): Promise<ReplaceOutcome> {
+  const { signal } = run.context;
+  let last: ReplaceState | undefined;
+  async function next(): Promise<DueStep<StepKind> | undefined> {
+    const state = (last = await run.probe(signal));
+    const step = nextStep(state);
+    const member = nameOf(state);
+    const gates = run.gates(state);
+    if (step === undefined) {
+      stopIfRefused(gates);
+      throw new WardenError('member-missing', `the peer URLs of ${member} are unknown`, { hint: 'add --peer-urls to `member replace`' });
+    }
+    if (step.kind === 'done') return undefined;
+    // After the removal, the remaining steps only repair the cluster.
+    const changesList = step.kind === 'move-leader' || step.kind === 'remove' || step.kind === 'add';
+    stopIfRefused(gates.filter(({ rule }) => changesList || rule === 'wrong-data'));
+    return { kind: step.kind, member, run: async () => [doneText(step, member), ...(await executeStep(step, state, run))] };
+  }
+  const outcome = await runProcedure({ name: 'replacement', next }, { ...run.context, logger: run.logger }, onStep);
+  await run.recordStore.clear(signal);
+  return { ...outcome, state: last! };
+}
+
+// § Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe.
 
 /** etcd may briefly report a learner as behind while clients are writing. */
 const PROMOTION_TIMEOUT_MS = 120_000;
@@ -41,7 +69,7 @@ const EXIT_GRACE_MS = 20_000;
  * @returns notes for the operator
  * @throws WardenError
  */
-export async function executeStep(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
+async function executeStep(step: Exclude<Step, { kind: 'done' }>, state: ReplaceState, run: StepContext): Promise<StepNote[]> {
   const name = nameOf(state);
   switch (step.kind) {
     case 'move-leader':

@@ -6,7 +6,7 @@ import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DataState, Refusal } from '../../data-dir/data-dir.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
-import type { StartConfig } from './local/start-config.ts';
+import type { StartConfig } from './start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 import { isUnknown } from '../../etcd/cluster/presence.ts';
 import { divergenceText } from '../../etcd/cluster/divergence.ts';

@@ -4,14 +4,12 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf, nameInOtherCase } from '../../etcd/cluster/cluster-view.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
-import { isPossible } from '../gates.ts';
-import { pendingGates, quorumGate, quorumRecoveryHint, reachGates } from '../quorum-gates.ts';
+import { isPossible, pendingGates, quorumGate, quorumRecoveryHint, reachGates } from '../gates.ts';
 import { gate, type MemberGate } from '../rules.ts';
 import { countText, hasMajority, isHealthy, votersOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText, type Evidence } from './diagnose.ts';
-import { settingsProblems } from './local/start-config.ts';
-import { joinRoleOf } from './next-step.ts';
-import { expectedSettingsOf, nameOf, subjectOf, type Subject } from './subject.ts';
+import { settingsProblems } from './start-config.ts';
+import { expectedSettingsOf, joinRoleOf, nameOf, type Subject, subjectOf } from './next-step.ts';
 import type { ReplaceState } from './types.ts';
 import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { memberText } from '../../util/names.ts';
@@ -50,7 +48,7 @@ export function replaceGates(state: ReplaceState, options: GateOptions): MemberG
   ];
 }
 
-/** The OpenShift etcd operator would undo manual changes. RKE2 and k3s have their own procedure; see rancher.ts. */
+/** The OpenShift etcd operator would undo manual changes. RKE2 and k3s have their own procedure; see platforms.ts. */
 export function openShiftGates({ openshift }: Pick<DetectedPlatform, 'openshift'>): MemberGate[] {
   if (openshift !== true) return [];
   return [

@@ -9,7 +9,7 @@ import { readAccount } from '../../restore/loss/compare.ts';
 import { emptyCopy, readClusterCopy, readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
 import { saveWarningsOf } from '../../restore/loss/save-command.ts';
 import type { DataCopy } from '../../restore/loss/types.ts';
-import { nameOf, subjectOf } from './subject.ts';
+import { nameOf, subjectOf } from './next-step.ts';
 import type { ReplaceRecord, ReplaceState, Symptom } from './types.ts';
 
 interface Replaced {

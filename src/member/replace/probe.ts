@@ -1,30 +1,36 @@
 /** Probes the state that a replacement depends on. */
+import { mkdir, readdir, rmdir } from 'node:fs/promises';
 import type { JobContext } from '../../context.ts';
+import { type DataPaths, findFreshStartObstacle, findMoveObstacle, inspectDataDir, walDirectoryOf } from '../../data-dir/data-dir.ts';
+import { findStayingNames, type NeededPath, neededPathsOf } from '../../data-dir/other-files.ts';
 import { asError } from '../../errors.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
-import { dialRefusalReason } from '../../etcd/transport/endpoint.ts';
-import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
-import { probeCluster } from '../../etcd/cluster/probe.ts';
-import { probePort } from '../../etcd/cluster/port-state.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import type { ClusterAccess, Stray } from '../../etcd/types.ts';
-import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
-import { inspectDataDir, type DataPaths, findFreshStartObstacle } from '../../data-dir/data-dir.ts';
-import { findStayingNames, neededPathsOf } from '../../data-dir/other-files.ts';
-import { isSameFile } from '../../platform/instances/files.ts';
-import { tryEdits } from '../../platform/service/edits.ts';
-import { membershipChanges } from '../../platform/service/settings-text.ts';
-import { findJoinObstacle } from '../join-check.ts';
-import { maximum } from '../../util/arrays.ts';
-import { symptomsOf, symptomsOfLog, type EditTrial, type Evidence } from './diagnose.ts';
-import type { LocalService } from './local/service-manager.ts';
-import { findObstacles } from './local/obstacles.ts';
-import { type StartConfig, startConfig } from './local/start-config.ts';
-import { expectedSettingsOf, subjectOf, validRecord } from './subject.ts';
-import type { StepContext } from './step-context.ts';
-import type { ProcessState, ReplaceState } from './types.ts';
+import { probePort } from '../../etcd/cluster/port-state.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { probeWrites } from '../../etcd/cluster/write-probe.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
+import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import type { RecordedDifference } from '../../etcd/hashkv/recorded-difference.ts';
+import { dialRefusalReason } from '../../etcd/transport/endpoint.ts';
+import type { ClusterAccess, Stray } from '../../etcd/types.ts';
+import { isSameFile } from '../../platform/instances/files.ts';
+import { unknownLaunch } from '../../platform/instances/launch.ts';
+import { tryEdits } from '../../platform/service/edits.ts';
+import { cannotSetError, membershipChanges } from '../../platform/service/settings-text.ts';
+import type { EtcdService } from '../../platform/service/types.ts';
+import { givenSettings } from '../../platform/settings.ts';
+import { initialClusterOfPods, type SidecarPod } from '../../platform/sidecar/pod.ts';
+import { maximum } from '../../util/arrays.ts';
+import { command } from '../../util/quote.ts';
+import { findJoinObstacle } from '../join.ts';
+import { type EditTrial, type Evidence, symptomsOf, symptomsOfLog } from './diagnose.ts';
+import { expectedSettingsOf, subjectOf, validRecord } from './next-step.ts';
+import { type StartConfig, startConfig } from './start-config.ts';
+import type { LocalService, StepContext } from './step-context.ts';
+import type { ProcessState, ReplaceState } from './types.ts';
+
+// § Probes the state that a replacement depends on.
 
 export interface ProbeOptions {
   readonly access: ClusterAccess;
@@ -167,5 +173,61 @@ async function trySettings(
   return {
     managed,
     edit: paths instanceof Error ? { paths: [], failure: paths.message, isManual: manager.allowsManualEdit === true } : { paths },
+  };
+}
+
+// § Checks, before a member is removed, whether this command can stop its process and move its data.
+
+/** @returns the reasons why it cannot; empty if there are none */
+export async function findObstacles(
+  { dataDir, walDir }: DataPaths,
+  manager: EtcdService,
+  signal: AbortSignal,
+  needed: readonly NeededPath[] = [],
+): Promise<string[]> {
+  const found = await Promise.all([
+    manager.findObstacle(signal),
+    findMoveObstacle(dataDir, (await findStayingNames(dataDir, needed)).length > 0),
+    walDir === undefined ? undefined : findMoveObstacle(walDir),
+  ]);
+  return found.flatMap((obstacle) => obstacle ?? []);
+}
+
+// § Manages the etcd container from its sidecar. The kubelet restarts etcd forever, but etcd exits at once unless its WAL
+// directory exists. A running etcd exits when its member is removed.
+
+export function podManager(pod: SidecarPod): LocalService {
+  const { dataDir } = pod;
+  const wal = walDirectoryOf({ dataDir, walDir: undefined });
+  const listWal = (): Promise<string[] | undefined> => readdir(wal).catch(() => undefined);
+  // The DNS record of a new pod can be stale.
+  const ownPeerUrl = `http://127.0.0.1:${new URL(pod.peerUrls.get(pod.name)!).port}`;
+  const where = `the etcd container of pod ${pod.name}`;
+  const flags = [
+    `--name=${pod.name}`,
+    `--initial-advertise-peer-urls=${pod.peerUrls.get(pod.name)}`,
+    `--initial-cluster=${initialClusterOfPods(pod)}`,
+    '--initial-cluster-state=existing',
+  ];
+  async function isStarted(signal: AbortSignal): Promise<boolean> {
+    const files = await listWal();
+    return files !== undefined && (files.length === 0 || (await probePeers([ownPeerUrl], signal)) === 'open');
+  }
+  return {
+    name: where,
+    commands: { stop: command('rmdir', wal), start: command('mkdir', '-p', wal), log: command('kubectl', 'logs', pod.name, '-c', 'etcd') },
+    allowsManualEdit: true,
+    isStarted,
+    findExit: async (_, signal) => ((await isStarted(signal)) ? undefined : 'has exited'),
+    findObstacle: () => Promise.resolve(undefined),
+    async stop() {
+      if ((await listWal())?.length === 0) await rmdir(wal);
+    },
+    readLaunch: () => Promise.resolve({ ...unknownLaunch('it is in another container'), settings: givenSettings(flags, []) }),
+    planEdits: ([change]) => (change === undefined ? Promise.resolve([]) : Promise.reject(cannotSetError(where, change))),
+    async start() {
+      await mkdir(wal, { recursive: true, mode: 0o700 });
+    },
+    readLog: () => Promise.resolve([]),
   };
 }

@@ -1,10 +1,11 @@
+/** What the steps of a replacement work with. */
 import type { JobContext } from '../../context.ts';
-import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
 import type { StartWatch } from '../../platform/service/start.ts';
+import type { EtcdService } from '../../platform/service/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { MemberGate } from '../rules.ts';
-import type { LocalService } from './local/service-manager.ts';
 import type { ReplaceRecordStore } from './record.ts';
 import type { ReplaceRecord, ReplaceState } from './types.ts';
 
@@ -32,4 +33,11 @@ export interface StepContext {
   readonly logger: Logger;
   readonly now: () => Date;
   readonly timing: ReplaceTiming;
+}
+
+export interface LocalService extends EtcdService {
+  /** Called before a file is changed or created. Without it, the copy is next to the file. */
+  readonly keepOriginal?: (path: string) => Promise<void>;
+  /** If its settings cannot be edited, the replacement waits for an operator to do it, instead of refusing. */
+  readonly allowsManualEdit?: boolean;
 }

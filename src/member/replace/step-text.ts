@@ -6,8 +6,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { setAsideCommand, SHELL_STAMP } from '../../platform/data-commands.ts';
-import { joinRoleOf, nextStep } from './next-step.ts';
-import { nameOf, subjectOf } from './subject.ts';
+import { joinRoleOf, nameOf, nextStep, subjectOf } from './next-step.ts';
 import type { ReplaceState, Step, StepKind } from './types.ts';
 
 export interface PlannedStep {

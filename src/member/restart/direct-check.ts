@@ -1,20 +1,25 @@
-/**
- * Checks the restarted member at the addresses of its own settings, which the configured connection may not fit. It
- * sends no password and no token, and recognizes the member by its IDs. It therefore needs no CA.
- */
+/** Checks the restarted member and its peers at their own addresses, which the configured connection may not fit. */
+import { readDatabaseFacts } from '../../data-dir/database-facts.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { withoutLogin } from '../../etcd/client/access.ts';
+import { accessThrough, withoutLogin } from '../../etcd/client/access.ts';
+import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { type MemberClient, withMember } from '../../etcd/client/member-client.ts';
 import type { Identity } from '../../etcd/cluster/cluster-selection.ts';
 import { MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { probeFailureOf } from '../../etcd/error-causes.ts';
 import { hex } from '../../etcd/ids.ts';
+import { dialRefusalReason } from '../../etcd/transport/endpoint.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';
+import type { StoredMember } from '../../mvcc/members.ts';
 import { listClientUrls } from '../../platform/instances/connection.ts';
 import { usualCertificatesOf } from '../../platform/instances/launch.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { needsClientCertificate, rehearseHandshake } from '../../platform/start/handshake.ts';
+import { orUndefined } from '../../util/fallback.ts';
 import { succeeds } from '../../util/waiting.ts';
+
+// § Checks the restarted member at the addresses of its own settings, which the configured connection may not fit. It
+// sends no password and no token, and recognizes the member by its IDs. It therefore needs no CA.
 
 /** Best first. `behind`: it has a leader. `rejected`: waiting does not help. */
 const STATES = ['caught-up', 'behind', 'absent', 'rejected'] as const;
@@ -118,4 +123,24 @@ function isDenied(error: unknown): boolean {
 function failureOf(thrown: unknown): DirectResult {
   const error = asError(thrown);
   return { state: probeFailureOf(error) === 'rejected' ? 'rejected' : 'absent', message: error.message };
+}
+
+// § Finds out whether the other members have a quorum, if the restarted member is the only endpoint and does not respond.
+
+/** Queries the voters that the database of the member lists. It sends no password and no token. */
+export async function peersHaveQuorum({ identity, effective }: EtcdInstance, access: ClusterAccess, signal: AbortSignal): Promise<boolean> {
+  if (!access.discover || identity === undefined || effective.readAt === undefined) return false;
+  const { clusterId, memberId } = identity;
+  const credentials = credentialsOf(access);
+  const mayDial = (url: string): boolean =>
+    orUndefined(() => dialRefusalReason(credentials.parse(url), credentials.endpoints) === undefined) === true;
+  async function servesReads({ id, clientUrls }: StoredMember): Promise<boolean> {
+    const accesses = clientUrls.filter(mayDial).map((url) => accessThrough(withoutLogin(access), [url]));
+    const { state } = await checkDirectly(accesses, { identity: { clusterId, memberId: hex(id) }, raftIndex: 0n }, signal);
+    return state === 'caught-up';
+  }
+  const database = await readDatabaseFacts(effective.readAt.dataDir, signal);
+  const peers = database?.members.filter(({ id, isLearner }) => !isLearner && hex(id) !== memberId) ?? [];
+  const results = await Promise.all(peers.map(servesReads));
+  return results.includes(true);
 }

@@ -1,9 +1,22 @@
-/** Decides whether the etcd of this host may be restarted. Pure. */
+/** Decides whether the etcd of this host may be restarted, and whether it would start and serve its clients afterwards. Pure. */
+import type { DatabaseFacts } from '../../data-dir/database-facts.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { isUnknown } from '../../etcd/cluster/presence.ts';
 import { countText, hasMajority, healthyOf, isHealthy, majority, votersOf } from '../../etcd/cluster/voters.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
+import type { Launch } from '../../platform/instances/types.ts';
+import { fillsQuota } from '../../platform/quota-setting.ts';
+import { findValueProblem } from '../../platform/service/config-values.ts';
+import type { SettingChange } from '../../platform/service/settings-text.ts';
+import { settingOf } from '../../platform/settings.ts';
+import type { StartObstacle } from '../../platform/start/types.ts';
+import { neededRelease } from '../../platform/start/version.ts';
+import { unknownIn } from '../../platform/statefulset/unknown-values.ts';
+import { maximum } from '../../util/arrays.ts';
+import { formatBytes } from '../../util/units.ts';
 import { gate, type MemberGate } from '../rules.ts';
+
+// § Decides whether the etcd of this host may be restarted. Pure.
 
 export interface RestartFacts {
   /** Such as `etcd.service`. */
@@ -62,4 +75,96 @@ function quorumGate({ label, view, own, isServing }: RestartFacts): MemberGate {
       ? `the cluster may be unavailable until ${label} is back: ${count}; ${unknown.map(labelOf).join(', ')} cannot be queried from this host`
       : `the cluster is unavailable until ${label} is back: ${count}`;
   return gate('quorum-after', 'overridden', message);
+}
+
+// § Decides whether etcd would start and work after a restart. Pure.
+
+/** What is unknown is undefined, and refuses nothing. */
+export interface NextStart {
+  readonly obstacles: readonly StartObstacle[];
+  readonly version: string | undefined;
+  readonly database: DatabaseFacts | undefined;
+  readonly quota: number | undefined;
+  readonly formerQuota: number;
+}
+
+type Restarted = Pick<RestartFacts, 'label' | 'view' | 'own'>;
+
+export function startGates(member: Restarted, changes: readonly SettingChange[], start: NextStart): MemberGate[] {
+  const invalid = changes.flatMap(({ flag, value }) => (value === undefined ? [] : (findValueProblem(flag, value) ?? [])));
+  if (invalid.length > 0) return invalid.map((message) => gate('start-settings', 'refused', message, { hint: 'correct --set' }));
+  return [...obstacleGates(start), ...versionGates(member, start), ...quotaGates(member, start)];
+}
+
+function obstacleGates({ obstacles, database }: NextStart): MemberGate[] {
+  const hasPeers = database?.members.length !== 1;
+  // A restart resets the unit's failures.
+  const remaining = obstacles.filter(({ code }) => code !== 'unit-start-limit');
+  return remaining.map(({ blocks, message, hint }) => {
+    const isFatal = blocks === 'start' || (blocks === 'peers' && hasPeers);
+    return gate('start-settings', isFatal ? 'refused' : 'warned', `at the next start, ${message}`, { hint });
+  });
+}
+
+function versionGates({ label }: Restarted, { version, database }: NextStart): MemberGate[] {
+  const needed = neededRelease(version, [database?.release]);
+  if (needed === undefined) return [];
+  const message = `${label} would start etcd ${version}, but its data is from etcd ${needed}`;
+  return [gate('start-settings', 'refused', message, { hint: `install etcd ${needed} again` })];
+}
+
+/** One member above its quota raises NOSPACE for all. A cluster that is full already must stay able to restart its members. */
+function quotaGates(member: Restarted, { quota, formerQuota, database }: NextStart): MemberGate[] {
+  const { view } = member;
+  const bytes = expectedBytesOf(member, database);
+  if (quota === undefined || !fillsQuota(bytes, quota)) return [];
+  const sizes = `the quota would be ${formatBytes(quota)}, and the database has ${formatBytes(bytes)}`;
+  const hint = `quota-backend-bytes is in bytes: choose ${2 * bytes} or more, or first shrink the database with \`etcd-warden defrag\``;
+  const hasRoomNow = !(view instanceof Error) && view.alarms.every(({ type }) => type !== 'NOSPACE');
+  const doesHarm = bytes >= quota && (quota !== formerQuota || hasRoomNow);
+  if (!doesHarm) return [gate('start-settings', 'warned', sizes, { hint })];
+  return [gate('start-settings', 'refused', `${sizes}, so the whole cluster would reject writes with NOSPACE`, { hint })];
+}
+
+/** A member that is down has yet to receive what the others have. */
+function expectedBytesOf({ view, own }: Restarted, database: DatabaseFacts | undefined): number {
+  if (own?.status !== undefined) return own.status.dbSize;
+  const members = view instanceof Error || own === undefined ? [] : view.members;
+  return maximum([database?.bytes ?? 0, ...members.map(({ status }) => status?.dbSizeInUse ?? 0)]);
+}
+
+// § Warns if a restart changes how clients connect to the member. It refuses nothing, because the change is deliberate. Pure.
+
+export interface ClientFacts {
+  readonly name: string;
+  readonly running: Launch;
+  readonly next: Launch;
+  readonly changes: readonly SettingChange[];
+  /** Whether the next settings allow a connection from this host. */
+  readonly mayConnect: boolean;
+}
+
+const CLIENT_FLAGS = ['listen-client-urls', 'advertise-client-urls', 'client-cert-auth', 'trusted-ca-file'];
+
+export function changedClientFlags({ running, next, changes }: Pick<ClientFacts, 'running' | 'next' | 'changes'>): string[] {
+  // An interrupted run has made the change already, and an operator may have edited the settings manually.
+  const isGiven = (flag: string): boolean => changes.some((change) => change.flag === flag);
+  const isKnown = (flag: string): boolean =>
+    [running, next].every((launch) => launch.complete && unknownIn(settingOf(launch, flag) ?? '') === undefined);
+  const isEdited = (flag: string): boolean => isKnown(flag) && settingOf(running, flag) !== settingOf(next, flag);
+  return CLIENT_FLAGS.filter((flag) => isGiven(flag) || isEdited(flag));
+}
+
+export function clientGates(facts: ClientFacts): MemberGate[] {
+  const { name, mayConnect } = facts;
+  const changed = changedClientFlags(facts);
+  if (changed.length === 0) return [];
+  const reminder = gate('start-settings', 'warned', `the restart changes how clients connect to ${name}: ${changed.join(', ')}`, {
+    hint: "the daemon's configuration needs the change too: update `endpoints` and `tls` there, and in the other clients of etcd",
+  });
+  if (mayConnect) return [reminder];
+  const message = `this command may be unable to connect to ${name} after the restart, and then fails although etcd runs`;
+  const hint =
+    'give it a client certificate that the new settings accept, with --cert and --key, and keep a TCP address in listen-client-urls';
+  return [gate('start-settings', 'warned', message, { hint }), reminder];
 }

@@ -1,35 +1,35 @@
 /** Implements `member restart`. */
 import { readFile, rm } from 'node:fs/promises';
 import type { JobContext } from '../../context.ts';
-import { WardenError } from '../../errors.ts';
+import { hasData } from '../../data-dir/data-dir.ts';
+import { writeEdit } from '../../data-dir/files.ts';
+import { usageError, WardenError } from '../../errors.ts';
 import { accessOf, accessThrough } from '../../etcd/client/access.ts';
 import { withClusterLock } from '../../etcd/coordination/cluster-lock.ts';
 import { openCoordination } from '../../etcd/coordination/coordination.ts';
+import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { hasData } from '../../data-dir/data-dir.ts';
-import { writeEdit } from '../../data-dir/files.ts';
-import type { Launch } from '../../platform/instances/types.ts';
-import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { readOpenJournals } from '../../platform/attempts/journals.ts';
+import { listInstances } from '../../platform/instances/list.ts';
+import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { withChange } from '../../platform/service/edited-launch.ts';
 import { applyEdits, keepBeside, tryEdits } from '../../platform/service/edits.ts';
 import type { SettingChange } from '../../platform/service/settings-text.ts';
 import { isServing, listenPeerUrlOf, type StartWatch, startWatched, waitUntilServing } from '../../platform/service/start.ts';
+import { staticPodService } from '../../platform/service/static-pods.ts';
+import { unitService } from '../../platform/service/systemd.ts';
 import type { EtcdService } from '../../platform/service/types.ts';
 import { isSet } from '../../platform/settings.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { lastingAccessOf, otherEndpointsOf } from '../lasting-access.ts';
+import { lastingAccessOf, otherEndpointsOf } from '../requests.ts';
 import { gate, type MemberGate, refusedBy, stopIfRefused } from '../rules.ts';
-import { findRequiredAddresses, waitForAddresses } from './advertised.ts';
-import { hasQuorumWith, memberIn, probeOrError, waitForCatchUp } from './catch-up.ts';
-import { changedClientFlags, clientGates } from './client-gates.ts';
-import { checkDirectly, findDirectAccesses } from './direct-check.ts';
-import { type RestartFacts, restartGates } from './gates.ts';
-import { findLocalEtcd, type LocalChoice } from './local-etcd.ts';
-import { readNextStart } from './next-start.ts';
-import { peersHaveQuorum } from './peer-quorum.ts';
-import { checkHandshake, checkImages, checkNewCertificate } from './rehearsals.ts';
-import { startGates } from './start-gates.ts';
+import { findRequiredAddresses, hasQuorumWith, memberIn, probeOrError, waitForAddresses, waitForCatchUp } from './catch-up.ts';
+import { checkDirectly, findDirectAccesses, peersHaveQuorum } from './direct-check.ts';
+import { changedClientFlags, clientGates, type RestartFacts, restartGates, startGates } from './gates.ts';
+import { checkHandshake, checkImages, checkNewCertificate, readNextStart } from './next-start.ts';
+
+// § Implements `member restart`.
 
 export interface RestartRequest extends LocalChoice {
   readonly cluster: string;
@@ -197,4 +197,45 @@ async function restartWith<T>(
     await cycle(putBack);
     throw new WardenError('surprise', `${error.message}. The old settings were put back, and etcd runs again`, { hint: 'correct --set' });
   }
+}
+
+// § Finds the etcd that `member restart` works on.
+
+interface LocalChoice {
+  /** A name or hex ID. */
+  readonly member: string | undefined;
+  readonly unit: string | undefined;
+  readonly staticPod: string | undefined;
+}
+
+/**
+ * @returns no service for an etcd without a unit or static pod of its own
+ * @throws WardenError unless exactly one instance can be meant
+ */
+async function findLocalEtcd(
+  { member, unit, staticPod }: LocalChoice,
+  view: ClusterView | Error,
+  signal: AbortSignal,
+): Promise<{ readonly instance: EtcdInstance; readonly service: EtcdService | undefined }> {
+  const all = await listInstances(signal);
+  const chosen = all.filter(
+    (each) =>
+      (member === undefined || [each.effective.name, each.identity?.memberId].includes(member)) &&
+      (unit === undefined || (each.platform === 'systemd' && each.unit === unit.replace(/\.service$/, ''))) &&
+      (staticPod === undefined || each.manifest === staticPod),
+  );
+  const inCluster = chosen.filter(({ identity }) => !(view instanceof Error) && identity?.clusterId === hex(view.clusterId));
+  // A distribution package leaves a unit that was never used.
+  const used = chosen.filter(({ identity, pid }) => identity !== undefined || pid !== undefined);
+  const [instance, another] = [inCluster, used, chosen].find(({ length }) => length > 0) ?? [];
+  const found = all.map(({ label, effective }) => `${label} (${effective.name ?? 'unnamed'})`).join(', ') || 'none';
+  if (instance === undefined)
+    throw new WardenError('member-missing', `this host has no such etcd; it has ${found}`, {
+      hint: 'run this command on the host of the member',
+    });
+  if (another !== undefined) throw usageError(`several etcd instances could be meant: ${found}`, 'choose one with --unit or --static-pod');
+  const { platform, manifest, effective } = instance;
+  if (platform === 'systemd') return { instance, service: unitService(instance.unit!) };
+  const isPod = manifest !== undefined && (platform === 'kubeadm' || platform === 'plain');
+  return { instance, service: isPod ? staticPodService(manifest, effective.dataDir) : undefined };
 }

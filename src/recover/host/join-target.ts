@@ -2,7 +2,7 @@
 import { refused } from '../../errors.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
-import { findJoinObstacle, findOlderBinary } from '../../member/join-check.ts';
+import { findJoinObstacle, findOlderBinary } from '../../member/join.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { accessAt, type RecoverContext } from '../context.ts';
 import type { JoinJournal } from '../journal.ts';

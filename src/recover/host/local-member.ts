@@ -6,7 +6,7 @@ import { refused, WardenError } from '../../errors.ts';
 import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { hasData } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
-import { findOlderBinary } from '../../member/join-check.ts';
+import { findOlderBinary } from '../../member/join.ts';
 import { findLocalApiServer, listControlPlaneUnits } from '../../platform/instances/api-server.ts';
 import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
 import { isInOtherNetwork } from '../../platform/instances/endpoints.ts';

@@ -1,6 +1,6 @@
 /** Controls etcd and its clients on this host, whichever platform runs them. */
 import { WardenError } from '../../errors.ts';
-import type { LocalService } from '../../member/replace/local/service-manager.ts';
+import type { LocalService } from '../../member/replace/step-context.ts';
 import { startUnits, stopUnits } from '../../platform/service/control-plane-units.ts';
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
 import { runHostCommand } from '../../platform/service/run-command.ts';

@@ -1,6 +1,6 @@
 /** Prints what prevents a member from being replaced on this host. obstacles.test.ts runs this in a separate mount namespace. */
 import { findFreshStartObstacle } from '../../../src/data-dir/data-dir.ts';
-import { findObstacles } from '../../../src/member/replace/local/obstacles.ts';
+import { findObstacles } from '../../../src/member/replace/probe.ts';
 import { staticPodService } from '../../../src/platform/service/static-pods.ts';
 
 const [dataDir = '', manifest = '', walDir] = process.argv.slice(2);

@@ -1,8 +1,7 @@
 // @programs etcd-3.4 etcd-3.6 etcd-3.7
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openCoordination } from '../../../src/etcd/coordination/coordination.ts';
-import { addMember } from '../../../src/member/requests.ts';
-import { transferLeadershipFrom } from '../../../src/member/leadership-transfer.ts';
+import { addMember, transferLeadershipFrom } from '../../../src/member/requests.ts';
 import { runInProcess, type CliResult } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';

@@ -7,7 +7,7 @@ import { program } from '../../../tools/programs.ts';
 import { openReplace, type ReplaceRequest, type ReplaceTask } from '../../../src/member/replace/replace.ts';
 import type { JobContext } from '../../../src/context.ts';
 import { compareHashes } from '../../../src/etcd/hashkv/hash-comparison.ts';
-import type { ReplaceOutcome } from '../../../src/member/replace/step-loop.ts';
+import type { ReplaceOutcome } from '../../../src/member/replace/actions.ts';
 import type { Cluster } from './cluster.ts';
 import type { Member } from './member.ts';
 import { run, until } from '../processes.ts';

@@ -3,7 +3,7 @@ import { clusterViewOf, memberView } from '../../../test/support/etcd/membership
 import { podMember, sidecarPod } from '../../../test/support/kubernetes/sidecar-pods.ts';
 import type { Member } from '../../etcd/types.ts';
 import { nextStep } from './next-step.ts';
-import { type PodFacts, statefulSetGates } from './statefulset.ts';
+import { type PodFacts, statefulSetGates } from './platforms.ts';
 import type { ReplaceState } from './types.ts';
 
 const BROKEN = [podMember(0), podMember(1, { is: 'down' }), podMember(2)];

@@ -1,7 +1,7 @@
 /** The settings with which etcd joins a cluster. */
-import { isSameList } from '../../../platform/service/settings-text.ts';
-import { configFileOf, type UsedSettings, settingOf } from '../../../platform/settings.ts';
-import type { JoinSettings } from '../../join.ts';
+import { isSameList } from '../../platform/service/settings-text.ts';
+import { configFileOf, type UsedSettings, settingOf } from '../../platform/settings.ts';
+import type { JoinSettings } from '../join.ts';
 
 /** An undefined setting is not set, so the etcd default applies. */
 export interface StartConfig {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { givenSettings } from '../../../platform/settings.ts';
+import { givenSettings } from '../../platform/settings.ts';
 import { settingsProblems, startConfig } from './start-config.ts';
 
 describe('the start settings of a member', () => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { StartObstacle } from '../../platform/start/types.ts';
-import { type NextStart, startGates } from './start-gates.ts';
+import { type NextStart, startGates } from './gates.ts';
 
 const DATABASE = { members: [], hasRemovedMembers: false, release: '3.6.0', bytes: 1_000 };
 const FINE: NextStart = { obstacles: [], version: '3.6.4', database: DATABASE, quota: 4_000, formerQuota: 4_000 };

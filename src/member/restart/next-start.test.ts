@@ -6,7 +6,7 @@ import { createCa } from '../../../test/support/network/certificates.ts';
 import { unknownLaunch } from '../../platform/instances/launch.ts';
 import type { Launch } from '../../platform/instances/types.ts';
 import { withChange } from '../../platform/service/edited-launch.ts';
-import { checkHandshake } from './rehearsals.ts';
+import { checkHandshake } from './next-start.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'warden-rehearsals-'));
 afterAll(() => rmSync(directory, { recursive: true }));
