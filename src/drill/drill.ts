@@ -37,7 +37,7 @@ import { randomRecoveryPoint } from '../restore/changes/random-recovery-point.ts
 import { sourceOfRecoveryPoint } from '../restore/changes/point-in-time-source.ts';
 import { newestGoodBackup } from '../restore/choose-backup.ts';
 import { sourceOfBackup } from '../restore/build/snapshot-source.ts';
-import { chooseServer } from './choose-server.ts';
+import { chooseServer } from './scratch-etcd.ts';
 import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
 import { readStoreIdentity } from '../catalog/checks/store-identity.ts';

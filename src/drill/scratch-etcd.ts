@@ -1,17 +1,25 @@
-/** Starts the scratch etcd of a drill on a restored data directory. Only this process can use it. */
+/** Chooses and starts the scratch etcd of a drill on a restored data directory. Only this process can use it. */
+import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { WardenError } from '../errors.ts';
+import { PID_FILE } from '../data-dir/drill-directory.ts';
+import { refused, WardenError } from '../errors.ts';
 import { MemberClient } from '../etcd/client/member-client.ts';
 import type { ClusterAccess, NewMember } from '../etcd/types.ts';
-import type { EtcdBinary } from '../restore/build/etcd-binaries.ts';
-import { wait } from '../util/waiting.ts';
-import { createDrillCertificate } from './certificate.ts';
-import { PID_FILE } from '../data-dir/drill-directory.ts';
+import { isScript, readUnitBinary } from '../platform/instances/binary.ts';
+import { listUnits } from '../platform/instances/units.ts';
+import { type EtcdBinary, findEtcd } from '../restore/build/etcd-binaries.ts';
 import { etcdExitError } from '../restore/build/scratch/exit-error.ts';
-import { startGuarded, type GuardedProcess } from '../restore/build/scratch/guarded-process.ts';
+import { type GuardedProcess, startGuarded } from '../restore/build/scratch/guarded-process.ts';
+import type { EtcdMinor } from '../restore/build/types.ts';
+import { chooseMinor } from '../restore/build/versions.ts';
+import { pushAll } from '../util/arrays.ts';
+import { DAY_MS } from '../util/units.ts';
+import { wait } from '../util/waiting.ts';
+
+// § Starts the scratch etcd of a drill on a restored data directory. Only this process can use it.
 
 export interface DrillServer {
   readonly access: ClusterAccess;
@@ -148,4 +156,145 @@ async function findFreePort(): Promise<number> {
   const { port } = server.address() as AddressInfo;
   await once(server.close(), 'close');
   return port;
+}
+
+// § Chooses the etcd binary that a drill starts.
+
+interface ScratchServer {
+  readonly etcd: EtcdBinary | undefined;
+  readonly minor: EtcdMinor;
+  /** Set when there is no etcd to start. */
+  readonly why: string | undefined;
+}
+
+/**
+ * Uses the configured binary, or else the first that fits of the one on the PATH and those of this host's units.
+ * @param version the etcd version of the backup, or empty if unknown
+ * @param configured the etcd binary that the user specified
+ * @throws WardenError `refused` if the specified etcd cannot start on the backup; `usage`, `refused` if no release can
+ */
+export async function chooseServer(
+  version: string,
+  configured: string | undefined,
+  signal: AbortSignal,
+  root = '/',
+): Promise<ScratchServer> {
+  const backup = version === '' ? undefined : version;
+  const preferred = await tryBinary(configured, backup, signal);
+  if (typeof preferred !== 'string') return preferred;
+  // A user who specifies an etcd binary expects it to start. Checking only the files would hide the problem.
+  if (configured !== undefined)
+    throw refused(
+      `cannot start etcd for this drill: ${preferred}`,
+      'specify a different binary with drill.etcd (--drill-etcd). Without an etcd binary, only the restored files are checked, which is a weaker check',
+    );
+
+  const reasons = new Set([preferred]);
+  for (const unit of await listUnits(root, signal)) {
+    const binary = await readUnitBinary(unit, root);
+    // A script may ignore its arguments, and start the real member.
+    if (binary === undefined || (await isScript(join(root, binary.path)))) continue;
+    const found = binary.isTrusted
+      ? await tryBinary(join(root, binary.path), backup, signal)
+      : `another user may change ${binary.path}, so it is only run if drill.etcd names it`;
+    if (typeof found !== 'string') return found;
+    reasons.add(found);
+  }
+  return { etcd: undefined, minor: minorFor(undefined, backup), why: [...reasons].join(', and ') };
+}
+
+/** @returns the reason if the binary cannot start on the backup */
+async function tryBinary(path: string | undefined, backup: string | undefined, signal: AbortSignal): Promise<ScratchServer | string> {
+  const etcd = await findEtcd(path, signal);
+  if (typeof etcd === 'string') return etcd;
+  try {
+    return { etcd, minor: minorFor(etcd.minor, backup), why: undefined };
+  } catch (error) {
+    if (!(error instanceof WardenError)) throw error;
+    return error.message;
+  }
+}
+
+function minorFor(requested: EtcdMinor | undefined, backup: string | undefined): EtcdMinor {
+  return chooseMinor({ requested, backup, head: undefined, installed: undefined }).minor;
+}
+
+// § Creates a self-signed certificate for one drill. The scratch etcd holds all of the cluster's data, and every user on
+// the host can reach loopback, so it accepts only clients with this certificate.
+//
+// The common name is `root`: with authentication enabled, etcd (since 3.2) uses the common name as the user name, and
+// only root may read and hash everything. Node cannot create certificates, so this module writes DER (X.680, RFC 5280).
+
+export interface DrillCertificate {
+  /** The certificate and the key are PEM-encoded. */
+  readonly certificate: string;
+  readonly key: string;
+}
+
+const SEQUENCE = 0x30;
+const SET = 0x31;
+const ECDSA_WITH_SHA256 = tlv(SEQUENCE, oid('1.2.840.10045.4.3.2'));
+const LOOPBACK = Buffer.from([127, 0, 0, 1]);
+
+export function createDrillCertificate(now: Date): DrillCertificate {
+  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const name = tlv(SEQUENCE, tlv(SET, tlv(SEQUENCE, oid('2.5.4.3'), tlv(0x0c, Buffer.from('root')))));
+  const serial = randomBytes(16);
+  serial[0] = (serial[0]! & 0x3f) | 0x40; // must be positive, without a leading zero byte
+  const body = tlv(
+    SEQUENCE,
+    tlv(0xa0, tlv(0x02, Buffer.from([2]))), // version 3
+    tlv(0x02, serial),
+    ECDSA_WITH_SHA256,
+    name,
+    // The longest possible drill takes 24 days. Backdating by one day allows for a clock correction during the drill.
+    tlv(SEQUENCE, time(now.getTime() - DAY_MS), time(now.getTime() + 60 * DAY_MS)),
+    name,
+    publicKey.export({ type: 'spki', format: 'der' }),
+    tlv(
+      0xa3,
+      tlv(
+        SEQUENCE,
+        extension('2.5.29.19', tlv(SEQUENCE, tlv(0x01, Buffer.from([0xff])))), // basicConstraints: CA
+        extension('2.5.29.15', tlv(0x03, Buffer.from([2, 0x84]))), // digitalSignature and keyCertSign
+        extension('2.5.29.37', tlv(SEQUENCE, oid('1.3.6.1.5.5.7.3.1'), oid('1.3.6.1.5.5.7.3.2'))), // serverAuth and clientAuth
+        extension('2.5.29.17', tlv(SEQUENCE, tlv(0x87, LOOPBACK), tlv(0x82, Buffer.from('localhost')))),
+      ),
+    ),
+  );
+  const signature = sign('sha256', body, privateKey);
+  const der = tlv(SEQUENCE, body, ECDSA_WITH_SHA256, tlv(0x03, Buffer.from([0]), signature));
+  const lines = der.toString('base64').match(/.{1,64}/g) ?? [];
+  return {
+    certificate: `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`,
+    key: String(privateKey.export({ type: 'pkcs8', format: 'pem' })),
+  };
+}
+
+function extension(id: string, value: Buffer): Buffer {
+  return tlv(SEQUENCE, oid(id), tlv(0x04, value));
+}
+
+function tlv(tag: number, ...parts: readonly Buffer[]): Buffer {
+  const content = Buffer.concat(parts);
+  const { length } = content;
+  const head = length < 0x80 ? [tag, length] : length < 0x100 ? [tag, 0x81, length] : [tag, 0x82, length >> 8, length & 0xff];
+  return Buffer.concat([Buffer.from(head), content]);
+}
+
+/** RFC 5280 requires UTCTime before 2050, and GeneralizedTime after it. */
+function time(ms: number): Buffer {
+  const text = new Date(ms).toISOString().replace(/[-T:]|\.\d+/g, '');
+  return text < '2050' ? tlv(0x17, Buffer.from(text.slice(2))) : tlv(0x18, Buffer.from(text));
+}
+
+function oid(dotted: string): Buffer {
+  const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
+  const bytes = [first * 40 + second];
+  for (const part of rest) {
+    const groups = [part & 0x7f];
+    for (let left = part >>> 7; left > 0; left >>>= 7) groups.unshift((left & 0x7f) | 0x80);
+    pushAll(bytes, groups);
+  }
+  return tlv(0x06, Buffer.from(bytes));
 }

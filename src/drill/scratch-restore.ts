@@ -13,10 +13,8 @@ import { buildMembers } from '../restore/build/build.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import type { EtcdBinary } from '../restore/build/etcd-binaries.ts';
 import type { EtcdMinor, RestoreContext, RestoreSource } from '../restore/build/types.ts';
-import { Comparison } from './compare.ts';
+import { checkOffline, Comparison, sampleRecords } from './compare.ts';
 import { type DrillDirectory, makeDrillDirectory } from '../data-dir/drill-directory.ts';
-import { checkOffline } from './offline-check.ts';
-import { sampleRecords } from './sample.ts';
 import { startServer, type DrillServer } from './scratch-etcd.ts';
 
 export interface ScratchRestoreRequest {
