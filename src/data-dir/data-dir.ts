@@ -1,25 +1,25 @@
 /** Inspects and moves the data directory of a member on this host. */
 import { lstat, mkdir, readdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { formatBytes } from '../util/units.ts';
-import { asError, refused, WardenError } from '../errors.ts';
-import { command } from '../util/quote.ts';
-import { copySelinuxLabel } from '../disk/selinux-label.ts';
-import { readFreeBytes } from '../disk/free-space.ts';
 import { withDiskTimeout } from '../disk/disk-timeout.ts';
-import { type Damage, findDamage } from './damage.ts';
-import { exists, readFileHead, LABEL_HINT, findWriteObstacle } from './files.ts';
-import { databaseOf, isHoldLink } from './hold-link.ts';
-import { findProcessUsing } from './in-use.ts';
-import { refuseUntrustedDataLinks } from './links.ts';
+import { readFreeBytes } from '../disk/free-space.ts';
+import { copySelinuxLabel } from '../disk/selinux-label.ts';
+import { asError, refused, WardenError } from '../errors.ts';
 import { refuseUntrustedLinks } from '../util/links.ts';
-import { findMemberDirectory } from './member-directory.ts';
 import { mountIn, readMounts } from '../util/mounts.ts';
+import { command } from '../util/quote.ts';
+import { formatBytes } from '../util/units.ts';
+import { succeeds } from '../util/waiting.ts';
+import { type Damage, findDamage } from './damage.ts';
+import { changeOwner, exists, findWriteObstacle, LABEL_HINT, readFileHead, replacementOwner } from './files.ts';
+import { findProcessUsing, leadsToOtherShare } from './in-use.ts';
+import { findMemberDirectory, isMovedAway } from './moved-away.ts';
 import { findStayingNames, findTrappedPath, type NeededPath } from './other-files.ts';
-import { changeOwner, replacementOwner } from './owner.ts';
-import { findExisting } from './paths.ts';
+import { databaseOf, findExisting, isHoldLink, refuseUntrustedDataLinks } from './paths.ts';
 import { Renames } from './renames.ts';
 import { type Identity, identityIn, WAL_FILE_BYTES, WAL_HEAD_BYTES } from './wal.ts';
+
+// § Inspects and moves the data directory of a member on this host.
 
 export interface DataPaths {
   /** An absolute path. */
@@ -317,4 +317,21 @@ async function onDisk<T>(what: string, hint: string, signal: AbortSignal, work: 
     if (error instanceof WardenError && error.hint !== undefined) throw error;
     throw new WardenError('disk-failed', `${what}: ${asError(error).message}`, { hint, cause: error });
   }
+}
+
+// § Finds the data directory that a path misses by one level, as /var/lib/etcd misses Debian's /var/lib/etcd/default.
+
+/** Packages use these names. Such a directory counts even if its data is gone. */
+const USUAL_NAME = /^(?:default|etcd|.+\.etcd)$/;
+
+export async function findNearbyDataDirs(path: string): Promise<string[]> {
+  if (basename(path) === 'member') return [dirname(path)];
+  const found: string[] = [];
+  const mounts = await readMounts();
+  for (const name of await readdir(path).catch(() => [])) {
+    if (isMovedAway(name) || (await leadsToOtherShare(path, name, mounts))) continue;
+    const inner = join(path, name);
+    if (USUAL_NAME.test(name) || (await succeeds(stat(join(inner, 'member'))))) found.push(inner);
+  }
+  return found.toSorted();
 }

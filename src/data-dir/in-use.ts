@@ -1,15 +1,15 @@
-/**
- * Determines whether a process uses a directory. A running etcd locks its database (flock) and its newest WAL files
- * (OFD locks). Each of the three methods misses some processes: /proc/PID/fd shows only processes that this user may
- * inspect, /proc/locks omits the flocks of processes in other PID namespaces, and flock(1) may not be installed.
- */
+/** Determines whether a process uses a directory. */
 import { readdirSync, readlinkSync } from 'node:fs';
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runBinary } from '../util/run-binary.ts';
 import { orUndefined } from '../util/fallback.ts';
-import { deviceOf, isWithin, mountOf, readMounts } from '../util/mounts.ts';
-import { listOwnPaths } from './own-files.ts';
+import { deviceOf, isShare, isWithin, type Mount, mountOf, readMounts } from '../util/mounts.ts';
+import { tracePath } from '../util/path-trace.ts';
+import { runBinary } from '../util/run-binary.ts';
+
+// § Determines whether a process uses a directory. A running etcd locks its database (flock) and its newest WAL files
+// (OFD locks). Each of the three methods misses some processes: /proc/PID/fd shows only processes that this user may
+// inspect, /proc/locks omits the flocks of processes in other PID namespaces, and flock(1) may not be installed.
 
 const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */
@@ -133,4 +133,39 @@ async function probeWithFlock(files: readonly string[], signal: AbortSignal): Pr
     if (result?.code === LOCK_HELD_EXIT_CODE) return `a process that is not visible in /proc holds the lock on ${path}`;
   }
   return undefined;
+}
+
+// § Walks a data directory without entering a store that is mounted or linked there. Its share may hang.
+
+/** etcd's own directories are examined wherever they are. */
+const ETCD_NAMES: ReadonlySet<string> = new Set(['member', 'snap', 'wal']);
+
+/** Whether an entry of the directory is on a share that does not hold the directory itself. */
+export async function leadsToOtherShare(directory: string, name: string, mounts: readonly Mount[]): Promise<boolean> {
+  if (ETCD_NAMES.has(name)) return false;
+  const own = await realpath(directory).catch(() => directory);
+  const holdsDirectory = (share: Mount): boolean => isWithin(own, share.path);
+  const { resolved } = await tracePath(join(own, name), mounts, holdsDirectory);
+  const mount = mountOf(resolved, mounts);
+  return mount !== undefined && isShare(mount) && !holdsDirectory(mount);
+}
+
+/** Returns the paths of all entries below the directory, also behind symbolic links. Never rejects. */
+async function listOwnPaths(top: string, mounts: readonly Mount[]): Promise<string[]> {
+  const paths: string[] = [];
+  const queue = [top];
+  const walked = new Set<string>();
+  for (const directory of queue) {
+    const resolved = await realpath(directory).catch(() => undefined);
+    if (resolved === undefined || walked.has(resolved)) continue;
+    walked.add(resolved);
+    for (const entry of await readdir(directory, { withFileTypes: true }).catch(() => [])) {
+      const mayBeDirectory = entry.isDirectory() || entry.isSymbolicLink();
+      if (mayBeDirectory && (await leadsToOtherShare(directory, entry.name, mounts))) continue;
+      const path = join(directory, entry.name);
+      paths.push(path);
+      if (mayBeDirectory) queue.push(path);
+    }
+  }
+  return paths;
 }

@@ -8,8 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
 import { asError, refused, WardenError } from '../errors.ts';
 import { syncDirectory } from '../disk/directories.ts';
-import { findUnusedName } from './files.ts';
-import { changeOwner, replacementOwner } from './owner.ts';
+import { changeOwner, findUnusedName, replacementOwner } from './files.ts';
 
 /** Error codes of file systems that do not support hard links. */
 const NO_HARD_LINK_CODES: ReadonlySet<string> = new Set(['EPERM', 'ENOTSUP', 'ENOSYS', 'EMLINK']);

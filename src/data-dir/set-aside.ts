@@ -3,9 +3,8 @@ import { readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import type { DataPaths } from './data-dir.ts';
 import { exists } from './files.ts';
-import { isMemberDirectory } from './member-directory.ts';
+import { formerNameOf, isMemberDirectory, isMovedAway, moveReasonOf } from './moved-away.ts';
 import { isWithin } from '../util/mounts.ts';
-import { formerNameOf, isMovedAway, moveReasonOf } from './moved-away.ts';
 import { resolveLinks } from './paths.ts';
 
 /** Includes what an undo has moved. Returns the oldest first. */

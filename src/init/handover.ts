@@ -4,7 +4,7 @@
  */
 import { mkdtemp, readdir, realpath, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { changeOwner, type Owner } from '../data-dir/owner.ts';
+import { changeOwner, type Owner } from '../data-dir/files.ts';
 import { asError, WardenError } from '../errors.ts';
 import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { makeDirectory } from '../disk/atomic-write.ts';

@@ -1,6 +1,6 @@
 /** The static user of the service, and acting as that user. */
 import { readFile } from 'node:fs/promises';
-import type { Owner } from '../data-dir/owner.ts';
+import type { Owner } from '../data-dir/files.ts';
 import { runBinary } from '../util/run-binary.ts';
 
 export const USER = 'etcd-warden';

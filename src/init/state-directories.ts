@@ -5,7 +5,7 @@
 import { lstat, rename, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { asError } from '../errors.ts';
-import { changeOwner, type Owner } from '../data-dir/owner.ts';
+import { changeOwner, type Owner } from '../data-dir/files.ts';
 import { makeDirectory } from '../disk/atomic-write.ts';
 import { syncDirectory } from '../disk/directories.ts';
 

@@ -5,7 +5,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { Owner } from '../data-dir/owner.ts';
+import type { Owner } from '../data-dir/files.ts';
 import { isInHome, isWholeTmp } from '../platform/sandbox.ts';
 import { showUnits } from '../platform/start/tools.ts';
 import { maximum } from '../util/arrays.ts';

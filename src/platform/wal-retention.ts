@@ -3,7 +3,7 @@
  * least `--max-wals` of them. Compaction and defragmentation remove none. Pure.
  */
 import { WAL_FILE_BYTES } from '../data-dir/wal.ts';
-import type { WalUsage } from '../data-dir/wal-usage.ts';
+import type { WalUsage } from '../data-dir/usage.ts';
 import { settingOf, type UsedSettings } from './settings.ts';
 
 export interface WalRetention {

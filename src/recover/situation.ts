@@ -4,7 +4,7 @@ import { isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/el
 import { chosenClusterIds } from '../catalog/generations/chosen-clusters.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
-import { refuseUntrustedDataLinks } from '../data-dir/links.ts';
+import { refuseUntrustedDataLinks } from '../data-dir/paths.ts';
 import { WardenError } from '../errors.ts';
 import { isListed } from '../etcd/cluster/split.ts';
 import type { ListedMember } from '../etcd/types.ts';

@@ -13,7 +13,7 @@ import type { StepNote } from '../member/procedure.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { isSet, settingOf } from '../platform/settings.ts';
 import { clusterIdOf } from '../restore/build/identity.ts';
-import { refuseUntrustedDataLinks } from '../data-dir/links.ts';
+import { refuseUntrustedDataLinks } from '../data-dir/paths.ts';
 import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import { listRecoveries } from '../backup/succession/claims.ts';
 import type { RecoverContext } from './context.ts';

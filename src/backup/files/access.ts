@@ -1,6 +1,6 @@
 /** Explains host files that the service or a pod does not see as root does. Pure. */
 import { dirname, join, relative } from 'node:path';
-import { isSandboxMount } from '../../data-dir/disk-path.ts';
+import { isSandboxMount } from '../../data-dir/disk.ts';
 import { isHiddenFromService, isInHome, type Sandbox } from '../../platform/sandbox.ts';
 import { isWithin, type Mount, mountOf } from '../../util/mounts.ts';
 

@@ -8,7 +8,7 @@ import { requireAcceptedPoint } from '../../restore/changes/accepted-point.ts';
 import { recordingOf } from '../../restore/changes/gap.ts';
 import { namesBackupId } from '../../restore/choose-backup.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { asDataDir, isMemberDirectory } from '../../data-dir/member-directory.ts';
+import { asDataDir, isMemberDirectory } from '../../data-dir/moved-away.ts';
 import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
 import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';

@@ -1,5 +1,4 @@
-import type { LeftoverFiles } from '../../data-dir/leftover-files.ts';
-import type { WalUsage } from '../../data-dir/wal-usage.ts';
+import type { LeftoverFiles, WalUsage } from '../../data-dir/usage.ts';
 import type { WalRetention } from '../../platform/wal-retention.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 

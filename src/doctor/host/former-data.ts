@@ -4,7 +4,7 @@ import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { compareFingerprints, saltOf } from '../../catalog/history/fingerprints.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { databaseOf } from '../../data-dir/hold-link.ts';
+import { databaseOf } from '../../data-dir/paths.ts';
 import { findProcessUsing } from '../../data-dir/in-use.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import type { Manifest } from '../../format/types.ts';

@@ -4,7 +4,7 @@ import type { ClusterConfig, Config } from '../../config/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { type DataPaths, readWalIdentity } from '../../data-dir/data-dir.ts';
-import { type DiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
+import { type DiskRoom, readDiskRoom } from '../../data-dir/disk.ts';
 import type { Launch } from '../../platform/instances/types.ts';
 import { findDiskPaths } from '../../platform/record/observe.ts';
 import { sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar/pod.ts';

@@ -3,7 +3,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { changesRoot } from '../../config/scratch-directory.ts';
 import type { Config } from '../../config/types.ts';
-import { findDiskPath } from '../../data-dir/disk-path.ts';
+import { findDiskPath } from '../../data-dir/disk.ts';
 import { maximum } from '../../util/arrays.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { tracePath } from '../../util/path-trace.ts';

@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { join } from 'node:path';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
-import { findDiskPath, findDiskPathIn, isHiddenBySandbox } from '../../data-dir/disk-path.ts';
+import { findDiskPath, findDiskPathIn, isHiddenBySandbox } from '../../data-dir/disk.ts';
 import { isShare, type Mount, readMounts } from '../../util/mounts.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';

@@ -6,7 +6,7 @@ import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { sendRequest } from '../../util/net/http-request.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { SidecarPod } from './pod.ts';
-import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk-room.ts';
+import { type DiskRoom, parseDiskRoom, readDiskRoom } from '../../data-dir/disk.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 
 /** The response of `GET /volume`. */

@@ -1,7 +1,7 @@
 /** Creates the deleted directories of a member that starts empty. systemd may need them, and the unit's user may be unable to create them. */
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { changeOwner } from '../../data-dir/owner.ts';
+import { changeOwner } from '../../data-dir/files.ts';
 import { refuseUntrustedLinks } from '../../util/links.ts';
 import type { Directories } from '../instances/types.ts';
 import { readUnitFacts } from './unit.ts';

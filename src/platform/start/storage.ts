@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import { findWriteObstacle } from '../../data-dir/files.ts';
 import { isWithin, mountOf, readMounts, unescapeMountPath } from '../../util/mounts.ts';
 import { findExisting, resolveLinks } from '../../data-dir/paths.ts';
-import { readWalUsage } from '../../data-dir/wal-usage.ts';
+import { readWalUsage } from '../../data-dir/usage.ts';
 import { exists, listNames, readText } from '../instances/files.ts';
 import type { Directories } from '../instances/types.ts';
 import { isDeniedToUser, showUnits, startsAtBoot } from './tools.ts';

@@ -1,5 +1,5 @@
 /** What etcd needs to start on this host, as plain facts. What this user cannot see is left out, and is never an obstacle. */
-import type { WalUsage } from '../../data-dir/wal-usage.ts';
+import type { WalUsage } from '../../data-dir/usage.ts';
 import type { Definition, Launch } from '../instances/types.ts';
 
 /** An `EtcdInstance` with settings for its next start fits. */

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { findMemberDirectory } from '../../data-dir/member-directory.ts';
+import { findMemberDirectory } from '../../data-dir/moved-away.ts';
 import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { decodeSuccessions, type Succession } from '../../format/succession.ts';
 import { graphOf } from '../../format/succession-graph.ts';

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { JobContext } from '../../context.ts';
 import { asError, refused, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
-import { databaseOf } from '../../data-dir/hold-link.ts';
+import { databaseOf } from '../../data-dir/paths.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { fetchCpuShare } from '../../platform/statefulset/workload.ts';
 import { etcdAccessOf, NODE } from '../../restore/plan/statefulset/jobs.ts';

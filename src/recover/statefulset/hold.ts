@@ -9,7 +9,7 @@ import { mkdir, readdir, rename, rm, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { canRename, type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists, moveFile } from '../../data-dir/files.ts';
-import { databaseOf, HOLD_TARGET, isHoldLink } from '../../data-dir/hold-link.ts';
+import { databaseOf, HOLD_TARGET, isHoldLink } from '../../data-dir/paths.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { Renames } from '../../data-dir/renames.ts';
 import { syncDirectory } from '../../disk/directories.ts';

@@ -13,7 +13,7 @@ import { graphOf } from '../../format/succession-graph.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
-import { databaseOf } from '../../data-dir/hold-link.ts';
+import { databaseOf } from '../../data-dir/paths.ts';
 import { isWithin } from '../../util/mounts.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';

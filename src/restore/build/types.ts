@@ -6,7 +6,7 @@ import type { JobContext } from '../../context.ts';
 import type { NewMember } from '../../etcd/types.ts';
 import type { Proof, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
-import type { Owner } from '../../data-dir/owner.ts';
+import type { Owner } from '../../data-dir/files.ts';
 import type { KeySample } from './key-sample.ts';
 import type { ValueCheck } from '../from-member/value-check.ts';
 

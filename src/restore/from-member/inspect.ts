@@ -4,15 +4,14 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { refuseUntrustedDataLinks } from '../../data-dir/links.ts';
-import { findMemberDirectory } from '../../data-dir/member-directory.ts';
+import { refuseUntrustedDataLinks } from '../../data-dir/paths.ts';
+import { findMemberDirectory } from '../../data-dir/moved-away.ts';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
-import { findNearbyDataDirs } from '../../data-dir/nearby.ts';
+import { findNearbyDataDirs, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { hex } from '../../etcd/ids.ts';
-import { walDirectoryOf } from '../../data-dir/data-dir.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-summary.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';

@@ -3,7 +3,7 @@
  * empty database, the database's older meta page, or with `--salvage` its intact pages. All of that happens in a scratch directory.
  */
 import { join } from 'node:path';
-import { findMemberDirectory } from '../../data-dir/member-directory.ts';
+import { findMemberDirectory } from '../../data-dir/moved-away.ts';
 import { type OpenFile, openFile } from '../../archive/file-access.ts';
 import { type Bolt, openEachMeta } from '../../boltdb/bolt.ts';
 import { asError, type ErrorCode, refused, WardenError } from '../../errors.ts';

@@ -4,7 +4,7 @@
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { findMemberDirectory } from '../../data-dir/member-directory.ts';
+import { findMemberDirectory } from '../../data-dir/moved-away.ts';
 import { withFile } from '../../archive/file-access.ts';
 import { type Bolt, openEachMeta } from '../../boltdb/bolt.ts';
 import { type DataPaths, walDirectoryOf } from '../../data-dir/data-dir.ts';

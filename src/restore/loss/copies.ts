@@ -5,7 +5,7 @@ import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
-import { asDataDir } from '../../data-dir/member-directory.ts';
+import { asDataDir } from '../../data-dir/moved-away.ts';
 import type { History } from './account/types.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import type { DataCopy } from './types.ts';

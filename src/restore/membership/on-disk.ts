@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { type DataPaths, readWalIdentity, walDirectoryOf } from '../../data-dir/data-dir.ts';
-import { findMemberDirectory } from '../../data-dir/member-directory.ts';
+import { findMemberDirectory } from '../../data-dir/moved-away.ts';
 import { locateAllSetAside } from '../../data-dir/set-aside.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { hex } from '../../etcd/ids.ts';

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
 import { type NeededPath, neededPathsOf } from '../../data-dir/other-files.ts';
-import type { Owner } from '../../data-dir/owner.ts';
+import type { Owner } from '../../data-dir/files.ts';
 import { usageError } from '../../errors.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';

@@ -1,7 +1,7 @@
 /** Reads what this host's etcd, and the systemd unit that will start it, need from the restored directories. */
 import { dirname } from 'node:path';
 import { isWithin } from '../../util/mounts.ts';
-import { findDataOwner, type Owner } from '../../data-dir/owner.ts';
+import { findDataOwner, type Owner } from '../../data-dir/files.ts';
 import { isRoot } from '../../util/links.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { isDeniedToUser } from '../../platform/start/tools.ts';

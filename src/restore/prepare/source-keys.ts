@@ -1,6 +1,6 @@
 /** Lists the keys of a restore's source, at the revision that is restored. */
 import type { JobContext } from '../../context.ts';
-import { databaseOf } from '../../data-dir/hold-link.ts';
+import { databaseOf } from '../../data-dir/paths.ts';
 import type { SideKey } from '../../inspect/diff.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { RestoreInputs, RestoreOptions } from './types.ts';

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { program } from '../../../tools/programs.ts';
-import { readWalUsage } from '../../../src/data-dir/wal-usage.ts';
+import { readWalUsage } from '../../../src/data-dir/usage.ts';
 import { succeeds } from '../../../src/util/waiting.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';

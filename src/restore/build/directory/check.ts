@@ -2,13 +2,12 @@
 import { stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { refused, usageError, WardenError } from '../../../errors.ts';
-import { findWriteObstacle } from '../../../data-dir/files.ts';
+import { findWriteObstacle, type Owner } from '../../../data-dir/files.ts';
 import { findProcessUsing } from '../../../data-dir/in-use.ts';
 import { isWithin } from '../../../util/mounts.ts';
 import { isMovedAway } from '../../../data-dir/moved-away.ts';
-import { findNearbyDataDirs } from '../../../data-dir/nearby.ts';
+import { findNearbyDataDirs } from '../../../data-dir/data-dir.ts';
 import { findTrappedPath, type NeededPath } from '../../../data-dir/other-files.ts';
-import type { Owner } from '../../../data-dir/owner.ts';
 import { concurrentChangeError } from '../../../data-dir/renames.ts';
 import { readFreeBytes } from '../../../disk/free-space.ts';
 import { command } from '../../../util/quote.ts';

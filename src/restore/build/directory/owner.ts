@@ -2,7 +2,7 @@
 import { constants, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isRoot } from '../../../util/links.ts';
-import { mayChownTo, currentOwner, findDataOwner, type Owner } from '../../../data-dir/owner.ts';
+import { mayChownTo, currentOwner, findDataOwner, type Owner } from '../../../data-dir/files.ts';
 import { refused, usageError } from '../../../errors.ts';
 import { command, quote } from '../../../util/quote.ts';
 import { runBinary } from '../../../util/run-binary.ts';

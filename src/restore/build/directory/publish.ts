@@ -18,7 +18,7 @@ import { basename, dirname, join } from 'node:path';
 import { diskError } from '../../../archive/disk-errors.ts';
 import { crashPoint } from '../../../util/runtime/crash-points.ts';
 import { stampOf } from '../../../data-dir/moved-away.ts';
-import { changeOwner } from '../../../data-dir/owner.ts';
+import { changeOwner } from '../../../data-dir/files.ts';
 import { Renames } from '../../../data-dir/renames.ts';
 import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
 import { syncDirectory } from '../../../disk/directories.ts';

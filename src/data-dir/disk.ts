@@ -1,12 +1,14 @@
-/**
- * Finds a path through which this process can measure the disk of a directory that it may not reach. Debian keeps etcd's
- * data below a directory with mode 0700, and the service's sandbox hides /home and /tmp.
- */
+/** Measures the disk of a member's data directory. */
 import type { Stats } from 'node:fs';
-import { readlink, realpath, stat } from 'node:fs/promises';
+import { readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
+import { readFreeBytes } from '../disk/free-space.ts';
 import { isErrno } from '../util/errno.ts';
 import { deviceOf, type Mount, mountOf, readMounts } from '../util/mounts.ts';
+
+// § Finds a path through which this process can measure the disk of a directory that it may not reach. Debian keeps etcd's
+// data below a directory with mode 0700, and the service's sandbox hides /home and /tmp.
 
 /** Most file systems add one link for each subdirectory. The others report 1. */
 const LINKS_WITHOUT_SUBDIRECTORIES = 2;
@@ -97,4 +99,43 @@ async function findAncestor(wanted: string, linksLeft = MAX_LINKS): Promise<Ance
 async function leadsTo(path: string, { device, type }: Mount): Promise<boolean> {
   const stats = await stat(path).catch(() => undefined);
   return stats !== undefined && (type === 'btrfs' || deviceOf(stats.dev) === device);
+}
+
+// § Measures the space that a defragmentation can use on a member's disk.
+
+export interface DiskRoom {
+  readonly freeBytes: number;
+  /** The names of the copies that defragmentations have left in `member/snap`. */
+  readonly copies: readonly string[];
+}
+
+const TIMEOUT_MS = 2_000;
+const MAX_COPIES = 8;
+
+/**
+ * @param findPath returns a path on the disk of the database
+ * @returns undefined if the disk cannot be read, or has no size
+ */
+export function readDiskRoom(
+  dataDir: string,
+  findPath = (): Promise<string | undefined> => findDiskPathIn(dataDir, 'member/snap'),
+): Promise<DiskRoom | undefined> {
+  const snap = join(dataDir, 'member/snap');
+  const read = async (): Promise<DiskRoom | undefined> => {
+    const path = await findPath();
+    const freeBytes = path === undefined ? undefined : await readFreeBytes(path);
+    const names = await readdir(snap).catch(() => []);
+    return freeBytes === undefined ? undefined : { freeBytes, copies: names.filter(isCopyName).slice(0, MAX_COPIES) };
+  };
+  return withDiskTimeout(dataDir, read, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
+}
+
+/** Validates the report of another pod. */
+export function parseDiskRoom(value: unknown): DiskRoom | undefined {
+  const { freeBytes, copies } = Object(value) as Record<string, unknown>;
+  return typeof freeBytes === 'number' && Array.isArray(copies) ? { freeBytes, copies: copies.filter(isCopyName) } : undefined;
+}
+
+function isCopyName(name: unknown): name is string {
+  return typeof name === 'string' && /^db\.tmp(?:\.\w+)?$/.test(name);
 }

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { findLeftoverFiles } from './leftover-files.ts';
+import { findLeftoverFiles } from './usage.ts';
 
 test('only old temporary files count as leftovers', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'leftovers-'));

@@ -23,8 +23,8 @@ import { withLinkWarnings } from '../util/link-warnings.ts';
 import { isRoot } from '../util/links.ts';
 import { findFreshStartObstacle, moveData } from './data-dir.ts';
 import { makeDrillDirectory } from './drill-directory.ts';
-import { refuseUntrustedDataLinks } from './links.ts';
-import { changeOwner } from './owner.ts';
+import { refuseUntrustedDataLinks } from './paths.ts';
+import { changeOwner } from './files.ts';
 
 const USER = 61_001;
 const { signal } = new AbortController();
