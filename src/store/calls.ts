@@ -10,7 +10,7 @@ import { CredentialsFailure } from './credentials-failure.ts';
 import { faultError, retriesFor, TOO_MANY_REQUESTS, type Diagnosis, type Fault, type DescribeFault } from './faults.ts';
 import type { Route } from './http-agent.ts';
 import { readBudget } from './read/budget.ts';
-import { ReadLimiter } from './limiter.ts';
+import { createReadLimiter, type Limiter, type Slot } from './limiter.ts';
 import { RequestQuota } from './read/request-quota.ts';
 import { maxRetriesIfRefused } from './refused-connections.ts';
 import type { Tuning } from './tuning.ts';
@@ -20,13 +20,6 @@ import { wait } from '../util/waiting.ts';
 
 /** A refusal is retried too, because a new role takes effect with a delay, and a busy metadata service looks like none. */
 const MAX_CREDENTIALS_RETRIES = 2;
-
-/** A place among the concurrent requests to a store. */
-export interface AttemptSlot {
-  acquire(signal: AbortSignal): Promise<void>;
-  /** @returns whether our own load may have caused the failure, which then does not count against `retries` */
-  fail(diagnosis: Diagnosis): boolean;
-}
 
 export interface CallSettings {
   readonly signal: AbortSignal;
@@ -40,7 +33,7 @@ export interface CallSettings {
    */
   readonly isListed?: ((signal: AbortSignal) => Promise<boolean>) | undefined;
   /** Each attempt of a read or of a part waits for this slot. The caller releases it. */
-  readonly slot?: AttemptSlot | undefined;
+  readonly slot?: Slot | undefined;
   /** Set if the request uploads data. All parts of an object share one watch. */
   readonly watch?: UploadWatch;
 }
@@ -81,7 +74,7 @@ interface Service<Settings> {
 }
 
 export interface Calls<Settings extends CallSettings = CallSettings> extends Target {
-  readonly reads: ReadLimiter;
+  readonly reads: Limiter;
   readonly quota: RequestQuota;
   /**
    * Retries the attempt after transient failures, at most `retries` times unless our own load may have caused them.
@@ -182,7 +175,7 @@ export function createCalls<Settings extends CallSettings>(target: Target, servi
 
   return {
     ...target,
-    reads: new ReadLimiter(readBudget().requests),
+    reads: createReadLimiter(readBudget().requests),
     quota,
     call: (what, attempt, settings) => awaitStore(target.name, call(what, attempt, settings)),
     backOff: pause,

@@ -32,6 +32,7 @@ class Link {
   totalRate: number;
   maxConnections = Infinity;
   countedFailures = 0;
+  readonly completed: number[] = [];
   /** For each part: when it started, how many were then in flight, and how long it took. */
   readonly parts: { startedMs: number; inFlight: number; durationMs: number }[] = [];
   readonly #connectionRate: number;
@@ -42,7 +43,7 @@ class Link {
     this.#connectionRate = connectionRate;
   }
 
-  readonly send: SendPart = async (_number, _bytes, { signal, slot }) => {
+  readonly send: SendPart = async (number, _bytes, { signal, slot }) => {
     await slot!.acquire(signal);
     while (this.#inFlight >= this.maxConnections) {
       if (!slot!.fail(OVERLOAD)) this.countedFailures += 1;
@@ -52,9 +53,16 @@ class Link {
     this.#inFlight += 1;
     const part = { startedMs: performance.now(), inFlight: this.#inFlight, durationMs: 0 };
     this.parts.push(part);
-    for (let sent = 0; sent < 1; sent += (Math.min(this.#connectionRate, this.totalRate / this.#inFlight) * TICK_MS) / 1000) await tick();
+    for (
+      let sent = 0;
+      sent < 1 && !signal.aborted;
+      sent += (Math.min(this.#connectionRate, this.totalRate / this.#inFlight) * TICK_MS) / 1000
+    )
+      await tick();
     part.durationMs = performance.now() - part.startedMs;
     this.#inFlight -= 1;
+    signal.throwIfAborted();
+    this.completed.push(number);
   };
 
   get inFlight(): number[] {
@@ -71,7 +79,7 @@ function tick(): Promise<void> {
 }
 
 /** @returns the simulated duration */
-async function upload(link: Link, parts: number, { maxRate = 0, buckets = 1 } = {}): Promise<number> {
+async function upload(link: Link, parts: number, { maxRate = 0, buckets = 1, neededMs = 0 } = {}): Promise<number> {
   const stored = { key: 'k', size: 0, crc32: '', confirmed: 'checksum' } as const;
   const destination: Destination = {
     tuning: { ...TUNING, partBytes: PART, sharedBufferBytes: (TUNING.sharedBufferBytes / TUNING.partBytes) * PART },
@@ -80,7 +88,8 @@ async function upload(link: Link, parts: number, { maxRate = 0, buckets = 1 } = 
     putWhole: async () => stored,
     putParts: (sendAll) => sendAll(link.send).then(() => stored),
   };
-  const options = { signal: new AbortController().signal, maxRate };
+  const yieldsUntil = new Promise<void>((resolve) => setTimeout(resolve, neededMs));
+  const options = { signal: new AbortController().signal, maxRate, yieldsUntil };
   const startedMs = performance.now();
   const uploads = Array.from({ length: buckets }, () => uploadInParts({ maxLength: parts * PART } as GrowingFile, options, destination));
   await vi.runAllTimersAsync();
@@ -97,15 +106,15 @@ test('where each connection is slow, 40 parts take 6 turns instead of 20', async
 test('connections that take 10 s for a part are added one by one', async () => {
   const link = new Link(Infinity, 0.1);
   await upload(link, 100);
-  expect(link.inFlight.slice(0, 10).every((count) => count <= 4)).toBe(true);
+  expect(link.inFlight.slice(0, 8).every((count) => count <= 4)).toBe(true);
   expect(link.mostInFlight).toBe(10);
 });
 
-test('on a full uplink, a part that does not raise the rate is withdrawn', async () => {
+test('on a full uplink, parts that only delay each other are withdrawn', async () => {
   const link = new Link(0.2);
   await upload(link, 60);
   expect(link.mostInFlight).toBe(3);
-  expect(link.inFlight.filter((count) => count > 2).length).toBeLessThan(20);
+  expect(link.inFlight.filter((count) => count > 2).length).toBeLessThan(30);
 });
 
 test('on an uplink so slow that another part could stall, none is tried', async () => {
@@ -143,4 +152,20 @@ test('three buckets share the buffers, and hold 12 parts together', async () => 
   const link = new Link(Infinity, 1);
   await upload(link, 30, { buckets: 3 });
   expect(link.mostInFlight).toBe(12);
+});
+
+test('three buckets leave a slow uplink to the stream and the proof, and then send every part', async () => {
+  const link = new Link(0.05);
+  const startedMs = performance.now();
+  await upload(link, 3, { buckets: 3, neededMs: 30_000 });
+  const sharing = link.parts.filter((part) => part.startedMs - startedMs < 30_000);
+  expect(sharing.map(({ durationMs }) => Math.round(durationMs / 1000))).toEqual([4, 4, 4, 4, 4, 4]);
+  expect(link.completed.toSorted((a, b) => a - b)).toEqual([1, 1, 1, 2, 2, 2, 3, 3, 3]);
+});
+
+test('on a fast link, no part waits for the stream or the proof', async () => {
+  const link = new Link(2);
+  expect(Math.round((await upload(link, 40, { neededMs: 60_000 })) / 1000)).toBe(60);
+  expect(link.parts).toHaveLength(40);
+  expect(link.parts.at(-1)!.startedMs - link.parts[0]!.startedMs).toBeLessThan(20_000);
 });

@@ -4,7 +4,7 @@
  */
 import { crashPoint } from '../util/runtime/crash-points.ts';
 import type { CallSettings } from './calls.ts';
-import { MIN_PARTS, PartWindow } from './part-window.ts';
+import { createPartLimiter } from './limiter.ts';
 import { release } from './release-buffer.ts';
 import { withSpool, type SpoolReader } from './spool-reader.ts';
 import { partSizeFor, type Tuning } from './tuning.ts';
@@ -35,6 +35,9 @@ export interface Destination {
    */
   putParts(sendAll: (send: SendPart) => Promise<void>, spool: SpoolReader): Promise<StoredObject>;
 }
+
+/** A part that takes longer fills the queue of a slow uplink, in which other requests wait until they time out. */
+const YIELD_AFTER_MS = 4_000;
 
 /** The uploads of this process that are sending parts. They divide `sharedBufferBytes` among them. */
 let activeUploads = 0;
@@ -70,7 +73,7 @@ export async function uploadInParts(source: GrowingFile, options: UploadOptions,
 }
 
 /**
- * Reads a part whenever the window has room for it. After a failure it waits for the other parts, so that none arrives
+ * Reads a part whenever the limiter has room for it. After a failure it waits for the other parts, so that none arrives
  * after the cleanup.
  * @param first holds the first part, and is freed afterwards
  */
@@ -82,10 +85,7 @@ async function sendParts(
   options: UploadOptions,
 ): Promise<void> {
   const partSize = first.length;
-  const window = new PartWindow({
-    maxParts: () => MIN_PARTS + Math.floor(tuning.sharedBufferBytes / activeUploads / partSize),
-    stallMs: requestTimeoutMs,
-  });
+  const limiter = createPartLimiter(() => tuning.sharedBufferBytes / activeUploads / partSize, requestTimeoutMs);
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const inFlight = new Set<Promise<void>>();
@@ -96,10 +96,12 @@ async function sendParts(
   failure.catch(() => {});
 
   async function sendOne(number: number, buffer: Buffer, length: number): Promise<void> {
-    await window.withSlot((slot) => send(number, buffer.subarray(0, length), { signal, slot }));
+    const sendUntil = (limited: AbortSignal): Promise<void> =>
+      limiter.withSlot((slot) => send(number, buffer.subarray(0, length), { signal: limited, slot }));
+    await yieldIfSlow(sendUntil, options.yieldsUntil ?? Promise.resolve(), signal);
     uploaded += length;
     options.onProgress?.(uploaded);
-    const isSurplus = inFlight.size + free.length > window.size;
+    const isSurplus = inFlight.size + free.length > limiter.limit;
     if (isSurplus) release(buffer);
     else free.push(buffer);
     crashPoint('mid');
@@ -116,7 +118,7 @@ async function sendParts(
       const sending = sendOne(number, buffer, length).finally(() => inFlight.delete(sending));
       sending.catch(fail);
       inFlight.add(sending);
-      while (inFlight.size >= window.size) await Promise.race([...inFlight, failure]);
+      while (inFlight.size >= limiter.limit) await Promise.race([...inFlight, failure]);
       buffer = free.pop() ?? Buffer.allocUnsafeSlow(partSize);
       length = await Promise.race([spool.fill(buffer, signal), failure]);
       await Promise.race([paced, failure]);
@@ -130,5 +132,21 @@ async function sendParts(
     throw error;
   } finally {
     activeUploads -= 1;
+  }
+}
+
+/** Cancels a slow part while the caller needs the link, and sends it again afterwards. */
+async function yieldIfSlow(send: (signal: AbortSignal) => Promise<void>, linkFree: Promise<void>, signal: AbortSignal): Promise<void> {
+  const slow = new AbortController();
+  const timer = setTimeout(() => slow.abort(), YIELD_AFTER_MS);
+  void linkFree.then(() => clearTimeout(timer));
+  try {
+    await send(AbortSignal.any([signal, slow.signal]));
+  } catch (error) {
+    if (!slow.signal.aborted) throw error;
+    await orAbort(linkFree, signal);
+    await send(signal);
+  } finally {
+    clearTimeout(timer);
   }
 }

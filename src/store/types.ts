@@ -78,6 +78,8 @@ export interface UploadOptions extends CallOptions {
   readonly maxRate?: number;
   /** The object becomes visible only after this resolves. The caller rejects it for invalid content. */
   readonly accepted?: Promise<void>;
+  /** The caller needs the network until this resolves, so an upload over a slow link pauses. It must not reject. */
+  readonly yieldsUntil?: Promise<void>;
   /** Use the default storage class, as for small objects, instead of the class for data, which may be an archive tier. */
   readonly alwaysReadable?: boolean;
 }

@@ -114,6 +114,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
     streamed = await receiveFromAnyMember(run, sources.candidates, target, checks);
     // A failed proof does not discard the backup, which may be the only copy. The manifest records the verdict.
     const snapshot = await finishChecks(run, checks, { id, streamed, files });
+    streamed.attempt.resumeUploads();
 
     const signer = openSigner(run);
     warnOfLessProtection(run, signer, snapshot.files);

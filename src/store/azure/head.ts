@@ -1,6 +1,6 @@
 /** Fetches the properties of a blob. */
 import { alreadyExists } from '../object-errors.ts';
-import type { ReadSlot } from '../limiter.ts';
+import type { Slot } from '../limiter.ts';
 import type { CallOptions, ObjectInfo } from '../types.ts';
 import { CallFault } from '../calls.ts';
 import type { Container } from './container.ts';
@@ -28,7 +28,7 @@ export function metadataOf({ crc32 }: SentBlob): Record<string, string> {
 }
 
 /** Undefined when the blob does not exist. */
-export async function headBlob(container: Container, key: string, { signal }: CallOptions, slot?: ReadSlot): Promise<Head | undefined> {
+export async function headBlob(container: Container, key: string, { signal }: CallOptions, slot?: Slot): Promise<Head | undefined> {
   const name = container.nameOf(key);
   try {
     const found = await container.call(

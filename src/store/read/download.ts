@@ -6,7 +6,7 @@ import { validKey } from '../keys.ts';
 import { deletedMeanwhile, missing, replaced, tooLong, tooShort } from '../object-errors.ts';
 import type { GetOptions } from '../types.ts';
 import { readBody } from './body.ts';
-import type { ReadSlot } from '../limiter.ts';
+import type { Slot } from '../limiter.ts';
 import type { GetResponse, ObjectSource } from './source.ts';
 
 /** The failure count is reset after this many bytes, so that a long read succeeds on an unreliable link. */
@@ -40,7 +40,7 @@ export class Download {
   }
 
   /** @throws WardenError `object-missing`, `verification-failed`, `refused` above `maxLength` */
-  async *blocks(slot: ReadSlot): AsyncGenerator<Buffer, void> {
+  async *blocks(slot: Slot): AsyncGenerator<Buffer, void> {
     const source = this.#source;
     const { signal } = this.#options;
     signal.throwIfAborted();
@@ -63,7 +63,7 @@ export class Download {
     }
   }
 
-  async *#attempt(slot: ReadSlot): AsyncGenerator<Buffer, void> {
+  async *#attempt(slot: Slot): AsyncGenerator<Buffer, void> {
     const { location } = this.#source;
     const { signal, maxLength = Infinity } = this.#options;
     const response = await this.#request(slot);
@@ -85,7 +85,7 @@ export class Download {
   }
 
   /** Requests the missing bytes. */
-  async #request(slot: ReadSlot): Promise<GetResponse> {
+  async #request(slot: Slot): Promise<GetResponse> {
     const source = this.#source;
     const key = this.#key;
     const { at, end, etag } = this;

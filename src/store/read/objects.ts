@@ -2,7 +2,7 @@
 import { asError } from '../../errors.ts';
 import type { GetOptions, Range, StoreReadOptions } from '../types.ts';
 import { Download, isStrongEtag } from './download.ts';
-import { ReadSlot } from '../limiter.ts';
+import { Slot } from '../limiter.ts';
 import { readAhead } from './read-ahead.ts';
 import type { ObjectSource } from './source.ts';
 
@@ -57,7 +57,7 @@ export async function* streamObject(source: ObjectSource, key: string, options: 
 
 /** Gives up its slot with the first block, because the caller may wait for another read before it takes the next one. */
 async function* streamPlain(source: ObjectSource, download: Download): AsyncGenerator<Buffer, void> {
-  const slot = new ReadSlot(source.reads);
+  const slot = new Slot(source.reads);
   try {
     for await (const block of download.blocks(slot)) {
       slot.succeed();

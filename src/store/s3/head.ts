@@ -4,7 +4,7 @@ import { HeadObjectCommand, type HeadObjectOutput } from '@aws-sdk/client-s3';
 import { WardenError } from '../../errors.ts';
 import { backoffMs } from '../../util/backoff.ts';
 import { alreadyExists } from '../object-errors.ts';
-import type { ReadSlot } from '../limiter.ts';
+import type { Slot } from '../limiter.ts';
 import type { CallOptions, ObjectInfo, StoredObject, StoreReadOptions } from '../types.ts';
 import { wait } from '../../util/waiting.ts';
 import type { Bucket } from './bucket.ts';
@@ -35,7 +35,7 @@ export async function headObject(
   bucket: Bucket,
   key: string,
   { signal, version }: Omit<StoreReadOptions, 'range'>,
-  slot?: ReadSlot,
+  slot?: Slot,
 ): Promise<Head | undefined> {
   const input = { ...bucket.toUse(key), VersionId: version };
   try {

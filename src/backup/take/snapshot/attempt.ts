@@ -57,6 +57,8 @@ export interface SpooledSnapshot {
   readonly uploads: readonly Promise<UploadResult>[];
   /** Starts an upload to a store that was unavailable at first. */
   readonly uploadTo: (store: Store) => Promise<UploadResult>;
+  /** Call it when the backup needs nothing more from the members. */
+  readonly resumeUploads: () => void;
   readonly streamMs: number;
   /**
    * Scans the whole file, and then allows the uploads to complete.
@@ -139,6 +141,7 @@ export async function receiveSnapshot(options: ReceiveOptions): Promise<SpooledS
       storageVersion: storageVersion ?? head.storageVersion,
       uploads: startedUploads,
       uploadTo: (store) => uploads.start(store),
+      resumeUploads: () => uploads.resume(),
       streamMs,
       async scan(lastResort) {
         const outcome = await scan.finish(spooled.file, lastResort, signal);

@@ -28,6 +28,7 @@ export class SpoolUploads {
   readonly #spool: GrowingFile;
   readonly #context: UploadContext;
   readonly #accepted = Promise.withResolvers<void>();
+  readonly #proofEnded = Promise.withResolvers<void>();
   readonly #started: Promise<UploadResult>[] = [];
   /** Undefined while the spool grows. */
   #storedBytes: number | undefined;
@@ -42,7 +43,8 @@ export class SpoolUploads {
   start(store: Store): Promise<UploadResult> {
     const { progress, signal } = this.#context;
     const onProgress = uploadProgress(store.name, () => this.#storedBytes, progress);
-    const uploading = upload(store, this.#context, this.#spool, { signal, accepted: this.#accepted.promise, onProgress });
+    const options = { signal, accepted: this.#accepted.promise, yieldsUntil: this.#proofEnded.promise, onProgress };
+    const uploading = upload(store, this.#context, this.#spool, options);
     this.#started.push(uploading);
     return uploading;
   }
@@ -53,6 +55,11 @@ export class SpoolUploads {
 
   accept(): void {
     this.#accepted.resolve();
+  }
+
+  /** Until this call, uploads leave a slow link to the stream and the proof. */
+  resume(): void {
+    this.#proofEnded.resolve();
   }
 
   /** Has no effect after {@link accept}. */
