@@ -53,7 +53,7 @@ clusters:
     #   every: 30d
 
     # The daemon restores the newest backup in each store into a temporary etcd and checks the result. /readyz
-    # fails if no drill succeeded within maxAge (docs/guides/drill.md).
+    # fails if no drill succeeded within maxAge (docs/guides/report.md).
     drill:
       # schedule: '0 4 * * 0'
       # maxAge: 15d

@@ -56,7 +56,7 @@ async function addDrills(draft: Draft, config: Config, { view, etcd, identity, e
     const obstacle = lacksKey ? 'this host has no age identity' : `${scratch} has too little free space`;
     draft.set(schedule, 'off', obstacle);
     return hasObstacle
-      ? [`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/guides/drill.md)`]
+      ? [`restore drills are off, because ${obstacle}: run \`etcd-warden drill\` on another host (docs/guides/report.md)`]
       : [];
   }
   if (!draft.decides('drill.sharedDisk') && (await findDataDirOnSameDevice(scratch, dataDir, { endpoints })) !== undefined)

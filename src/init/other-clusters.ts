@@ -95,7 +95,7 @@ export function shareStores(draft: Draft, existing: ExistingFile, to: unknown): 
   if (!selected.to.every((store) => inFile.includes(store)))
     throw refused(
       `--to names a store that is not in ${draft.path}`,
-      `name one of ${inFile.join(', ')}, or first add the store to the file (docs/guides/reconfigure.md)`,
+      `name one of ${inFile.join(', ')}, or first add the store to the file (docs/guides/stores.md)`,
     );
   draft.set(option, selected.to);
 }

@@ -1,4 +1,4 @@
-/** Types the Helm section of docs/guides/reconfigure.md. Each test continues the one before. */
+/** Types the Helm section of docs/reference/reconfigure.md. Each test continues the one before. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Cluster } from '../support/nodes/cluster.ts';
 import { GATEWAY } from '../support/nodes/network.ts';
@@ -28,7 +28,7 @@ const warden = (args: string): string => `${kubectl} exec -i ds/etcd-warden -- e
 let cluster: Cluster;
 
 const follow = (heading: string): Promise<string[]> =>
-  runStep('guides/reconfigure.md', heading, { hosts: { workstation: [cluster.workstation] }, placeholders, env });
+  runStep('reference/reconfigure.md', heading, { hosts: { workstation: [cluster.workstation] }, placeholders, env });
 
 async function startSecondServer(): Promise<void> {
   const { network } = cluster;

@@ -171,10 +171,10 @@ test('doctor warns of an added directory that the service cannot write, and the 
   const doctor = 'etcd-warden doctor --json || true';
   expect(await host.sh(doctor)).toContain('store offsite lacks the newest backup');
 
-  const [prepare = ''] = blocksOf('guides/reconfigure.md', '## Add a store');
+  const [prepare = ''] = blocksOf('guides/stores.md', '## A directory');
   const override = '/etc/systemd/system/etcd-warden.service.d/override.conf';
   const edit = `printf '[Service]\\nReadWritePaths=/srv/offsite\\n' >${override}; systemctl daemon-reload`;
-  await host.sh(prepare.replace(/systemctl edit .*/, edit));
+  await host.sh(prepare.replaceAll('/srv/backups', '/srv/offsite').replace(/systemctl edit .*/, edit));
   await untilSucceeds(host, 'ls /srv/offsite/main/*.json');
   expect(await host.sh('etcd-warden config check --connect 2>&1')).not.toMatch(/warning.*offsite/);
   await untilSucceeds(host, '! (etcd-warden doctor --json || true) | grep copies-missing');

@@ -152,7 +152,7 @@ export const BACKUP_ALERTS: AlertGroup = {
       after: '1h',
       severity: 'warning',
       summary: 'No restore drill of cluster {{ $labels.cluster }} from {{ $labels.store }} has succeeded recently',
-      check: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](../guides/drill.md)).',
+      check: 'The daemon log for the cause, such as no free space or a missing etcd binary ([rules](../guides/report.md)).',
     },
     {
       name: 'EtcdWardenStoreUnreachable',

@@ -68,7 +68,7 @@ All alerts are in [deploy/prometheus/etcd-warden.rules.yaml](../../deploy/promet
 
 The rules select etcd by job name: the etcd job name must contain \`etcd\`, and the etcd-warden job name must contain \`warden\`. A target without \`etcd_server_has_leader\`, such as a node exporter, is no member, so do not drop that metric. Give etcd a job of its own: beside a live exporter, members that were never scraped fire nothing. The rules work with one daemon or several, and whether etcd is scraped or not. No rule links the series of etcd to those of the daemon, so some problems fire two alerts. Their entries name the *twin* ([why](../contributing/decisions/alerts.md)).
 
-**Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](../guides/reconfigure.md#rename-a-cluster).
+**Give each cluster a name of its own.** \`init\` and the chart call every cluster \`main\`. Alerts cannot tell such clusters apart, and a healthy one can hide a problem of the other. You can [rename a cluster](../reference/reconfigure.md#rename-a-cluster).
 
 There is also a [Grafana dashboard](#dashboard). The Debian package installs the rules, the dashboard and the [Alertmanager example](#routing) under \`/usr/share/etcd-warden\`, and the tarball under \`/usr/local/share/etcd-warden\`.
 

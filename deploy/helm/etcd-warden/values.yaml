@@ -109,7 +109,7 @@ controlPlane:
   dnsPolicy: Default
 
 drill:
-  # The etcd image that the cluster runs, such as `registry.k8s.io/etcd:3.7.0-0`. Setting it enables drills (docs/guides/drill.md), which need the
+  # The etcd image that the cluster runs, such as `registry.k8s.io/etcd:3.7.0-0`. Setting it enables drills (docs/guides/report.md), which need the
   # etcd binary.
   image: ''
   # Memory for the restored data: twice the database size plus 256 MiB.

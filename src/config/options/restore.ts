@@ -71,7 +71,7 @@ export const RESTORE_OPTIONS = [
     format: 'cron',
     protects: false,
     default: '0 4 * * 0',
-    doc: 'Schedule on which the daemon restores the newest backup of each store into a temporary etcd on this host (docs/guides/drill.md).',
+    doc: 'Schedule on which the daemon restores the newest backup of each store into a temporary etcd on this host (docs/guides/report.md).',
     flag: 'drill-schedule',
   },
   {

@@ -438,7 +438,7 @@ export const BACKUP_FINDINGS = {
     verdict: 'warn',
     title: 'backups are on no persistent volume',
     why: "The store is in the container's own file system, or on an emptyDir of its pod. Its backups are lost when the container or the pod is removed or created again, as in an upgrade.",
-    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/guides/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorials/compose.md. If something else copies the backups out, set `ephemeral: true` for the store.',
+    act: 'Copy the backups out with `docker cp`, or from a pod with `export`: docs/reference/reconfigure.md. Then mount a persistent volume at the path of the store, or use a bucket: docs/tutorials/compose.md. If something else copies the backups out, set `ephemeral: true` for the store.',
     behavior: {
       scope: 'backups',
       foundBy: 'daemon',

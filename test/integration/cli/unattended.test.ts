@@ -35,7 +35,7 @@ const CALLS: readonly Call[] = [
   { line: `backup --metrics-file ${METRICS_FILE}`, withoutFile: OWN_STORE },
   { line: `run --once --metrics-file ${METRICS_FILE}`, shownIn: 'docs/guides/monitoring.md', withoutFile: `${OWN_STORE} ${RETENTION}` },
   { line: 'list --cluster prod --json', shownIn: 'docs/reference/cli.md', withoutFile: '--from /srv/own' },
-  { line: 'drill', shownIn: 'docs/guides/drill.md', withoutFile: '--from /srv/own --drill-shared-disk' },
+  { line: 'drill', shownIn: 'docs/guides/report.md', withoutFile: '--from /srv/own --drill-shared-disk' },
   { line: 'maintain --endpoints 127.0.0.1:2379', shownIn: 'docs/reference/cli.md' },
   { line: `run --once --to /srv/backups ${RETENTION}`, shownIn: 'docs/reference/cli.md' },
   { line: `run --once --endpoints 127.0.0.1:2379 --to /var/backups/etcd ${RETENTION}`, shownIn: 'docs/reference/once.md' },

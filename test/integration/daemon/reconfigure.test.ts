@@ -1,5 +1,5 @@
 // @programs etcd-3.6
-/** Types the commands of docs/guides/reconfigure.md beside a running daemon. The test stands in for systemctl and ssh. */
+/** Types the commands of docs/reference/reconfigure.md beside a running daemon. The test stands in for systemctl and ssh. */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -11,7 +11,7 @@ import { type Daemon, runWarden, startDaemon, WARDEN } from '../../support/run-w
 import { missingLines } from '../../support/shown-output.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 
-const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/guides/reconfigure.md'), 'utf8');
+const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/reference/reconfigure.md'), 'utf8');
 const BACKUP_ID = /\d{8}T\d{9}Z-\w{6}/;
 const root = temporaryDirectory('reconfigure');
 const configFile = join(root, 'config.yaml');

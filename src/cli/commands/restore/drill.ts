@@ -6,7 +6,7 @@ import { exemptedBackup, withBackups } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
 
 export const definition = defineCommand({
-  description: `Tests a restore: restores the newest backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). With a change log, it then does the same with a random point in time. Everything is removed afterwards, and the result is recorded in the stores. docs/guides/drill.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
+  description: `Tests a restore: restores the newest backup of each store into a temporary etcd, and compares its responses with the backup (members, revision, hash, key count and a sample of values). With a change log, it then does the same with a random point in time. Everything is removed afterwards, and the result is recorded in the stores. docs/guides/report.md explains requirements and safety.\nWithout a suitable etcd binary, only the restored files are checked. A drill refuses to use a disk that another etcd uses.\n${COVERS_ALL_CLUSTERS} A backup ID needs its cluster.`,
   exitCodes: {
     1: 'no drill was possible',
     3: 'some stores could not be tested',
