@@ -4,7 +4,8 @@ import { basename, dirname, join } from 'node:path';
 import { readFileHead } from '../../data-dir/files.ts';
 import { resolveLinks } from '../../data-dir/paths.ts';
 import { listNames } from '../../data-dir/set-aside.ts';
-import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES, type RestoreRecord } from '../../format/restore-record.ts';
+import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES } from '../../format/restore-record.ts';
+import type { RestoreRecord } from '../../format/types.ts';
 
 export const RECORD_SUFFIX = '.restore.json';
 
