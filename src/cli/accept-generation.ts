@@ -7,7 +7,7 @@ import {
   planAcceptance,
   readLossOfFlag,
   withGenerationToAccept,
-} from '../restore/accept/generation.ts';
+} from '../restore/accept-generation.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import { writeGenerationFact } from '../catalog/facts.ts';
 import type { Generation } from '../catalog/generations/types.ts';

@@ -1,5 +1,5 @@
 /** The parts of `accept-cluster` that follow a recovery: the choice between two clusters, and the size of the new one. */
-import { planChoice, probeIfRunning, recordChoice } from '../restore/accept/cluster-choice.ts';
+import { planChoice, probeIfRunning, recordChoice } from '../restore/accept-recovery.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';

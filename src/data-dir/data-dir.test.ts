@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { numberField } from '../restore/build/directory/encoding.ts';
-import { recordEncoder } from '../restore/build/directory/wal.ts';
+import { recordEncoder } from '../restore/build/directory/raft-files.ts';
 import { inspectDataDir, moveData } from './data-dir.ts';
 import { CRC, identityIn, METADATA } from './wal.ts';
 

@@ -17,7 +17,7 @@ import { type KeyValue, parseKeyValue } from '../mvcc/key-value.ts';
 import { readStoredMembers } from '../mvcc/members.ts';
 import { encodeRevision, isRevision, isTombstone, mainOf } from '../mvcc/revision.ts';
 import { scanDatabaseFile } from '../restore/build/database/measure.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../restore/build/directory/wal.ts';
+import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../restore/build/directory/raft-files.ts';
 import type { EtcdMinor, NewCluster, RestoreContext } from '../restore/build/types.ts';
 import { checkRestored } from '../restore/check/check.ts';
 

@@ -11,7 +11,7 @@ import type { RandomAccess } from '../boltdb/random-access.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
 import { buildMembers } from '../restore/build/build.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
-import type { EtcdBinary } from '../restore/build/etcd-binaries.ts';
+import type { EtcdBinary } from '../restore/build/versions.ts';
 import type { EtcdMinor, RestoreContext, RestoreSource } from '../restore/build/types.ts';
 import { checkOffline, Comparison, sampleRecords } from './compare.ts';
 import { type DrillDirectory, makeDrillDirectory } from '../data-dir/drill-directory.ts';

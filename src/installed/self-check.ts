@@ -19,7 +19,7 @@ import { testConnection } from '../notify/post.ts';
 import { describeUnreadableKeys } from '../platform/encryption-config.ts';
 import { MISSING_FILE } from '../platform/encryption-credential.ts';
 import { readText } from '../platform/instances/files.ts';
-import { findEtcd } from '../restore/build/etcd-binaries.ts';
+import { findEtcd } from '../restore/build/versions.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import { requireAccess } from '../util/access.ts';

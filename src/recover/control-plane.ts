@@ -24,7 +24,7 @@ import { type RecoverContext, withCluster } from './context.ts';
 import { recordedIn } from './decide/progress.ts';
 import { START_TIMEOUT_MS } from './host/service.ts';
 import { controlKubelet, findPodsObstacle, listLeftovers, locateManifest } from '../platform/service/static-pods.ts';
-import type { FixedSource } from '../restore/loss/source.ts';
+import type { FixedSource } from '../restore/loss/stored.ts';
 import type { LocalMember } from './host/types.ts';
 import { copiesDirectoryOf, type Journal, keepOriginal, type RebuildJournal } from './journal.ts';
 import { hasLostAddress } from './kubeadm/addresses.ts';

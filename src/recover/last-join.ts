@@ -1,7 +1,7 @@
 /** Asks for a backup once the cluster is complete. The backup that `recover` takes lists only its own member. */
 import { readSuccession } from '../backup/succession/in-etcd.ts';
 import { probeEndpoints } from '../etcd/cluster/address-probes.ts';
-import { isListed } from '../restore/membership/decide.ts';
+import { isListed } from '../restore/membership.ts';
 import type { Step } from '../step.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { accessAt, type RecoverContext } from './context.ts';

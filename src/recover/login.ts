@@ -5,7 +5,7 @@ import { refused } from '../errors.ts';
 import { redactUser } from '../etcd/client/etcdctl.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import type { RootUser } from '../mvcc/auth.ts';
-import type { SnapshotSummary } from '../restore/build/snapshot-summary.ts';
+import type { SnapshotSummary } from '../restore/build/snapshot-source.ts';
 import { command } from '../util/quote.ts';
 
 type Login = Pick<ClusterAccess, 'user' | 'password' | 'tls'>;

@@ -1,11 +1,19 @@
 /** Collects the histories that a rebuild gives up. Changes nothing. */
 import type { DataPaths } from '../data-dir/data-dir.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
-import { compareCopies } from '../restore/loss/compare.ts';
+import { compareCopies, type DataCopy } from '../restore/loss/compare.ts';
 import { memberCopyOf, readDiskCopy, unreadableCopy, withHistory } from '../restore/loss/copies.ts';
-import { isWholeDisk, type KeptSource, laterWritesOf, omissionsOf, readSourceCopy } from '../restore/loss/source.ts';
-import { listStoredData, openBackupsOf, readStoredCopies, type StoredData } from '../restore/loss/stored.ts';
-import type { DataCopy } from '../restore/loss/types.ts';
+import {
+  isWholeDisk,
+  type KeptSource,
+  laterWritesOf,
+  listStoredData,
+  omissionsOf,
+  openBackupsOf,
+  readSourceCopy,
+  readStoredCopies,
+  type StoredData,
+} from '../restore/loss/stored.ts';
 import type { Proposal } from './assess.ts';
 import type { RecoverContext } from './context.ts';
 import { locationOf, lostClusterIdsOf, othersOf } from './decide/members.ts';

@@ -6,7 +6,7 @@ import type { LossAccount } from '../restore/loss/account/types.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { readAttempts } from '../platform/attempts/read.ts';
 import { checkRestored } from '../restore/check/check.ts';
-import { omittedLeadersText } from '../restore/build/database/leader-keys.ts';
+import { omittedLeadersText } from '../restore/build/database/omitted-keys.ts';
 import { newCluster, parseInitialCluster } from '../restore/build/identity.ts';
 import { lossSentences } from '../restore/from-member/reconstruction.ts';
 import { performRestore } from '../restore/perform.ts';

@@ -1,8 +1,8 @@
 /** Chooses the revision at which a recovered cluster starts. Pure. */
 import type { Catalog } from '../catalog/types.ts';
 import { hasPrefixes } from '../restore/build/database/records.ts';
-import { raftLogLossOf } from '../restore/loss/prepared.ts';
-import { isWholeDisk } from '../restore/loss/source.ts';
+import { raftLogLossOf } from '../restore/loss/restore.ts';
+import { isWholeDisk } from '../restore/loss/stored.ts';
 import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump-rules.ts';
 import type { RestoreOptions } from '../restore/prepare/prepare.ts';
 import { revisionReached } from '../restore/prepare/revision-reached.ts';

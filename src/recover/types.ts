@@ -1,5 +1,5 @@
 /** What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings. */
-import type { FixedSource } from '../restore/loss/source.ts';
+import type { FixedSource } from '../restore/loss/stored.ts';
 import type { ConfirmedRebuild } from './decide/types.ts';
 import type { Pod } from './kubeadm/manifests.ts';
 import type { RebuildFacts } from './kubeadm/rebuild.ts';

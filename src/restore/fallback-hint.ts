@@ -2,7 +2,7 @@
 import type { Backup } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { provesDamage } from '../verify/verify.ts';
-import { ChangesError } from './changes/errors.ts';
+import { ChangesError } from './changes/recovery-point.ts';
 import type { Substitute } from './changes/recovery-point-choice.ts';
 import { olderBackupsHint } from './choose-backup.ts';
 

@@ -42,7 +42,7 @@ describe('command startup', () => {
     ['keys', ['cli/inspect/keys.ts']],
     ['verify', ['verify/verify.ts', 'verify/verify-file.ts']],
     ['prune', ['backup/cleanup/prune.ts']],
-    ['export', ['restore/export/backup.ts', 'restore/export/file.ts']],
+    ['export', ['restore/export/export.ts', 'restore/export/file.ts']],
   ])('%s loads nothing large before it is needed', (command, work) => {
     const loaded = [...loadedWith(sources, [...COMMON, commands.find((path) => path.endsWith(`/${command}.ts`))!, ...work])];
     expect(loaded.filter((name) => LARGE.test(name) && !SMALL.has(name))).toEqual([]);

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach } from 'vitest';
 import { CRC, METADATA } from '../../src/data-dir/wal.ts';
 import { numberField } from '../../src/restore/build/directory/encoding.ts';
-import { recordEncoder } from '../../src/restore/build/directory/wal.ts';
+import { recordEncoder } from '../../src/restore/build/directory/raft-files.ts';
 import { fakeNetwork } from './fake-proc.ts';
 import { removeDirectory, temporaryDirectory } from './watchdog.ts';
 

@@ -1,9 +1,8 @@
 /** Implements `recover --plan` without a source: plans the newest data. */
 import { WardenError } from '../../errors.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
-import { chooseNewestData } from '../../restore/candidates/choose.ts';
+import { chooseNewestData, withUncomparedPeers } from '../../restore/candidates/choose.ts';
 import type { DataSource, DiskLocation, RankedSources } from '../../restore/candidates/types.ts';
-import { withUncomparedPeers } from '../../restore/candidates/uncompared.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import type { RestoreCall } from '../restore/call.ts';

@@ -11,12 +11,11 @@ import { keptLeaderWarnings } from '../../recover/next-steps.ts';
 import type { PreparedRebuild, PreparedResume } from '../../recover/run/rebuild.ts';
 import type { NewControlPlane } from '../../recover/types.ts';
 import type { RankedSources } from '../../restore/candidates/types.ts';
-import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
-import { hasUncheckedValues, valueCheckSentences } from '../../restore/from-member/value-check.ts';
+import { hasUncheckedValues, reconstructionText, valueCheckSentences } from '../../restore/from-member/reconstruction.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { candidatesJson } from '../restore/candidates-report.ts';
 import { previewResult } from '../restore/preview.ts';
-import type { FixedSource } from '../../restore/loss/source.ts';
+import type { FixedSource } from '../../restore/loss/stored.ts';
 import { type Call, clusterJson, membersText, type Screen, START_MAY_SUFFICE } from './call.ts';
 import { memberText } from '../../util/names.ts';
 

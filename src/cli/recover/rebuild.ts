@@ -8,7 +8,7 @@ import type { RebuildJournal } from '../../recover/journal.ts';
 import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';
-import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
+import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
 import type { CommandResult } from '../command.ts';
 import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
 import { type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';

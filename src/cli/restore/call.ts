@@ -3,7 +3,7 @@ import { loadIdentities } from '../../archive/age/identity.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
-import { identifyOwnEtcd } from '../../restore/own-etcd/identify.ts';
+import { identifyOwnEtcd } from '../../restore/own-etcd.ts';
 import type { RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { rerunWithSource } from '../rerun.ts';

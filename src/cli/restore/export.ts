@@ -2,8 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { type ExportResult, exportBackup, type ExportSink } from '../../restore/export/backup.ts';
-import { exportPointInTime } from '../../restore/export/point-in-time.ts';
+import { exportBackup, exportPointInTime, type ExportResult, type ExportSink } from '../../restore/export/export.ts';
 import { requireAcceptedPoint } from '../../restore/changes/accepted-point.ts';
 import { recordingOf } from '../../restore/changes/gap.ts';
 import { namesBackupId } from '../../restore/choose-backup.ts';
@@ -12,9 +11,7 @@ import { asDataDir, isMemberDirectory } from '../../data-dir/moved-away.ts';
 import { command } from '../../util/quote.ts';
 import { chooseRecoveryPoint } from '../../restore/changes/recovery-point-choice.ts';
 import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
-import { reconstructionText } from '../../restore/from-member/reconstruction.ts';
-import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
-import type { LossPolicy } from '../../restore/from-member/way-on.ts';
+import { hasUncheckedValues, type LossPolicy, reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { ERRORS } from '../../errors.ts';
 import type { Flags } from '../options.ts';
 import { lossPolicyOf } from './same-command.ts';
@@ -81,7 +78,7 @@ async function exportMemberData(invocation: RestoreInvocation, policy: LossPolic
   const walDir = invocation.options.fromWalDir;
   const [{ openMember }, { exportSource }] = await Promise.all([
     import('../../restore/prepare/open-member.ts'),
-    import('../../restore/export/point-in-time.ts'),
+    import('../../restore/export/export.ts'),
   ]);
   const location = {
     path: resolve(reference),

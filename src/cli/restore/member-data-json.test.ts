@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
-import { survivorsIn } from '../../restore/candidates/collect.ts';
-import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
+import { parseSurvivorArg, survivorsIn } from '../../restore/candidates/collect.ts';
 import { remoteDataJson } from './member-data-json.ts';
 
 const now = new Date('2026-11-22T13:00:00.000Z');

@@ -5,7 +5,7 @@ import { usageError } from '../../errors.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
 import type { SearchOptions } from '../../restore/candidates/choose.ts';
-import { parseSurvivorArg } from '../../restore/candidates/survivor-arg.ts';
+import { parseSurvivorArg } from '../../restore/candidates/collect.ts';
 import type { DataDirOptions, LogApplier } from '../../restore/from-member/data-dir-source.ts';
 import { ANY_ETCD } from '../../restore/from-member/survivor.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';

@@ -2,7 +2,7 @@
 import { type Command, lineOf, memberLocation, type Step } from '../../step.ts';
 import { clusterText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
-import { leftOutText } from '../../restore/plan/notes.ts';
+import { leftOutText } from '../../restore/plan/plan.ts';
 import type { RestorePlan } from '../../restore/plan/types.ts';
 import { commandsText, hanging, noteText, stepsText } from '../output/steps.ts';
 import { fields, indented, render, type Text, verbatim } from '../output/text.ts';

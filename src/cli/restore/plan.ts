@@ -5,7 +5,7 @@ import type { DetectedPlatform } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { readPeerSource } from '../../restore/flows/peer-stores.ts';
 import { type PlannedRestore, type PlanOptions, runPlan, withPlanToken } from '../../restore/flows/plan.ts';
-import type { PlanLoss } from '../../restore/loss/planned.ts';
+import type { PlanLoss } from '../../restore/loss/restore.ts';
 import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText } from '../output/loss.ts';
@@ -38,7 +38,7 @@ interface Introduction {
 export async function printPlan(call: PlanCall, options: RestoreOptions): Promise<CommandResult> {
   const { invocation, inputs } = call;
   const planned = await makePlan(call, options);
-  const { readPlanLoss } = await import('../../restore/loss/planned.ts');
+  const { readPlanLoss } = await import('../../restore/loss/restore.ts');
   const { elsewhere } = searchOptionsOf(invocation);
   const loss = await readPlanLoss({ ...planned, source: options.source, elsewhere }, inputs, invocation.context);
   return planResult(call, planned, loss === undefined ? { json: {}, text: undefined } : lossIntroduction(call, planned, loss));

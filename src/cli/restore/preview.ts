@@ -9,7 +9,7 @@ import type { PreviewOptions } from '../../restore/flows/preview.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
-import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/tally.ts';
+import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/compare.ts';
 import { durationOption, numberOption } from '../options.ts';
 import { hintLine } from '../output/hint.ts';
 import { type Column, table } from '../output/table.ts';

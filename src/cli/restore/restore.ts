@@ -2,7 +2,7 @@
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import { ERRORS } from '../../errors.ts';
 import type { OnSwap } from '../../restore/build/types.ts';
-import { hasUncheckedValues } from '../../restore/from-member/value-check.ts';
+import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';

@@ -1,5 +1,5 @@
 /** Repeats the current command in a hint. */
-import type { LossPolicy } from '../../restore/from-member/way-on.ts';
+import type { LossPolicy } from '../../restore/from-member/reconstruction.ts';
 import type { Flags } from '../options.ts';
 import { repeatFlags } from '../rerun.ts';
 

@@ -9,7 +9,7 @@ import { exists } from '../../data-dir/files.ts';
 import { initialClusterOfPods, type SidecarPod } from '../../platform/sidecar/pod.ts';
 import { fetchVolumes, readVolume, volumeFile } from '../../platform/sidecar/volume.ts';
 import { syncTree, writeNew } from '../../restore/build/directory/durable.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/directory/wal.ts';
+import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/directory/raft-files.ts';
 import { newCluster, parseInitialCluster } from '../../restore/build/identity.ts';
 import { writeAtomically } from '../../disk/atomic-write.ts';
 import { syncDirectory } from '../../disk/directories.ts';

@@ -5,10 +5,16 @@ import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { locateSetAside, stampIn } from '../../data-dir/set-aside.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
-import { readAccount } from '../../restore/loss/compare.ts';
-import { emptyCopy, readClusterCopy, readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
-import { saveWarningsOf } from '../../restore/loss/save-command.ts';
-import type { DataCopy } from '../../restore/loss/types.ts';
+import { type DataCopy, readAccount } from '../../restore/loss/compare.ts';
+import {
+  emptyCopy,
+  readClusterCopy,
+  readDiskCopy,
+  readMemberCopy,
+  saveWarningsOf,
+  unreadableCopy,
+  withHistory,
+} from '../../restore/loss/copies.ts';
 import { nameOf, subjectOf } from './next-step.ts';
 import type { ReplaceRecord, ReplaceState, Symptom } from './types.ts';
 

@@ -7,7 +7,7 @@ import { readAttempts } from '../../platform/attempts/read.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
 import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
-import type { DataCopy } from '../../restore/loss/types.ts';
+import type { DataCopy } from '../../restore/loss/compare.ts';
 import type { RecoverContext } from '../context.ts';
 import { listsOnly } from '../decide/join.ts';
 import { withRecords } from '../history.ts';

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { encodeWal } from '../../restore/build/directory/wal.ts';
+import { encodeWal } from '../../restore/build/directory/raft-files.ts';
 import { detectDeletedOldData, locateOldData } from './old-data.ts';
 
 const [EARLIER, OLD, ATTEMPT] = ['01', '02', '03'].map((day) => `replaced-202601${day}T000000Z`);

@@ -2,7 +2,7 @@
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
-import { saveWarningsOf } from '../../restore/loss/save-command.ts';
+import { saveWarningsOf } from '../../restore/loss/copies.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import type { LocalMember } from '../host/types.ts';

@@ -12,7 +12,7 @@ import type { ConfigMap } from '../../kubernetes/objects.ts';
 import type { Json } from '../../kubernetes/types.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
-import { omissionsOf } from '../../restore/loss/source.ts';
+import { omissionsOf } from '../../restore/loss/stored.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
 import type { Histories, PastPodRun } from '../decide/pods/types.ts';
 import type { BuiltCluster } from '../succession.ts';

@@ -9,9 +9,8 @@ import type { Evidence, LossAccount, OtherHistory } from '../../restore/loss/acc
 import type { ProcedureOutcome, StepDone } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import { stopIfRefused } from '../../member/rules.ts';
-import { compareCopies } from '../../restore/loss/compare.ts';
+import { compareCopies, type DataCopy } from '../../restore/loss/compare.ts';
 import { readDiskCopy } from '../../restore/loss/copies.ts';
-import type { DataCopy } from '../../restore/loss/types.ts';
 import type { Proposal } from '../assess.ts';
 import { isDeclared, locationOf, othersOf } from '../decide/members.ts';
 import type { Histories, RebuildVerdict, Verdict, VolumeData } from '../decide/pods/types.ts';

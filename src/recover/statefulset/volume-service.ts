@@ -7,7 +7,7 @@ import { unknownLaunch } from '../../platform/instances/launch.ts';
 import type { EtcdService } from '../../platform/service/types.ts';
 import { givenSettings } from '../../platform/settings.ts';
 import { writeNew } from '../../restore/build/directory/durable.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/directory/wal.ts';
+import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/directory/raft-files.ts';
 import { writeAtomically } from '../../disk/atomic-write.ts';
 import { command } from '../../util/quote.ts';
 import { holdVolume, isVolumeHeld, releaseVolume } from './hold.ts';

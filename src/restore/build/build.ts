@@ -11,16 +11,13 @@ import { asError, usageError, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { encodeRestoreRecord, RESTORE_RECORD_SCHEMA, type RestoreRecord } from '../../format/restore-record.ts';
 import { toolName } from '../../version.ts';
-import { cannotBuild, chooseBuilder, type ChosenBuilder } from './builder/choose.ts';
-import { buildWithEtcdutl } from './builder/etcdutl.ts';
+import { buildWithEtcdutl, cannotBuild, chooseBuilder, type ChosenBuilder } from './builder.ts';
 import { buildDatabase } from './database/build.ts';
 import { excludesKeys } from './database/records.ts';
 import { checkLocations, checkUnchanged } from './directory/check.ts';
-import { findLeftovers, removeLeftovers } from './directory/leftovers.ts';
-import { findVolumeWarnings, resolveLocation, type TargetLocation } from './directory/location.ts';
-import { findOwnerWarnings } from './directory/owner.ts';
+import { findLeftovers, openStaging, removeLeftovers, type Staging, syncStaging, writeLogs } from './directory/staging.ts';
+import { findOwnerWarnings, findVolumeWarnings, resolveLocation, type TargetLocation } from './directory/location.ts';
 import { finishStaging, publish, type Published } from './directory/publish.ts';
-import { openStaging, syncStaging, writeLogs, type Staging } from './directory/staging.ts';
 import type { BuildRequest, BuildResult, BuiltDatabase, OnSwap, RestoreContext } from './types.ts';
 
 export interface BuiltMembers extends BuildResult {

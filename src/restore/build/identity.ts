@@ -1,18 +1,17 @@
-/**
- * Computes the new member IDs and cluster ID from the peer URLs and the token. Restores on several hosts therefore form
- * one cluster without coordination, and its IDs differ from those of the old cluster.
- *
- * Sources: etcd client/pkg/types (urls.go, urlsmap.go), server/etcdserver/api/membership (member.go computeMemberID,
- * cluster.go genID), unchanged from 3.4 to 3.7.
- */
+/** Computes and checks the identity of the new cluster. */
 import { createHash } from 'node:crypto';
 import { usageError } from '../../errors.ts';
 import { byBytes, parsePeerUrl } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
-import { refuseControlCharacters } from './control-characters.ts';
 import { hasPrefixes } from './database/records.ts';
 import { DEFAULT_REVISION_BUMP } from './database/revision-bump.ts';
 import type { Content, NewCluster } from './types.ts';
+
+// § Computes the new member IDs and cluster ID from the peer URLs and the token. Restores on several hosts therefore form
+// one cluster without coordination, and its IDs differ from those of the old cluster.
+//
+// Sources: etcd client/pkg/types (urls.go, urlsmap.go), server/etcdserver/api/membership (member.go computeMemberID,
+// cluster.go genID), unchanged from 3.4 to 3.7.
 
 const SUFFIX_LENGTH = 8;
 
@@ -140,4 +139,13 @@ function defaultParts(content: Content, kubernetes: boolean | undefined): string
     ...(content.leaderKeys === 'omit' ? ['no-patroni-leader'] : []),
     ...(content.revision === undefined ? [] : ['short-leases']),
   ];
+}
+
+/** A plan prints the text in command lines that operators run, so the text must not be able to add a line. */
+export function refuseControlCharacters(text: string, what: string): void {
+  if (!/[\p{Cc}\u2028\u2029]/u.test(text)) return;
+  throw usageError(
+    `${what} ${JSON.stringify(text)} contains control characters, which could inject a line into a plan`,
+    'use a name without them; --initial-cluster sets the member names of the new cluster',
+  );
 }

@@ -5,8 +5,7 @@ import { parsePeerUrls } from '../../etcd/cluster/peer-urls.ts';
 import type { MemberAddresses } from '../../etcd/cluster/address-probes.ts';
 import { command } from '../../util/quote.ts';
 import { compareNames } from '../../util/values.ts';
-import { refuseControlCharacters } from './control-characters.ts';
-import { parseInitialCluster, type InitialCluster } from './identity.ts';
+import { type InitialCluster, parseInitialCluster, refuseControlCharacters } from './identity.ts';
 import type { BuildTarget } from './types.ts';
 
 export interface MemberOptions {

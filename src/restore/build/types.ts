@@ -7,8 +7,8 @@ import type { NewMember } from '../../etcd/types.ts';
 import type { Proof, RestoreRecord } from '../../format/types.ts';
 import type { NeededPath } from '../../data-dir/other-files.ts';
 import type { Owner } from '../../data-dir/files.ts';
-import type { KeySample } from './key-sample.ts';
-import type { ValueCheck } from '../from-member/value-check.ts';
+import type { KeySample } from './database/omitted-keys.ts';
+import type { ValueCheck } from '../from-member/reconstruction.ts';
 
 export const ETCD_MINORS = ['3.4', '3.5', '3.6', '3.7', '3.8'] as const;
 export type EtcdMinor = (typeof ETCD_MINORS)[number];
@@ -33,7 +33,7 @@ export interface Content {
   readonly dropsBumpedHistory?: boolean | undefined;
   /** `auto` is the default bump. `if-kubernetes` makes it only for Kubernetes data, and is for drills, which no client sees. */
   readonly bump: 'auto' | 'if-kubernetes' | 'none' | { readonly by: bigint };
-  /** What happens to the leader keys of database/leader-keys.ts. Undefined if the data has none. */
+  /** What happens to the leader keys of database/omitted-keys.ts. Undefined if the data has none. */
   readonly leaderKeys?: 'omit' | 'keep' | undefined;
 }
 

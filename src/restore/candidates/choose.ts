@@ -1,22 +1,27 @@
 /** Chooses the data for a restore of the newest state. A member's data is used if it is newer than the backups. */
+import { newestFor } from '../../catalog/choice/selectors.ts';
+import { acceptedBackups } from '../../catalog/eligible.ts';
+import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
+import { acceptedAlternativeTo } from '../../catalog/generations/unaccepted.ts';
+import { requireSignedMarks } from '../../catalog/signing/unsigned-marks.ts';
+import type { Catalog } from '../../catalog/types.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { JobContext } from '../../context.ts';
+import type { PeerObservation } from '../../etcd/cluster/address-probes.ts';
+import { hex } from '../../etcd/ids.ts';
+import { memberText } from '../../util/names.ts';
+import { patternOf } from '../build/targets.ts';
+import { asksForLatest } from '../choose-backup.ts';
 import type { LogApplier } from '../from-member/data-dir-source.ts';
 import type { SalvageableDatabase } from '../from-member/shortfall.ts';
 import type { RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
-import { patternOf } from '../build/targets.ts';
-import { asksForLatest } from '../choose-backup.ts';
-import { newestFor } from '../../catalog/choice/selectors.ts';
-import { acceptedBackups } from '../../catalog/eligible.ts';
-import { acceptedAlternativeTo } from '../../catalog/generations/unaccepted.ts';
-import type { Catalog } from '../../catalog/types.ts';
-import { storedSources } from './collect.ts';
 import { checkDisk, refuseOlderThanSalvage } from './check-disk.ts';
+import { storedSources } from './collect.ts';
 import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
-import { requireSignedMarks } from '../../catalog/signing/unsigned-marks.ts';
-import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
+
+// § Chooses the data for a restore of the newest state. A member's data is used if it is newer than the backups.
 
 const UNACCEPTED = 'nobody has accepted its cluster: to use it, name its ID';
 
@@ -117,4 +122,29 @@ export async function rankData(
   const segments = async (): Promise<readonly StoredSegment[]> =>
     catalog === undefined ? [] : (await readStoredChanges(changeStores, catalog.cluster, signal)).segments;
   return findNewestData({ access, isAssumed, catalog, segments, dataDir, walDir, elsewhere, instances, checkDisk: check }, signal);
+}
+
+// § Finds running members that the search for the newest data has missed. Pure.
+
+/**
+ * The peer URLs are known only after a source has been opened. The client URLs that a peer lists are not queried,
+ * because its response is not authenticated, and they would get the credentials.
+ * @param clusterIds the IDs that the cluster has had
+ */
+export function withUncomparedPeers(
+  ranked: RankedSources,
+  peers: readonly PeerObservation[],
+  clusterIds: readonly string[],
+): RankedSources {
+  const { sources, savedMembers = [] } = ranked;
+  const compared = new Set([...sources, ...savedMembers].map(({ name }) => name));
+  // A peer that rejects the client certificate reports no cluster ID.
+  const possibleMembers = peers.filter(({ clusterId }) => clusterId === undefined || clusterIds.includes(hex(clusterId)));
+  const missed = possibleMembers.filter(({ member }) => !compared.has(member));
+  if (missed.length === 0) return ranked;
+  const reasons = missed.map(
+    ({ member, url }) => `${memberText(member)} accepts connections at its peer URL ${url}, but its data was not compared`,
+  );
+  if (ranked.unknown !== undefined) reasons.unshift(ranked.unknown);
+  return { ...ranked, unknown: reasons.join('; ') };
 }

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { formatSurvivorArg, parseSurvivorArg } from './survivor-arg.ts';
-import { inspectDisk, findDiskLocations, mergeSources, survivorsIn } from './collect.ts';
+import { findDiskLocations, formatSurvivorArg, inspectDisk, mergeSources, parseSurvivorArg, survivorsIn } from './collect.ts';
 import type { DataSource } from './types.ts';
 
 const { signal } = new AbortController();

@@ -1,20 +1,26 @@
-/** Collects the candidates from which lost data could be recovered. This module only reads. */
+/** Collects the candidates from which lost data could be recovered, also those of other hosts. Changes nothing. */
 import { readdir } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { newestFor } from '../../catalog/choice/selectors.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { asError, messageWithHint, WardenError } from '../../errors.ts';
+import { findProcessUsing } from '../../data-dir/in-use.ts';
+import { asError, messageWithHint, usageError, WardenError } from '../../errors.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { findProcessUsing } from '../../data-dir/in-use.ts';
 import { newerSchema } from '../../mvcc/schema.ts';
-import { type DataDirectory, lastPoint, inspectMemberData } from '../from-member/inspect.ts';
-import { newerRestorePoints } from '../preview/newer-restore-points.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { orUndefined } from '../../util/fallback.ts';
+import { refuseControlCharacters } from '../build/identity.ts';
 import { PLACEHOLDER } from '../build/targets.ts';
+import { type DataDirectory, inspectMemberData, lastPoint } from '../from-member/inspect.ts';
+import { newerRestorePoints } from '../preview/newer-restore-points.ts';
 import { isBeforeFirstElection } from './rank.ts';
 import type { DataSource, DiskLocation } from './types.ts';
+
+// § Collects the candidates from which lost data could be recovered. This module only reads.
 
 /**
  * Returns the members that respond although the cluster has no quorum. With quorum nothing is lost, and a restore is a
@@ -150,4 +156,59 @@ export function factsOf(
       ...(log?.flaw?.kind === 'torn' ? ['its last WAL record is only partially written, which is normal after a crash'] : []),
     ],
   };
+}
+
+// § Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`.
+
+const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'uncommitted', 'time'] as const;
+
+export function formatSurvivorArg(source: Omit<DataSource, 'kind' | 'place'>, dataDir: string): string {
+  const facts = { ...source, place: dataDir, host: hostname() };
+  return FIELDS.flatMap((field) => (facts[field] === undefined ? [] : [`${field}=${encoded(String(facts[field]))}`])).join(',');
+}
+
+/** @throws WardenError `usage` */
+export function parseSurvivorArg(text: string): DataSource {
+  const values = new Map(
+    text.split(',').map((part): [string, string] => {
+      const at = part.indexOf('=');
+      return [part.slice(0, Math.max(at, 0)).trim(), decoded(part.slice(at + 1).trim())];
+    }),
+  );
+  const [name, location, host] = [values.get('name'), values.get('place'), values.get('host')];
+  const numbers = ['term', 'index', 'revision'].map((field) => values.get(field) ?? '');
+  pushAll(
+    numbers,
+    ['waiting', 'uncommitted'].flatMap((field) => values.get(field) ?? []),
+  );
+  if (name === undefined || location === undefined || host === undefined || !numbers.every((value) => /^\d{1,20}$/.test(value)))
+    throw usageError(
+      `--survivor ${JSON.stringify(text)} is not a valid data directory summary from another host`,
+      'run `etcd-warden restore --from-data-dir DIR --preview` on that host, and copy the entire value after --survivor',
+    );
+  for (const value of [name, location, host]) refuseControlCharacters(value, 'in --survivor,');
+  return {
+    kind: 'disk',
+    name,
+    place: location,
+    host,
+    memberId: values.get('memberId'),
+    clusterId: values.get('clusterId'),
+    term: values.get('term'),
+    index: values.get('index'),
+    revision: values.get('revision'),
+    waiting: Number(values.get('waiting') ?? 0),
+    uncommitted: values.has('uncommitted') ? Number(values.get('uncommitted')) : undefined,
+    time: values.get('time'),
+    doubts: [],
+  };
+}
+
+/** Also escapes the characters that a shell would interpret. */
+function encoded(text: string): string {
+  return encodeURIComponent(text).replace(/[!'()*~]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+}
+
+function decoded(text: string): string {
+  return orUndefined(() => decodeURIComponent(text)) ?? text;
 }

@@ -1,26 +1,29 @@
 /** Builds the database for a point in time in scratch files, from a backup and the change log after it. */
 import { randomInt } from 'node:crypto';
-import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
+import { type Bolt, type Bucket, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { compareFingerprints, fingerprintOf, saltOf } from '../../catalog/history/fingerprints.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { buildDatabaseAt, type HashEntry } from '../../changes/build-database.ts';
-import { readSegmentBlocks } from '../../changes/segments/read-segments.ts';
+import { buildDatabaseAt, type BuildOptions, type HashEntry } from '../../changes/build-database.ts';
+import { firstRevision } from '../../changes/recovery-window.ts';
 import { createScratchDatabase } from '../../changes/scratch-database.ts';
+import { readSegmentBlocks } from '../../changes/segments/read-segments.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { WardenError } from '../../errors.ts';
+import { parseFingerprint } from '../../format/fingerprint.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import type { Store } from '../../store/types.ts';
-import { createPlainScratch, type PlainScratch, readAhead } from '../build/database/rewrite.ts';
-import { sourceOfBackup, type SourceContext } from '../build/snapshot-source.ts';
-import type { InPlaceDatabase, InPlaceBuildResult, DatabaseRead } from '../build/types.ts';
-import { ChangesError } from './errors.ts';
-import { HistoryContinuityCheck } from './history-continuity.ts';
-import { resolveOverlaps } from './overlapping-segments.ts';
-import type { RecoveryPoint } from './types.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { command } from '../../util/quote.ts';
+import { createPlainScratch, type PlainScratch, readAhead } from '../build/database/build.ts';
+import { type SourceContext, sourceOfBackup } from '../build/snapshot-source.ts';
+import type { DatabaseRead, InPlaceBuildResult, InPlaceDatabase } from '../build/types.ts';
+import { resolveOverlaps } from './overlapping-segments.ts';
+import { ChangesError, type RecoveryPoint } from './recovery-point.ts';
+
+// § Builds the database for a point in time in scratch files, from a backup and the change log after it.
 
 export interface RecoveryPointInputs {
   /** The stores that contain the backups. */
@@ -191,4 +194,128 @@ function damagedAfter({ backup }: RecoveryPoint, reached: bigint, error: WardenE
       ? `${id} up to revision ${reached}, as in \`${command('etcd-warden', 'restore', id, '--revision', String(reached), '--plan')}\``
       : `${id}, at revision ${manifest.revision}`;
   return new ChangesError('changes-damaged', error.message, `the newest data before the damage is backup ${recoveryPoint}`, error);
+}
+
+// § Checks that a backup and the changes after it belong to the same history. After a rollback, etcd reuses revision
+// numbers for different writes, and an older change log may have both histories under one generation.
+
+/** How many later backups have their fingerprints compared. A backup's samples are densest near its own revision. */
+const MAX_LATER_BACKUPS = 8;
+
+export class HistoryContinuityCheck {
+  readonly #point: RecoveryPoint;
+  readonly #salt: string;
+  /** Maps the fingerprint of each record that the changes continue from to the last revision before those changes. */
+  readonly #links = new Map<string, bigint>();
+  /** The last revision before each segment, and whether the segment identifies the records that it continues from. */
+  readonly #segments: { readonly after: bigint; readonly isComparable: boolean; linked: boolean }[] = [];
+  #reached: bigint;
+
+  constructor(point: RecoveryPoint) {
+    this.#point = point;
+    this.#salt = saltOf(point.backup.manifest);
+    this.#reached = BigInt(point.backup.manifest.revision);
+  }
+
+  /** The last complete revision of the build. */
+  get reached(): bigint {
+    return this.#reached;
+  }
+
+  /** The callbacks for the database build. */
+  get callbacks(): Required<Pick<BuildOptions, 'onComplete' | 'onSegment' | 'onEarlier' | 'onCommon'>> {
+    return {
+      onComplete: (revision) => (this.#reached = revision),
+      onSegment: (header) => void this.#segments.push({ after: this.#reached, isComparable: saltOf(header) === this.#salt, linked: false }),
+      onEarlier: (records) => (this.#segments.at(-1)?.isComparable === false ? undefined : this.#link(records)),
+      onCommon: (record) => this.#link([fingerprintOf(record, this.#salt)]),
+    };
+  }
+
+  #link(records: readonly string[]): void {
+    for (const record of records) this.#links.set(record, this.#reached);
+    const segment = this.#segments.at(-1);
+    if (segment !== undefined) segment.linked = true;
+  }
+
+  /**
+   * An older change log may continue after a rollback, without a trace of it.
+   * @param provedAt the last revision at which a member had the same data
+   */
+  unlinked(provedAt: bigint | undefined): string | undefined {
+    const first = this.#segments.find(({ after, linked }) => !linked && (provedAt === undefined || after >= provedAt));
+    return (
+      first &&
+      `cannot determine whether the changes after revision ${first.after} continue the same history, because an older release recorded them, or etcd had compacted the preceding revisions: spot-check some values`
+    );
+  }
+
+  /**
+   * @param db the database that was built
+   * @param provedAt the last revision at which a member had the same data. This outweighs the records of a backup
+   * @returns a warning for the user if it is unknown whether later backups continue this history
+   * @throws WardenError `changes-damaged`
+   */
+  async check(db: Bolt, provedAt: bigint | undefined, signal: AbortSignal): Promise<string | undefined> {
+    const { backup, revision, later = [] } = this.#point;
+    const records = await db.bucket('key', signal);
+    if (records === undefined) return undefined;
+    const head = { revision, compactRevision: BigInt(backup.manifest.compactRevision) };
+    // A hash does not prove the changes after its revision.
+    const unproved = [...this.#links].filter(([, after]) => provedAt === undefined || after >= provedAt).map(([text]) => text);
+    const links = await compareFingerprints(unproved, records, head, { salt: this.#salt, signal });
+    if (links.kind === 'other') throw this.#mixedHistoriesError(links.reason);
+    const nearest = later
+      .filter(({ manifest }) => BigInt(manifest.revision) > BigInt(backup.manifest.revision))
+      .slice(0, MAX_LATER_BACKUPS);
+    let warning: string | undefined;
+    for (const each of nearest) {
+      const { newest, same, reason } = await this.#compareLater(each, records, head, signal);
+      if (reason === undefined) continue;
+      // The newer records belong to the history of the later backup, but the older records do not.
+      if (newest === 'same' && (provedAt === undefined || same! > provedAt))
+        throw this.#mixedHistoriesError(`${reason} as in backup ${each.id}`);
+      warning ??=
+        newest === 'same'
+          ? `${reason} as in backup ${each.id}, but a member had the same data as this restore: verify that backup`
+          : `backup ${each.id} has a different history: ${reason}. The cluster was rolled back to an earlier state between them`;
+    }
+    return warning;
+  }
+
+  /** @returns whether the newest common record is the same, its revision if so, and a difference if there is one */
+  async #compareLater(
+    { manifest }: Backup,
+    records: Bucket,
+    head: { readonly revision: bigint; readonly compactRevision: bigint },
+    signal: AbortSignal,
+  ): Promise<{ readonly newest?: 'same' | 'other' | undefined; readonly same?: bigint | undefined; readonly reason?: string }> {
+    const texts = (manifest.history?.records ?? []).toSorted((a, b) => Number(mainOf(b) - mainOf(a)));
+    let newest: 'same' | 'other' | undefined;
+    let same: bigint | undefined;
+    for (const text of texts) {
+      const compared = await compareFingerprints([text], records, head, { salt: saltOf(manifest), signal });
+      if (compared.kind === 'unknown') continue;
+      newest ??= compared.kind;
+      if (compared.kind === 'same') same ??= mainOf(text);
+      if (compared.kind === 'other') return { newest, same, reason: compared.reason };
+    }
+    return { newest };
+  }
+
+  #mixedHistoriesError(reason: string): ChangesError {
+    const { backup, revision, later = [] } = this.#point;
+    const holder = later.find(({ manifest }) => firstRevision(manifest) <= revision && revision <= BigInt(manifest.revision));
+    return new ChangesError(
+      'changes-damaged',
+      `the changes after backup ${backup.id} up to revision ${revision} mix two histories of the cluster: ${reason}`,
+      holder === undefined
+        ? `restore a backup without the change log, such as ${backup.id}`
+        : `backup ${holder.id} has revision ${revision} in its own history: specify that backup with --revision ${revision}`,
+    );
+  }
+}
+
+function mainOf(text: string): bigint {
+  return parseFingerprint(text)?.main ?? 0n;
 }

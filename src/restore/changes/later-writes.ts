@@ -13,7 +13,7 @@ import { readChanges } from '../check/background-changes.ts';
 import { writesOf } from '../from-member/entry-writes.ts';
 import { inspectMemberData } from '../from-member/inspect.ts';
 import { readEntries } from '../from-member/raft-log.ts';
-import { readDataVersions } from '../membership/on-disk.ts';
+import { readDataVersions } from '../disk-clusters.ts';
 import { PROBE_TIMEOUT_MS } from '../running-members.ts';
 
 const SEARCH_TIMEOUT_MS = 15_000;

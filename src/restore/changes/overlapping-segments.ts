@@ -11,8 +11,7 @@ import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { WardenError } from '../../errors.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import { maxOf } from '../../util/values.ts';
-import type { RecoveryPoint } from './types.ts';
-import { ChangesError } from './errors.ts';
+import { ChangesError, type RecoveryPoint } from './recovery-point.ts';
 import { command } from '../../util/quote.ts';
 
 interface Overlap {

@@ -12,7 +12,7 @@ import {
   type RecoveryPointDatabase,
   type RecoveryPointInputs,
 } from './database.ts';
-import type { RecoveryPoint } from './types.ts';
+import type { RecoveryPoint } from './recovery-point.ts';
 
 const BLOCK_BYTES = 2 ** 20;
 

@@ -33,10 +33,8 @@ import {
   timeIn,
 } from '../choose-backup.ts';
 import type { LeftOut } from '../plan/types.ts';
-import type { RecoveryPoint } from './types.ts';
-import { ChangesError } from './errors.ts';
+import { ChangesError, type RecoveryPoint, recoveryPointOf } from './recovery-point.ts';
 import { findReplacement, type Gap, gapError, placementOf, type Recording } from './gap.ts';
-import { recoveryPointOf } from './recovery-point.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
 
 const WAIT_FOR_UPLOAD = 'If the daemon still runs, wait for its next upload (changes.every), and rerun the command';

@@ -1,17 +1,21 @@
-/**
- * The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
- * and checked. If the export stops before that, `<path>` is unchanged. A device or a FIFO is written directly.
- */
+/** The output file of an export. */
 import { constants } from 'node:fs';
-import { link, lstat, open, rename, unlink, type FileHandle } from 'node:fs/promises';
+import { type FileHandle, link, lstat, open, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
-import { refused, usageError, WardenError } from '../../errors.ts';
 import { syncDirectory } from '../../disk/directories.ts';
 import { readFreeBytes } from '../../disk/free-space.ts';
-import { ignoreErrno } from '../../util/errno.ts';
-import type { ExportSink } from './backup.ts';
 import { openSpecialFile, type SpecialFile } from '../../disk/special-file.ts';
+import { refused, usageError, WardenError } from '../../errors.ts';
+import { isImageInPod, isOnEmptyDir, SMALLEST_EMPTY_DIR_BYTES } from '../../util/container.ts';
+import { ignoreErrno, isErrno } from '../../util/errno.ts';
+import type { Mount } from '../../util/mounts.ts';
+import { COPY_OUT_HINT } from '../../util/pod-hints.ts';
+import { formatBytes } from '../../util/units.ts';
+import type { ExportSink } from './export.ts';
+
+// § The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
+// and checked. If the export stops before that, `<path>` is unchanged. A device or a FIFO is written directly.
 
 export interface ExportFile extends ExportSink {
   /** A device or a FIFO: its reader already has what was written, and no file belongs next to it. */
@@ -148,4 +152,23 @@ async function publish(part: string, path: string, force: boolean | undefined): 
 
 function fileExistsError(path: string, force: boolean | undefined): WardenError {
   return refused(`${path} exists`, `specify a different file${force === undefined ? '' : ', or overwrite it with --force'}`);
+}
+
+// § In a pod, the usual reason for an export is to copy a backup out, and a file is the wrong way to do that.
+
+/**
+ * Another container of the pod may be waiting for the file, so this is only a warning.
+ * @param mounts replaces the mount table in tests
+ */
+export async function findEvictionWarning(path: string, bytes: number, mounts?: readonly Mount[]): Promise<string | undefined> {
+  const mayExceedLimit = bytes > SMALLEST_EMPTY_DIR_BYTES && (await isOnEmptyDir(dirname(path), process.env, mounts));
+  if (!mayExceedLimit) return undefined;
+  return `${path} is on an emptyDir, and the kubelet evicts this pod if ${formatBytes(bytes)} exceed its sizeLimit (64Mi for /tmp in the Helm chart); ${COPY_OUT_HINT}`;
+}
+
+/** Replaces the hint if a pod has no place for the file. Returns other errors unchanged. */
+export function withCopyOutHint(error: unknown): unknown {
+  if (!(error instanceof WardenError) || !isImageInPod()) return error;
+  const hasNoPlace = error.code === 'disk-full' || isErrno(error.cause, 'EROFS', 'EACCES');
+  return hasNoPlace ? new WardenError(error.code, error.message, { hint: COPY_OUT_HINT, cause: error.cause }) : error;
 }

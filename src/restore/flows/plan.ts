@@ -1,35 +1,35 @@
 /** Plans a restore for all hosts. Nothing is changed. */
 import { randomBytes } from 'node:crypto';
 import type { Backup } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { ACCEPT_MISSING_WRITES } from '../from-member/way-on.ts';
 import { findCopiedManifests } from '../../platform/instances/manifest-copies.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import type { DetectedPlatform } from '../../platform/platform.ts';
+import { type DetectedPlatform, mayRecover } from '../../platform/platform.ts';
 import { readRancherNode } from '../../platform/rancher-node.ts';
 import { CONTROL_PLANE } from '../../platform/static-pods.ts';
-import { type PlannedSurvivor, withAcceptance, withSurvivor } from '../plan/survivor.ts';
-import { absentMemberWarnings } from './absent-members.ts';
+import type { Step } from '../../step.ts';
+import { pushAll } from '../../util/arrays.ts';
+import { optionalFlag } from '../../util/quote.ts';
+import { compareNames } from '../../util/values.ts';
+import { ACCEPT_MISSING_WRITES } from '../from-member/reconstruction.ts';
+import { isListed } from '../membership.ts';
+import { contentArgs } from '../plan/commands.ts';
 import { besideOriginal, formerMemberWarnings, keepOffSteps, omittedMemberWarnings } from '../plan/old-members.ts';
 import { planRestore } from '../plan/plan.ts';
+import { type PlannedSurvivor, withAcceptance, withSurvivor } from '../plan/survivor.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
-import type { Preview } from '../preview/preview.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
-import { inspectOldData, type OldData } from './old-data.ts';
+import type { Preview } from '../preview/preview.ts';
+import { absentMemberWarnings, findRejoining, loneRestoreOf, memberOptionsOf } from './absent-members.ts';
+import { inspectOldData, type OldData, refuseForeignData, sourceArgsOf } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
+import { findLeftOutNotes, type PreviewOptions, previewPrepared } from './preview.ts';
 import { quotaWarningsOf } from './quota.ts';
-import { type PreviewOptions, previewPrepared } from './preview.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
-import { findLeftOutNotes } from './left-out-keys.ts';
-import { putBackSteps, recoverSteps, type WardenCommand } from './shorter-ways.ts';
-import { findRejoining, loneRestoreOf, memberOptionsOf } from './rejoin.ts';
-import { isListed } from '../membership/decide.ts';
-import type { ClusterConfig } from '../../config/types.ts';
-import type { Step } from '../../step.ts';
-import { refuseForeignData } from '../old-data.ts';
-import { pushAll } from '../../util/arrays.ts';
-import { compareNames } from '../../util/values.ts';
+
+// § Plans a restore for all hosts. Nothing is changed.
 
 export interface PlanOptions {
   /** `recover` restores only one member if a host may be dead. `restore` keeps all members, and so does a list of them. */
@@ -205,4 +205,50 @@ export async function completePlan(input: PlanInput, warnings: readonly string[]
 /** Returns the static pods of this host that belong to the restored cluster. */
 function staticPodsOf({ platform, units = [], apiServer }: PlanInput): string[] {
   return [...(apiServer?.usesThisEtcd === true ? CONTROL_PLANE : []), ...(platform === 'kubeadm' ? units : [])];
+}
+
+// § Finds the commands that can replace all steps of a plan. Pure.
+
+type WardenCommand = (...args: readonly string[]) => string;
+
+/** A cluster that still works can get single keys back. */
+function putBackSteps({ source, content, replacement }: PlanInput, preview: Preview | undefined, warden: WardenCommand): Step[] {
+  const { with: current, groups = [] } = preview?.compared ?? {};
+  const group = groups.find(({ back, changed }) => back + changed > 0);
+  const isClone = (replacement?.original.length ?? 0) > 0;
+  if (isClone || current?.kind !== 'cluster' || !current.quorum || group === undefined) return [];
+  const get = (...what: readonly string[]): string =>
+    warden('get', source.name, ...what, ...optionalFlag('--revision', content.revision?.toString()));
+  const { prefix, namespace = 'NAMESPACE' } = group;
+  if (prefix === undefined)
+    return [{ title: 'if only a few objects are wrong or gone, print them for kubectl', commands: [get('-n', namespace, '--yaml')] }];
+  const text = prefix.toString('latin1');
+  const isPlainArgument = /^[\w/][!-~]*$/u.test(text);
+  const title = 'if only a few keys are wrong or gone, put back those of a prefix. It asks first, and etcd keeps running';
+  return [{ title, commands: [get(isPlainArgument ? text : 'PREFIX', '--put-prefix')] }];
+}
+
+/** `recover` keeps the members and their directories. */
+function recoverSteps(
+  options: RestoreOptions,
+  { platform, replacement }: PreparedRestore,
+  input: PlanInput,
+  warden: WardenCommand,
+): Step[] {
+  const { cluster, oldMembers = [], rejoining, targets, planPods } = input;
+  if (planPods !== undefined)
+    return [{ title: '`recover --statefulset` does these steps itself: docs/guides/recovery-statefulset.md', commands: [] }];
+  const hasOldMembers = cluster.members.every((member) => isListed(member, [...oldMembers, ...replacement.members]));
+  const hasAllMembers = rejoining !== undefined || replacement.omitted.length === 0;
+  const keepsDirectories = targets.every(({ movedFrom }) => movedFrom === undefined);
+  const isSupported = mayRecover(platform) && options.platform !== 'plain';
+  if (!hasOldMembers || !hasAllMembers || !keepsDirectories || !isSupported) return [];
+  if (platform.local === undefined)
+    return [
+      { title: "on a member's host with systemd or kubeadm, `recover` does these steps itself: docs/guides/recovery.md", commands: [] },
+    ];
+  // Without a source, it finds the same disk.
+  const source = options.foundIn === undefined ? sourceArgsOf(options.source, input) : [];
+  const content = contentArgs({ ...options.content, revision: input.content.revision });
+  return [{ title: 'one command on this host replaces this plan, and asks first', commands: [warden('recover', ...source, ...content)] }];
 }

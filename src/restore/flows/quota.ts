@@ -1,10 +1,15 @@
-/** Compares the database of a restore with the quota of the etcd that will start on it. Pure. */
-import { DEFAULT_QUOTA, parseQuota, quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts';
+/** Compares the database of a restore with the quota of the etcd that will start on it, and keeps a full one compactable. */
+import { findExisting } from '../../data-dir/paths.ts';
+import { WAL_FILE_BYTES } from '../../data-dir/wal.ts';
+import { readFreeBytes } from '../../disk/free-space.ts';
+import { DEFAULT_QUOTA, fillsQuota, parseQuota, quotaBytesOf, sufficientQuotaOf } from '../../platform/quota-setting.ts';
 import { minimum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { needsRewriting } from '../build/database/build.ts';
-import type { BuiltDatabase } from '../build/types.ts';
+import type { BuildRequest, BuiltDatabase } from '../build/types.ts';
 import type { PreparedRestore, RestoreOptions } from '../prepare/types.ts';
+
+// § Compares the database of a restore with the quota of the etcd that will start on it. Pure.
 
 type Options = Pick<RestoreOptions, 'purpose'>;
 
@@ -43,7 +48,7 @@ function mayShrink({ request, chosen }: PreparedRestore): boolean {
  * NOSPACE for all, so the smallest quota counts.
  * @returns undefined if it is unknown
  */
-export function expectedQuotaOf({ purpose }: Options, { platform, running }: PreparedRestore): number | undefined {
+function expectedQuotaOf({ purpose }: Options, { platform, running }: PreparedRestore): number | undefined {
   const inPods = purpose.kind === 'pod-plan';
   const configured = inPods ? [parseQuota(purpose.quotaSetting ?? '')] : (platform.local ?? []).map(({ quotaBytes }) => quotaBytes);
   const oldMembers = running.found.endpoints.filter(({ endpoint }) => !running.foreign.includes(endpoint));
@@ -54,4 +59,32 @@ export function expectedQuotaOf({ purpose }: Options, { platform, running }: Pre
 function smallestOf(quotas: readonly (number | undefined)[]): number | undefined {
   const known = quotas.filter((quota) => quota !== undefined);
   return known.length === 0 ? undefined : minimum(known);
+}
+
+// § Keeps a full database compactable. After a bump, etcd refuses to compact until a client has written, and above its
+// quota it accepts no write. So the build omits the history, which no client can read anyway.
+
+/** The members of one cluster may decide differently: their revision and their hash stay equal. */
+export async function withRoomBelowQuota(options: RestoreOptions, prepared: PreparedRestore): Promise<PreparedRestore> {
+  const { request, summary } = prepared;
+  // The alarm also shows a quota that this host cannot see.
+  const hadNoSpace = summary?.head.alarms.some(({ type }) => type === 'NOSPACE') === true;
+  const isFull = hadNoSpace || fillsQuota(request.source.databaseBytes, expectedQuotaOf(options, prepared) ?? DEFAULT_QUOTA);
+  if (request.content.bump === 'none' || !isFull || !(await canRewrite(request))) return prepared;
+  return { ...prepared, request: { ...request, content: { ...request.content, dropsBumpedHistory: true } } };
+}
+
+/** Without space for one more copy, in the scratch directory or beside the data, the restore goes on with the history. */
+async function canRewrite({ scratchDirectory, source, targets }: BuildRequest): Promise<boolean> {
+  try {
+    const directories = await Promise.all(targets.map(({ dataDir }) => findExisting(dataDir)));
+    for (const copy of [await findExisting(scratchDirectory), ...directories.slice(0, 1)]) {
+      const membersOnDisk = directories.filter(({ device }) => device === copy.device).length;
+      const freeBytes = (await readFreeBytes(copy.path)) ?? Infinity;
+      if (freeBytes >= source.databaseBytes + membersOnDisk * (source.databaseBytes + WAL_FILE_BYTES)) return true;
+    }
+    return false;
+  } catch {
+    return false;
+  }
 }

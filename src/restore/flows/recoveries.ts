@@ -1,13 +1,14 @@
 /** Keeps a restore and an unfinished `recover` on this host from working against each other. */
-import { asError } from '../../errors.ts';
-import { hasBegun, type OpenJournal, undoCommandOf } from '../../platform/attempts/journals.ts';
-import { readAttempts } from '../../platform/attempts/read.ts';
+import { asError, refused, type WardenError } from '../../errors.ts';
+import { hasBegun, type JournalHead, type OpenJournal, resumeCommandOf, undoCommandOf } from '../../platform/attempts/journals.ts';
+import { type Attempts, readAttempts } from '../../platform/attempts/read.ts';
 import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
 import { isPlan, type RestorePurpose } from '../prepare/purpose.ts';
-import { refuseOverRecovery } from '../unfinished-recovery.ts';
+
+// § Keeps a restore and an unfinished `recover` on this host from working against each other.
 
 const END_TIMEOUT_MS = 60_000;
 
@@ -51,4 +52,38 @@ async function end(journal: OpenJournal): Promise<string> {
   const clients = [...units, ...dependents];
   if (clients.length === 0) return `this restore has ended ${recovery}`;
   return `this restore has ended ${recovery}. Once etcd is checked, start its clients with \`${command('systemctl', 'start', ...clients)}\``;
+}
+
+// § Decides what an unfinished `recover` means for a restore into the same directory. Pure.
+
+/**
+ * A recovery that has only stopped its member is no obstacle. Its undo may depend on other hosts, which a restore
+ * stops, so a refusal would have no way out.
+ */
+export function refuseOverRecovery({ unfinished, current, setAside }: Attempts): WardenError | undefined {
+  if (unfinished === undefined) return undefined;
+  const { member, successor, state, isLocked } = unfinished;
+  if (isLocked)
+    return refused(`\`recover\` is working on ${member.dataDir}`, 'wait for it, or stop it with Ctrl-C. Then run this command again');
+  if (!needsUndo(unfinished)) return undefined;
+
+  const message = `an interrupted recovery of ${memberText(member.name)} may keep etcd stopped, or on a private port`;
+  const then = 'Then run this command again; a restore needs etcd stopped';
+  const hasNewData = successor !== undefined && current?.clusterId === successor;
+  const hasOldData = setAside.some(({ reason, stamp }) => reason !== 'rolled-back' && stamp >= unfinished.stamp);
+  const cannotBeUndone = state === 'running' && hasNewData && member.hasData === true && !hasOldData;
+  if (cannotBeUndone) return refused(message, `its old data is gone, so finish it with \`${resumeCommandOf(unfinished)}\`. ${then}`);
+  return refused(message, `take it back with \`${undoCommandOf(unfinished)}\`. ${then}`);
+}
+
+/** Whether it may have left changes that only `recover` can take back: settings, a learner, or a claim in the stores. */
+function needsUndo(journal: JournalHead): boolean {
+  const { state, done, joining, successor } = journal;
+  if (!hasBegun(journal)) return false;
+  if (state === 'undoing') {
+    const owesWithdrawal = journal.mayHaveServed === true && !done.includes('undo-withdraw');
+    return !done.includes('undo-restore') || owesWithdrawal;
+  }
+  if (joining !== undefined) return successor !== undefined && !done.includes('join');
+  return !done.includes('record');
 }

@@ -1,27 +1,38 @@
 /** Builds the data directories of the members on this host. */
 import type { JobContext } from '../../context.ts';
+import { exists } from '../../data-dir/files.ts';
+import { listInstances } from '../../platform/instances/list.ts';
+import { type DetectedPlatform, setupFor } from '../../platform/platform.ts';
+import type { UsedSettings } from '../../platform/settings.ts';
+import { CONTROL_PLANE, heldPathOf, manifestPathOf } from '../../platform/static-pods.ts';
 import type { OnSwap } from '../build/types.ts';
-import type { LossAccount } from '../loss/account/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
-import { findRestoreSaveWarnings } from '../loss/save-command.ts';
+import type { LossAccount } from '../loss/account/types.ts';
+import { findRestoreSaveWarnings } from '../loss/copies.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
-import { lostTlsWarnings } from '../plan/lost-tls.ts';
+import { lostTlsWarnings } from '../plan/members.ts';
 import { omittedMemberWarnings } from '../plan/old-members.ts';
 import { type BriefSteps, briefSteps } from '../plan/remaining.ts';
-import type { RestorePlan } from '../plan/types.ts';
+import type { HostState, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
-import { findRollbacks, type Rollback } from '../rollback.ts';
-import { readHostState } from './host-state.ts';
-import { findNotReplaced, findReplaceRefusal, type NotReplaced, recoverCommandOf } from './not-replaced.ts';
-import { inspectOldData, type OldData } from './old-data.ts';
-import { completePlan, type PlanOptions } from './plan.ts';
-import { planInputOf } from './plan-input.ts';
-import { withRoomBelowQuota } from './full-database.ts';
-import { quotaWarningsOf } from './quota.ts';
-import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
-import { findLeftOutNotes } from './left-out-keys.ts';
-import { refuseForeignData } from '../old-data.ts';
+import { findRollbacks, type Rollback } from '../rollback.ts';
+import {
+  findNotReplaced,
+  findReplaceRefusal,
+  inspectOldData,
+  type NotReplaced,
+  type OldData,
+  recoverCommandOf,
+  refuseForeignData,
+} from './old-data.ts';
+import { planInputOf } from './plan-input.ts';
+import { completePlan, type PlanOptions } from './plan.ts';
+import { findLeftOutNotes } from './preview.ts';
+import { quotaWarningsOf, withRoomBelowQuota } from './quota.ts';
+import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
+
+// § Builds the data directories of the members on this host.
 
 /** A data directory that is newer than the requested backup. It is kept, but the cluster would be rolled back. */
 interface NewerData {
@@ -89,7 +100,7 @@ export async function runRestore(
     // Before existing data is moved aside, show which writes that gives up, and prompt.
     let loss: LossAccount | null = null;
     if (old.paths.length > 0) {
-      const { readRestoreLoss } = await import('../loss/prepared.ts');
+      const { readRestoreLoss } = await import('../loss/restore.ts');
       loss = await readRestoreLoss({ source: options.source, prepared, replaced: old.paths }, inputs, context);
       const newer = await findNewerData(options, inputs, run.search, context);
       run.showLoss(loss, newer);
@@ -161,4 +172,52 @@ async function findNewerData(
   if (!asksForNewest(options)) return undefined;
   const ranked = await rankData(options, { ...inputs, access: undefined }, search, context);
   return ranked?.best?.kind === 'disk' ? { dataDir: ranked.best.place, why: ranked.why } : undefined;
+}
+
+// § Reads what still runs on this host, so that the steps after a restore stop it, and start only what was stopped.
+
+type ManifestLocation = 'in-place' | 'held' | 'missing';
+
+async function readHostState({ request, platform, everyTarget, summary }: PreparedRestore, signal: AbortSignal): Promise<HostState> {
+  const restored = everyTarget.filter(({ member }) => request.targets.some((target) => target.member === member));
+  // A restore into the directory of a running etcd is refused, so only another directory can be in use.
+  const running = restored.find(({ member, movedFrom }) => movedFrom !== undefined && setupFor(platform, member).isRunning === true);
+  const etcdManifest = platform.platform === 'kubeadm' ? await findManifest(platform.unit ?? 'etcd') : undefined;
+  const pods = await Promise.all(CONTROL_PLANE.map(async (pod) => ({ pod, location: await findManifest(pod) })));
+  return {
+    runningOn: running?.movedFrom,
+    mustStopEtcd: etcdManifest === undefined ? running !== undefined : etcdManifest === 'in-place',
+    isManifestMissing: etcdManifest === 'missing',
+    startedPods: pods.filter(({ location }) => location === 'in-place').map(({ pod }) => pod),
+    knownPods: pods.filter(({ location }) => location !== 'missing').map(({ pod }) => pod),
+    oldVoters: summary?.members.filter(({ isLearner }) => !isLearner).length ?? 0,
+    nextSettings: await readNextSettings(
+      platform,
+      restored.map(({ member }) => member),
+      signal,
+    ),
+  };
+}
+
+async function readNextSettings(
+  platform: DetectedPlatform,
+  members: readonly string[],
+  signal: AbortSignal,
+): Promise<NonNullable<HostState['nextSettings']>> {
+  const { local = [] } = platform;
+  if (!local.some(({ unit }) => unit !== undefined)) return {};
+  const instances = await listInstances(signal);
+  const settingsOf = (member: string): UsedSettings | undefined => {
+    // Under any name, a single member takes the place of this host's only etcd.
+    const isSuccessor = members.length === 1 && local.length === 1;
+    const setup = isSuccessor ? local[0] : local.find((each) => each.member === member);
+    const { next } = instances.find(({ platform: kind, unit }) => kind === setup?.platform && unit === setup.unit) ?? {};
+    return next?.complete === true ? next : undefined;
+  };
+  return Object.fromEntries(members.map((member) => [member, settingsOf(member)]));
+}
+
+async function findManifest(pod: string): Promise<ManifestLocation> {
+  if (await exists(manifestPathOf(pod))) return 'in-place';
+  return (await exists(heldPathOf(pod))) ? 'held' : 'missing';
 }

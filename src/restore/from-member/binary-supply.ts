@@ -7,7 +7,7 @@ import { copyFromImage, type ImageFile } from '../../platform/container-images.t
 import { readUnitBinary } from '../../platform/instances/binary.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import { type EtcdBinary, findEtcd } from '../build/etcd-binaries.ts';
+import { type EtcdBinary, findEtcd } from '../build/versions.ts';
 import { STAGING_PARENT } from '../build/paths.ts';
 import type { BinarySupply } from './survivor.ts';
 

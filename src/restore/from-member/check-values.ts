@@ -1,7 +1,4 @@
-/**
- * A disk that has lost the raft log, or its end, may have torn a value in the database too, and pages have no checksum.
- * So the records are compared with the newest backup, and wrong ones are replaced in a copy.
- */
+/** Checks the values of a member's database against the stored backups. */
 import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { makeDrillDirectory } from '../../data-dir/drill-directory.ts';
@@ -11,10 +8,13 @@ import { UntrustedLinkError } from '../../util/links.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
 import { compareRecords, type LogCoverage, NO_RECORDS, type RecordComparison, withBackupValues } from './compare-records.ts';
+import type { BaseBackup } from './data-dir-source.ts';
 import { readFile, writeBase } from './read-database.ts';
+import type { ValueCheck, ValueCheckOptions } from './reconstruction.ts';
 import { withDatabase, writeDatabase } from './replay.ts';
-import { newestOfCluster, type StoredBase, type WithBases } from './stored-bases.ts';
-import type { ValueCheck, ValueCheckOptions } from './value-check.ts';
+
+// § A disk that has lost the raft log, or its end, may have torn a value in the database too, and pages have no checksum.
+// So the records are compared with the newest backup, and wrong ones are replaced in a copy.
 
 interface DoubtfulDatabase<Source> {
   readonly source: Source;
@@ -163,4 +163,24 @@ function reasonOf(error: unknown, signal: AbortSignal): string {
   signal.throwIfAborted();
   if (!(error instanceof WardenError) || error instanceof UntrustedLinkError) throw asError(error);
   return error.message;
+}
+
+// § The backups that can stand in for a member's damaged database, or check its values.
+
+export interface StoredBase {
+  readonly id: string;
+  readonly clusterId: string;
+  readonly databaseBytes: number;
+  open(): Promise<BaseBackup>;
+}
+
+/** Provides the usable backups, newest first. It is called only for damaged data, and the stores are open only during `work`. */
+export type WithBases = (work: (bases: readonly StoredBase[]) => Promise<void>) => Promise<void>;
+
+/** If the member's data continues none of the newest backups, it continues no older one. */
+const MAX_BACKUPS = 3;
+
+/** @param clusterId undefined if it was lost with the raft log. Only the records can then show which backup fits. */
+export function newestOfCluster(bases: readonly StoredBase[], clusterId: string | undefined): StoredBase[] {
+  return bases.filter((base) => clusterId === undefined || base.clusterId === clusterId).slice(0, MAX_BACKUPS);
 }

@@ -10,7 +10,7 @@ import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision, isTombstone, mainOf } from '../../mvcc/revision.ts';
-import type { SnapshotSummary } from '../build/snapshot-summary.ts';
+import type { SnapshotSummary } from '../build/snapshot-source.ts';
 import { type Deletion, type EntryWrites, isDeleted, type Put, writesOf } from './entry-writes.ts';
 import { readRaftLog } from './raft-log.ts';
 

@@ -13,9 +13,8 @@ import { releaseOf } from '../../mvcc/head.ts';
 import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { readAhead } from '../build/database/rewrite.ts';
-import type { SnapshotSummary } from '../build/snapshot-summary.ts';
-import type { SourceContext } from '../build/snapshot-source.ts';
+import { readAhead } from '../build/database/build.ts';
+import type { SnapshotSummary, SourceContext } from '../build/snapshot-source.ts';
 import type { RestoreSource } from '../build/types.ts';
 import { auditDatabase, type ShortLog } from './audit.ts';
 import { type EtcdSearch, findBinarySupply, findLogEtcd, type SuppliedEtcd } from './binary-supply.ts';
@@ -33,9 +32,14 @@ import { writesOf } from './entry-writes.ts';
 import { type Survivor } from './survivor.ts';
 import { type LogPoint, type RaftLog, readEntries, readRaftLog } from './raft-log.ts';
 import { readApplied, readFile, type DataDirReadOptions, scanFile } from './read-database.ts';
-import type { Loss, Reconstruction } from './reconstruction.ts';
-import type { ValueCheckOptions } from './value-check.ts';
-import { ACCEPT_MISSING_WRITES, type LossPolicy, sameCommandWith } from './way-on.ts';
+import {
+  ACCEPT_MISSING_WRITES,
+  type Loss,
+  type LossPolicy,
+  type Reconstruction,
+  sameCommandWith,
+  type ValueCheckOptions,
+} from './reconstruction.ts';
 
 export interface DataDirOptions extends DataDirReadOptions, LossPolicy, ValueCheckOptions {
   /** The `--wal-dir` directory, if etcd used one. */

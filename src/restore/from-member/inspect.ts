@@ -13,7 +13,7 @@ import { asError, usageError, WardenError } from '../../errors.ts';
 import { findNearbyDataDirs, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Head } from '../../mvcc/head.ts';
-import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-summary.ts';
+import { type SnapshotSummary, summarizeSnapshot } from '../build/snapshot-source.ts';
 import { type LogPoint, type RaftLog, readRaftLog } from './raft-log.ts';
 import { diskError } from '../../archive/disk-errors.ts';
 import { maximum } from '../../util/arrays.ts';

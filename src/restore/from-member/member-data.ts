@@ -10,22 +10,18 @@ import { asError, type ErrorCode, refused, WardenError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { UntrustedLinkError } from '../../util/links.ts';
 import { provesDamage } from '../../verify/verify.ts';
-import { readAhead } from '../build/database/rewrite.ts';
+import { readAhead } from '../build/database/build.ts';
 import { makeDrillDirectory } from '../../data-dir/drill-directory.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
-import { withCheckedValues } from './check-values.ts';
+import { newestOfCluster, type WithBases, withCheckedValues } from './check-values.ts';
 import { type DataDirOptions, type DataDirSource, findUser, identityOf, openDataDirSource } from './data-dir-source.ts';
-import { replayFromStart, replayOntoBackup, replayOntoTree } from './exact-bases.ts';
+import { type Attempt, type Replayed, replayFromStart, replayOntoBackup, replayOntoTree, withDatabase } from './replay.ts';
 import { inspectRaftLog, ownerText, UnusableDatabase, walDirectoryIn } from './inspect.ts';
-import { saveOlderVersions } from './older-versions.ts';
+import { discardHistory, NO_LOSS, type Salvaged, salvageTree, saveOlderVersions } from './salvage.ts';
 import { type RaftLog, readRaftLog } from './raft-log.ts';
 import { readFile, scanFile, writeBase } from './read-database.ts';
-import { baseText, type Loss, lossSentences, type Reconstruction, reconstructionText } from './reconstruction.ts';
-import { type Attempt, type Replayed, withDatabase } from './replay.ts';
-import { discardHistory, NO_LOSS, type Salvaged, salvageTree } from './salvage.ts';
+import { baseText, type Loss, lossSentences, type Reconstruction, reconstructionText, valueCheckSentences } from './reconstruction.ts';
 import { choiceOfLoss, findShortfall, readReachedRevision, SalvageableDatabase, type SalvageChance } from './shortfall.ts';
-import { newestOfCluster, type WithBases } from './stored-bases.ts';
-import { valueCheckSentences } from './value-check.ts';
 
 /** These are problems of this host. A worse base must not be used because of them. */
 const HOST_ERRORS: ReadonlySet<ErrorCode> = new Set(['disk-full', 'failed', 'timeout', 'interrupted']);

@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
 import { bytesField, numberField } from '../build/directory/encoding.ts';
 import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../data-dir/wal.ts';
-import { recordEncoder } from '../build/directory/wal.ts';
+import { recordEncoder } from '../build/directory/raft-files.ts';
 import { type RaftLog, readRaftLog } from './raft-log.ts';
 
 const { signal } = new AbortController();

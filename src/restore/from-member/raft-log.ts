@@ -1,14 +1,14 @@
-/**
- * Reads the raft log in a member's data directory: which entries it still has, and up to which index the member knew
- * them to be committed. As in etcd, a later entry replaces the entries with the same or a higher index.
- */
+/** Reads the raft log in a member's data directory. */
 import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
-import { openFile } from '../../archive/file-access.ts';
+import { basename, join } from 'node:path';
+import { openFile, withFile } from '../../archive/file-access.ts';
 import { ENTRY, type Flaw, HARD_STATE, METADATA, numbersIn, readLogFile, SNAPSHOT } from '../../data-dir/wal.ts';
-import { readAhead } from '../build/database/rewrite.ts';
 import { asError } from '../../errors.ts';
 import { ignoreErrno } from '../../util/errno.ts';
+import { readAhead } from '../build/database/build.ts';
+
+// § Reads the raft log in a member's data directory: which entries it still has, and up to which index the member knew
+// them to be committed. As in etcd, a later entry replaces the entries with the same or a higher index.
 
 export interface EntryLocation {
   readonly term: number;
@@ -195,4 +195,24 @@ class RaftLogBuilder {
     }
     this.#last = point;
   }
+}
+
+// § Looks for signs that a raft log once went on after its last readable record. etcd preallocates the file that it
+// writes to, so only zeros follow the real end.
+
+const CHUNK_BYTES = 2 ** 20;
+
+/** A crash can leave the same signs, so they are no proof of damage. */
+export function findLostLogEnd({ end }: RaftLog, signal: AbortSignal): Promise<string | undefined> {
+  const name = basename(end.path);
+  return withFile(end.path, async (file) => {
+    if (end.at >= file.size) return `the raft log seems to be cut off at byte ${file.size} of ${name}`;
+    const zeros = Buffer.alloc(CHUNK_BYTES);
+    for (let at = end.at; at < file.size; at += CHUNK_BYTES) {
+      const chunk = await file.read(at, Math.min(CHUNK_BYTES, file.size - at), signal);
+      const isEmpty = chunk.equals(zeros.subarray(0, chunk.length));
+      if (!isEmpty) return `the raft log has unreadable records after byte ${end.at} of ${name}`;
+    }
+    return undefined;
+  });
 }

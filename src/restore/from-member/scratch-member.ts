@@ -1,16 +1,4 @@
-/**
- * Creates a data directory on which etcd applies the rest of a raft log and does nothing else.
- *
- * The log starts where the database ends, and all of its entries are marked as committed. etcd therefore applies them
- * on startup with its own logic for transactions, leases, users and permissions. The scratch cluster has new IDs and a
- * second member that does not exist. Without that member no leader is elected, so no lease expires and nothing new is
- * written. The sockets are in the scratch directory, so this etcd cannot reach the members of the old cluster, and no
- * client can reach it.
- *
- * `--force-new-cluster` is not suitable: it first drops the entries above the recorded commit index, then becomes the
- * leader, and connects to the old members until it has removed them (server/etcdserver/bootstrap.go, in 3.4 and 3.5
- * raft.go).
- */
+/** Creates a data directory on which etcd applies the rest of a raft log and does nothing else. */
 import { constants } from 'node:fs';
 import { copyFile, mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,15 +6,33 @@ import { diskError } from '../../archive/disk-errors.ts';
 import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { editBuckets } from '../../boltdb/write/edit.ts';
-import { bigEndian, readBucketEntries, membershipEdits, type SmallBucket } from '../build/database/cluster.ts';
+import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../data-dir/wal.ts';
+import { BYTES, readBytes, readFields, readUnsigned, skipValue, VARINT } from '../../mvcc/protobuf.ts';
+import { bigEndian, membershipEdits, readBucketEntries, type SmallBucket } from '../build/database/cluster.ts';
 import { openDatabaseFile } from '../build/database/file.ts';
 import { bytesField, numberField } from '../build/directory/encoding.ts';
-import { encodeSnap, type LogPosition, snapFileName } from '../build/directory/snap.ts';
-import { CRC, ENTRY, HARD_STATE, METADATA, SNAPSHOT } from '../../data-dir/wal.ts';
-import { encodeConfState, recordEncoder, WAL_FILE_NAME } from '../build/directory/wal.ts';
+import {
+  encodeConfState,
+  encodeSnap,
+  type LogPosition,
+  recordEncoder,
+  snapFileName,
+  WAL_FILE_NAME,
+} from '../build/directory/raft-files.ts';
 import type { EtcdMinor, NewCluster } from '../build/types.ts';
-import { dataEntry, emptyEntry } from './entry.ts';
 import { type RaftLog, readEntries } from './raft-log.ts';
+
+// § Creates a data directory on which etcd applies the rest of a raft log and does nothing else.
+//
+// The log starts where the database ends, and all of its entries are marked as committed. etcd therefore applies them
+// on startup with its own logic for transactions, leases, users and permissions. The scratch cluster has new IDs and a
+// second member that does not exist. Without that member no leader is elected, so no lease expires and nothing new is
+// written. The sockets are in the scratch directory, so this etcd cannot reach the members of the old cluster, and no
+// client can reach it.
+//
+// `--force-new-cluster` is not suitable: it first drops the entries above the recorded commit index, then becomes the
+// leader, and connects to the old members until it has removed them (server/etcdserver/bootstrap.go, in 3.4 and 3.5
+// raft.go).
 
 /** The socket names are relative to the working directory of etcd. */
 export const PEER_SOCKET = 'unix://peer:1';
@@ -151,4 +157,51 @@ async function writeLog(path: string, { applied, log, minor, signal }: Omit<Scra
   } finally {
     await handle.close();
   }
+}
+
+// § Decides which raft log entries change data. The other entries change the membership, versions or the v2 store. The
+// restored cluster has its own members, and etcd exits if an entry refers to an unknown member, so those entries are
+// replaced with empty ones.
+//
+// Sources: raft/raftpb (Entry), api/etcdserverpb/raft_internal.proto (InternalRaftRequest), 3.4 to 3.7.
+
+/** EntryNormal. The other entry types change the membership. */
+const NORMAL = 0;
+/** The `v2` field of InternalRaftRequest. In a plain v2 request, the same field number holds the method. */
+const V2_REQUEST_FIELD = 2;
+/** The fields that set the cluster version, a member's name and client URLs, and downgrades. */
+const CLUSTER_METADATA_FIELDS: ReadonlySet<number> = new Set([1300, 1301, 1302, 9900]);
+
+/** @returns the unchanged entry, or an empty entry with the same term and index */
+export function dataEntry(entry: Buffer): Buffer {
+  let type = NORMAL;
+  let term = 0;
+  let index = 0;
+  let request: Buffer = Buffer.alloc(0);
+  readFields({ bytes: entry, at: 0, what: 'a log entry' }, (field, tag, cursor) => {
+    const wire = tag & 7;
+    if (wire === VARINT && field <= 3) {
+      const value = readUnsigned(cursor);
+      if (field === 1) type = value;
+      else if (field === 2) term = value;
+      else index = value;
+    } else if (wire === BYTES && field === 4) request = readBytes(cursor);
+    else skipValue(cursor, tag);
+  });
+  if (type === NORMAL && !changesClusterMetadata(request)) return entry;
+  return emptyEntry(term, index);
+}
+
+/** Encodes an empty entry like the one that a new leader writes. */
+export function emptyEntry(term: number, index: number): Buffer {
+  return Buffer.concat([numberField(1, NORMAL), numberField(2, term), numberField(3, index)]);
+}
+
+function changesClusterMetadata(request: Buffer): boolean {
+  let found = false;
+  readFields({ bytes: request, at: 0, what: 'a request in the raft log' }, (field, tag, cursor) => {
+    if (CLUSTER_METADATA_FIELDS.has(field) || (field === V2_REQUEST_FIELD && (tag & 7) === BYTES)) found = true;
+    skipValue(cursor, tag);
+  });
+  return found;
 }

@@ -15,10 +15,9 @@ import { overruledBy } from '../../backup/succession/verdict.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { compareBigints } from '../../util/values.ts';
-import { readAccount } from './compare.ts';
+import { type DataCopy, readAccount } from './compare.ts';
 import { endingAt, readClusterCopy, readMemberCopy, unreadableCopy, withHistory } from './copies.ts';
 import { listStoredData, openBackupsOf, readStoredCopies, readStoredCopy, type StoredData, type StoreInputs } from './stored.ts';
-import type { DataCopy } from './types.ts';
 
 const STORES_TIMEOUT_MS = 20_000;
 

@@ -7,14 +7,16 @@ import { TAIL_REVISIONS } from '../../changes/segments/tail.ts';
 import { asError } from '../../errors.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
+import type { ClusterAccess } from '../../etcd/types.ts';
 import { parseFingerprint } from '../../format/fingerprint.ts';
 import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
+import { encodeRevision, isRevision, mainOf, subOf } from '../../mvcc/revision.ts';
+import { withTimeout } from '../../util/timeouts.ts';
 import { accountOf } from './account/account.ts';
 import { compareDigests, type Digests, evidenceOf } from './account/evidence.ts';
 import type { LossAccount, Omission, OtherHistory } from './account/types.ts';
-import { encodeRevision, isRevision, mainOf, subOf } from '../../mvcc/revision.ts';
-import { withTimeout } from '../../util/timeouts.ts';
-import type { DataCopy, Records } from './types.ts';
+
+// § Gathers the evidence for the account: compares the last records that two histories should have in common.
 
 const COMPARE_TIMEOUT_MS = 5_000;
 /** Revision 1 has no record. */
@@ -157,4 +159,19 @@ async function readFromMember(member: Extract<Records, { kind: 'member' }>, samp
   if (compacted > from && compacted < sample.last) return readFromMember(member, { ...sample, first: compacted + 1n }, signal);
   digests.delete(from);
   return digests;
+}
+
+/** Where the records of a history can be read. */
+type Records =
+  | { readonly kind: 'database'; readonly path: string }
+  | { readonly kind: 'member'; readonly access: ClusterAccess; readonly endpoint: string }
+  /** A backup, with or without the change log after it. `branch` is equal for those that were checked to continue each other. */
+  | { readonly kind: 'stored'; readonly branch: string; readonly salt: string; readonly fingerprints: readonly string[] }
+  /** `reason` completes "because ...". */
+  | { readonly kind: 'unreadable'; readonly reason: string };
+
+/** A history that has yet to be compared. */
+export interface DataCopy {
+  readonly history: Omit<OtherHistory, 'evidence'>;
+  readonly records: Records;
 }

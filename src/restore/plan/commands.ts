@@ -170,7 +170,7 @@ function etcdutlRollback({ dataDir, walDir = dataDir }: PlanTarget, time: string
 
 /**
  * etcd often runs as its own user, but the files that etcdutl creates belong to the user who runs it. Mirrors `resolveOwner`
- * in restore/build/directory/owner.ts.
+ * in restore/build/directory/location.ts.
  */
 function ownerCommands({ owner, platform, unit = 'etcd', time }: PlanInput, { dataDir, walDir }: PlanTarget): Command[] {
   const restoredPaths = [dataDir, ...(walDir === undefined ? [] : [walDir])].map((path) => quote(path)).join(' ');

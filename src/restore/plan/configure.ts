@@ -1,19 +1,22 @@
-/** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
+/** Builds the steps that list the settings with which the restored members must start. */
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
+import { type Setting, settingOf, type UsedSettings, variableOf } from '../../platform/settings.ts';
 import { changeHostPath, heldPathOf } from '../../platform/static-pods.ts';
-import { variableOf } from '../../platform/settings.ts';
 import type { Step } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { assignment, quote } from '../../util/quote.ts';
+import { and } from '../../util/script.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL } from '../build/targets.ts';
+import { keepsUnseenSettings } from './docker.ts';
 import { listenUrls } from './members.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
-import { keepsUnseenSettings } from './docker.ts';
 
-export type Pair = readonly [name: string, value: string];
+// § Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once.
 
-export const FORMS: Readonly<Record<NonNullable<PlanInput['form']>, (setting: Pair) => string>> = {
+type Pair = readonly [name: string, value: string];
+
+const FORMS: Readonly<Record<NonNullable<PlanInput['form']>, (setting: Pair) => string>> = {
   flag: ([name, value]) => quote(`--${name}=${value}`),
   variable: ([name, value]) => assignment(variableOf(name), value),
   file: ([name, value]) => `${name}: ${JSON.stringify(value)}`,
@@ -121,7 +124,7 @@ function serviceSettingsOf(input: PlanInput): SettingsForm {
  * Leaves out the listen URLs unless they are known, or must change on this host. They are often wider than the advertised URLs,
  * and include 127.0.0.1.
  */
-export function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair[] {
+function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair[] {
   const { listenClientUrls, formerListenClientUrls } = targets.find((each) => each.member === member.name) ?? {};
   if (formerListenClientUrls !== undefined) return pairsOf(member);
   const unknown = listenClientUrls === undefined ? ['listen-peer-urls', 'listen-client-urls'] : ['listen-peer-urls'];
@@ -129,7 +132,7 @@ export function servicePairsOf({ targets }: PlanInput, member: MemberPlan): Pair
 }
 
 /** Returns the listen URLs that {@link servicePairsOf} leaves out, for a host on which etcd still listens only on localhost. */
-export function newHostPairsOf(input: PlanInput, member: MemberPlan): Pair[] {
+function newHostPairsOf(input: PlanInput, member: MemberPlan): Pair[] {
   const isLive = member.peerUrls.some((url) => input.livePeerUrls?.includes(url));
   const hasContainer = input.targets.some((target) => target.member === member.name && target.container !== undefined);
   if (isLive || hasContainer) return [];
@@ -153,13 +156,13 @@ export function keptListenerNotes({ targets }: PlanInput, { name }: MemberPlan):
   return hadUnknownListeners ? ['if it had other listen URLs, such as one on 127.0.0.1, keep those in place of these'] : [];
 }
 
-export function containerVolumeNotes({ platform, targets }: PlanInput): string[] {
+function containerVolumeNotes({ platform, targets }: PlanInput): string[] {
   const moved = platform === 'docker' ? targets.find(({ movedFrom }) => movedFrom !== undefined) : undefined;
   if (moved === undefined) return [];
   return [`the volume at ${(moved.inside ?? moved).dataDir} in the container must be ${moved.dataDir}, instead of ${moved.movedFrom}`];
 }
 
-export function manifestPairsOf(member: MemberPlan): Pair[] {
+function manifestPairsOf(member: MemberPlan): Pair[] {
   const shown = hasDefaultIdentity(member) ? DIRECTORY_SETTINGS : IN_MANIFEST;
   return pairsOf(member).filter(([name]) => shown.test(name));
 }
@@ -191,7 +194,7 @@ function manifestSettingsOf(input: PlanInput, members: readonly MemberPlan[]): S
 }
 
 /** On kubeadm, a new data directory replaces the old one as the volume of the pod. */
-export function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
+function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: readonly MemberPlan[]): PlanStep[] {
   return members.flatMap((member) => {
     const { movedFrom, inside } = targets.find((target) => target.member === member.name) ?? {};
     if (movedFrom === undefined || inside === undefined) return [];
@@ -211,7 +214,7 @@ export function volumeSteps({ targets, unit = 'etcd' }: PlanInput, members: read
 }
 
 /** etcd would start the restored database with the old log. */
-export function staleWalNotes({ targets }: PlanInput): string[] {
+function staleWalNotes({ targets }: PlanInput): string[] {
   const walDir = targets.find(({ staleWalDir }) => staleWalDir !== undefined)?.staleWalDir;
   return walDir === undefined ? [] : [`remove the wal-dir setting: ${walDir} has the old WAL, and the new one is in the data directory`];
 }
@@ -234,11 +237,97 @@ const DIRECTORY_SETTINGS = /^(?:data-dir|wal-dir)$/u;
 const MANIFEST_REASON =
   'from a different directory, etcd would serve the old data or an empty database. The --initial-cluster settings can stay as they are: etcd ignores them once it has data';
 
-export function manifestLine([name, value]: Pair): string {
+function manifestLine([name, value]: Pair): string {
   const flag = `--${name}=${value}`;
   return `- ${/^[\w=:,./@%+-]+$/u.test(flag) ? flag : quote(flag)}`;
 }
 
-export function pairsOf({ flags }: MemberPlan): Pair[] {
+function pairsOf({ flags }: MemberPlan): Pair[] {
   return flags.map((flag) => [flag.slice(2, flag.indexOf('=')), flag.slice(flag.indexOf('=') + 1)]);
+}
+
+// § Lists only the settings that this host's etcd must change to start a restored member. This module is pure.
+
+/** If an advertised URL stays, so does its listen URL, which may be wider. */
+const ADVERTISED_AS: Readonly<Record<string, string>> = {
+  'listen-peer-urls': 'initial-advertise-peer-urls',
+  'listen-client-urls': 'advertise-client-urls',
+};
+
+export function settingsToChange(input: PlanInput, members: readonly MemberPlan[]): Step[] {
+  const hasFlagsInStart = input.platform === 'plain' && !isInContainer(input);
+  const changes =
+    hasFlagsInStart || keepsUnseenSettings(input) ? [] : members.flatMap((member) => changesFor(input, member, members.length > 1));
+  const removals = staleWalNotes(input).map((note) => ({ title: `In etcd's settings, ${note}`, commands: [] }));
+  return [...removals, ...changes];
+}
+
+function changesFor(input: PlanInput, member: MemberPlan, isOneOfSeveral: boolean): Step[] {
+  const current = input.host?.nextSettings?.[member.name];
+  const owner = isOneOfSeveral ? ` for member ${member.name}` : '';
+  return input.platform === 'kubeadm' ? manifestChanges(input, member, current, owner) : serviceChanges(input, member, current, owner);
+}
+
+function serviceChanges(input: PlanInput, member: MemberPlan, current: UsedSettings | undefined, owner: string): Step[] {
+  const { platform, settings: file, form = 'flag' } = input;
+  const volumes = containerVolumeNotes(input).map((note) => ({ title: `Change the container: ${note}`, commands: [] }));
+  const pairs = current === undefined ? servicePairsOf(input, member) : pairsOf(member);
+  // With `existing`, etcd never reads the token.
+  const wanted = pairs.filter(([name]) => name !== 'initial-cluster-token');
+  const changed = differing(wanted, current);
+  if (changed.length === 0) return volumes;
+
+  const isInUnit = platform === 'systemd' && file === undefined;
+  const location = file ?? (isInUnit ? "etcd's unit" : "etcd's container");
+  const setThem = {
+    title: `Set these${owner} in ${location}, and keep its other settings`,
+    commands: changed.map(FORMS[form]),
+    notes: [...conflictNotes(changed, form, current), ...(current === undefined ? newHostNotes(input, member) : [])],
+  };
+  return [...volumes, setThem, ...(isInUnit ? [{ title: 'Reload the unit', commands: ['systemctl daemon-reload'] }] : [])];
+}
+
+/** The settings are in the sentence, because the result of a restore must fit one screen. */
+function newHostNotes(input: PlanInput, member: MemberPlan): string[] {
+  const settings = newHostPairsOf(input, member).map(FORMS[input.form ?? 'flag']);
+  return settings.length === 0 ? [] : [`only a new or reinstalled host needs ${settings.join(' and ')}`];
+}
+
+function manifestChanges(input: PlanInput, member: MemberPlan, current: UsedSettings | undefined, owner: string): Step[] {
+  const { unit = 'etcd', host, targets } = input;
+  const volumes = volumeSteps(input, [member]).map(({ commands }) => ({
+    title: "Point etcd's volume to the new directory; if nothing is printed, edit it",
+    commands: [and(...commands)],
+  }));
+  const changed = differing(manifestPairsOf(member), current);
+  const target = targets.find((each) => each.member === member.name);
+  const isInPlace = target?.movedFrom === undefined && !changed.some(([name]) => name === 'data-dir');
+  const isVolumeRight = volumes.length > 0 || isInPlace;
+  if (changed.length === 0 && isVolumeRight) return volumes;
+
+  const manifest = host?.isManifestMissing === true ? "etcd's manifest" : heldPathOf(unit);
+  const paths = target?.inside === undefined ? 'hostPath and the mountPath' : 'hostPath';
+  const setThem = {
+    title: `Set these${owner} in ${manifest}, once each`,
+    commands: changed.map(manifestLine),
+    notes: isVolumeRight ? [] : [`the ${paths} of the data volume must be ${member.dataDir}`],
+  };
+  return [...volumes, setThem];
+}
+
+/** @param current undefined if the settings are unknown */
+function differing(wanted: readonly Pair[], current: UsedSettings | undefined): readonly Pair[] {
+  if (current === undefined) return wanted;
+  const sorted = (list: string | undefined): string | undefined => list?.split(',').toSorted().join(',');
+  const same = new Set(wanted.filter(([name, value]) => sorted(settingOf(current, name)) === sorted(value)).map(([name]) => name));
+  return wanted.filter(([name]) => !same.has(ADVERTISED_AS[name] ?? name));
+}
+
+/** etcd rejects a setting that it gets both as a flag and as an environment variable. */
+function conflictNotes(changed: readonly Pair[], form: Setting['source'], current: UsedSettings | undefined): string[] {
+  if (form === 'file') return [];
+  if (current === undefined) return ['etcd rejects a setting that is both a flag and a variable'];
+  const inOtherForm = current.settings.filter(({ name, source }) => source !== form && changed.some(([each]) => each === name));
+  const names = new Set(inOtherForm.map(({ name, source }) => (source === 'flag' ? `--${name}` : variableOf(name))));
+  return names.size === 0 ? [] : [`also remove ${[...names].join(', ')}: etcd rejects a setting that it gets twice`];
 }

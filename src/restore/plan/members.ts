@@ -1,12 +1,17 @@
 /** Plans each member: its addresses, its commands and its etcd settings. */
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import type { NewMember } from '../../etcd/types.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { writtenSettings } from '../../platform/settings.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { initialClusterOf } from '../build/identity.ts';
+import { previousInitialCluster } from '../build/targets.ts';
 import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommandOn } from './commands.ts';
-import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
 import { endpointsFromContainer } from './docker.ts';
+import { command } from './shell.ts';
+import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
+
+// § Plans each member: its addresses, its commands and its etcd settings.
 
 export function memberPlans(input: PlanInput): MemberPlan[] {
   const byName = input.cluster.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -123,4 +128,34 @@ export function listenUrls(urls: readonly string[]): string {
     return /^[\d.]+$|:/u.test(host) || host === 'localhost' ? url : url.replace(`://${host}`, '://0.0.0.0');
   });
   return [...new Set(addresses)].join(',');
+}
+
+// § Warns if the restored members would serve over plain HTTP what the old members served over TLS.
+
+export const LOST_TLS_NOTE = 'this command serves the data WITHOUT TLS: see the warning above';
+
+export function includesHttps(urls: readonly string[]): boolean {
+  return urls.some((url) => url.startsWith('https:'));
+}
+
+export function losesTls({ oldMembers = [] }: PlanInput, newClientUrls: readonly string[]): boolean {
+  const hadTls = oldMembers.some(({ clientUrls }) => includesHttps(clientUrls));
+  return hadTls && newClientUrls.length > 0 && !includesHttps(newClientUrls);
+}
+
+export function lostTlsWarnings(input: PlanInput): string[] {
+  const { platform, oldMembers = [] } = input;
+  const keepsOwnUrls = platform === 'statefulset' || PLATFORM_TABLE[platform].rancher !== undefined;
+  if (keepsOwnUrls) return [];
+  const plainUrls = memberPlans(input).flatMap(({ clientUrls }) => (losesTls(input, clientUrls) ? clientUrls : []));
+  if (plainUrls.length === 0) return [];
+  const risk = `the old cluster used https, but these steps serve its data at ${plainUrls.join(', ')}, without TLS and without checking client certificates`;
+  const certificates = 'start etcd with its certificate flags';
+  const initialCluster = previousInitialCluster(oldMembers);
+  if (initialCluster === undefined) return [`${risk}. Change the client URLs to https, and ${certificates}`];
+  const [first, ...others] = oldMembers.filter(({ isLearner }) => !isLearner);
+  const member = others.length === 0 ? first!.name : 'NAME';
+  const isRestored = input.host !== undefined;
+  const flags = command('--member', member, '--initial-cluster', initialCluster, ...(isRestored ? ['--replace'] : []));
+  return [`${risk}. To keep the old names and URLs, ${isRestored ? 'restore again with' : 'use'} \`${flags}\`, and ${certificates}`];
 }

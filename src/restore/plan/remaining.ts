@@ -1,22 +1,20 @@
-/**
- * Chooses the steps that remain after a restore, and shortens them to one screen. The commands are those of the plan.
- * Its explanations, and whatever does not apply to this host, are left out. This module is pure.
- */
+/** Chooses the steps that remain after a restore, and the commands that take it back. */
 import { majority } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { PLATFORM_TABLE, STOP_PURPOSE } from '../../platform/platform-table.ts';
-import { RESTART_KUBELET } from '../../platform/static-pods.ts';
+import { killPods, RESTART_KUBELET, unparkPods } from '../../platform/static-pods.ts';
 import type { Command, Step } from '../../step.ts';
 import { capitalize } from '../../util/capitalize.ts';
 import { described, sequence } from '../../util/script.ts';
-import { settingsToChange } from './changed-settings.ts';
-import { kubeadmConfigReminders } from './configure.ts';
-import { LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
+import { kubeadmConfigReminders, settingsToChange } from './configure.ts';
+import { losesTls, LOST_TLS_NOTE } from './members.ts';
 import { planRestore } from './plan.ts';
 import { PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './restart-caches.ts';
-import { type AroundSwap, aroundSwap } from './rollback-commands.ts';
-import { certificateNotes, hasApiServers, manualStartOf } from './steps.ts';
+import { certificateNotes, hasApiServers, manualStartOf, unitsOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
+
+// § Chooses the steps that remain after a restore, and shortens them to one screen. The commands are those of the plan.
+// Its explanations, and whatever does not apply to this host, are left out. This module is pure.
 
 export interface BriefSteps {
   readonly steps: readonly Step[];
@@ -164,4 +162,32 @@ function restartClients({ input, planned }: Remaining): Step[] {
     },
     ...(hasPatroni ? [clients] : []),
   ];
+}
+
+// § Builds the commands before and after the swap of a rollback. This module is pure.
+
+interface AroundSwap {
+  readonly stop: Command;
+  readonly start: Command;
+}
+
+/** @returns undefined if no known command starts etcd on the restored directory */
+function aroundSwap(input: PlanInput): AroundSwap | undefined {
+  const { platform, host, targets } = input;
+  const usesOtherDirectory = targets.some(({ movedFrom }) => movedFrom !== undefined);
+  if (platform === 'plain' || usesOtherDirectory || manualStartOf(input) !== undefined) return undefined;
+
+  const { stop, start } = PLATFORM_TABLE[platform];
+  const stops = unitsOf(input).flatMap((unit) => stop(unit).commands);
+  const starts = unitsOf(input).flatMap(start);
+  // The control plane caches revisions, which a rollback lowers.
+  const pods = hasApiServers(input) && !usesOtherKubernetes(input) ? (host?.knownPods ?? []) : [];
+  if (pods.length === 0) return { stop: described(STOP_PURPOSE, sequence(stops)), start: described('Start etcd.', sequence(starts)) };
+  return {
+    stop: described(
+      'Stop the control plane and etcd, and wait until their processes have exited.',
+      sequence([...killPods(pods), ...stops]),
+    ),
+    start: described('Start etcd and the control plane.', sequence([...starts, ...unparkPods(...pods)])),
+  };
 }

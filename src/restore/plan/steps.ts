@@ -9,7 +9,7 @@ import { STAGING_PARENT, STAGING_PREFIX } from '../build/paths.ts';
 import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
-import { includesHttps, LOST_TLS_NOTE, losesTls } from './lost-tls.ts';
+import { includesHttps, LOST_TLS_NOTE, losesTls } from './members.ts';
 import { RESTART_CLIENTS, restartCaches } from './restart-caches.ts';
 import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
 import { command } from './shell.ts';

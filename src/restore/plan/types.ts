@@ -10,7 +10,7 @@ import type { Platform } from '../../platform/platform-table.ts';
 import type { RancherNode } from '../../platform/rancher-node.ts';
 import type { Command, Note, Step } from '../../step.ts';
 import type { BuilderChoice, BuildRequest, BuildTarget, EtcdMinor } from '../build/types.ts';
-import type { Replacement } from '../membership/types.ts';
+import type { Replacement } from '../membership.ts';
 import type { PlannedJob } from './statefulset/types.ts';
 
 export interface PlanStore {

@@ -10,7 +10,7 @@ import { maxOf } from '../../util/values.ts';
 import { hasPrefixes } from '../build/database/records.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import type { Content, NewCluster } from '../build/types.ts';
-import type { DataVersion } from '../membership/on-disk.ts';
+import type { DataVersion } from '../disk-clusters.ts';
 
 export type KnownRevision = {
   /** Names the evidence in a message. */

@@ -1,22 +1,28 @@
 /** Works out what a restore would build: the identity of the new cluster, and its directories on this host. */
+import { dirname, resolve } from 'node:path';
 import { relatedClusterIds } from '../../catalog/generations/cluster-ids.ts';
-import { resolve } from 'node:path';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { JobContext } from '../../context.ts';
+import { findDataOwner, type Owner } from '../../data-dir/files.ts';
 import { type NeededPath, neededPathsOf } from '../../data-dir/other-files.ts';
-import type { Owner } from '../../data-dir/files.ts';
 import { usageError } from '../../errors.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
+import type { DetectedPlatform } from '../../platform/platform.ts';
+import { isDeniedToUser } from '../../platform/start/tools.ts';
+import { readUnitFacts } from '../../platform/start/unit.ts';
+import { isRoot } from '../../util/links.ts';
+import { isWithin } from '../../util/mounts.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
 import { deriveToken, extendGivenToken, newCluster, type TokenParts } from '../build/identity.ts';
-import type { BuildRequest, Content } from '../build/types.ts';
+import type { BuildRequest, BuildTarget, Content } from '../build/types.ts';
 import type { ChosenMinor } from '../build/versions.ts';
 import { locateMembers, type Locations, type OldCluster } from '../locate.ts';
 import type { ChosenMembers } from './choose-members.ts';
-import { findUserOfData, readUnitNeeds } from './etcd-unit.ts';
 import type { LeaseAdvice } from './lease-advice.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
+
+// § Works out what a restore would build: the identity of the new cluster, and its directories on this host.
 
 export interface RestoreChoices {
   readonly options: RestoreOptions;
@@ -108,4 +114,38 @@ function sourcePathsOf({ source, directory }: RestoreOptions): NeededPath[] {
   if ('file' in source) return [needed(source.file)];
   if ('member' in source) return [needed(source.member.path)];
   return [];
+}
+
+// § Reads what this host's etcd, and the systemd unit that will start it, need from the restored directories.
+
+interface UnitNeeds {
+  /** Undefined if the unit runs as root. */
+  readonly user: Owner | undefined;
+  /** Why the unit could not use a directory, even as its owner. */
+  readonly notes: readonly string[];
+}
+
+/** Without a unit, the data that etcd has now shows its user. Returns undefined for root. */
+async function findUserOfData({ dataDir }: DetectedPlatform): Promise<Owner | undefined> {
+  const owner = dataDir === undefined ? undefined : await findDataOwner(dataDir);
+  return owner?.uid === 0 ? undefined : owner;
+}
+
+async function readUnitNeeds(
+  { platform, unit = 'etcd' }: DetectedPlatform,
+  targets: readonly BuildTarget[],
+  signal: AbortSignal,
+): Promise<UnitNeeds | undefined> {
+  if (platform !== 'systemd' || !isRoot()) return undefined;
+  const facts = await readUnitFacts(`${unit}.service`, signal);
+  if (facts === undefined) return undefined;
+  const { name, account, writablePaths = ['/'] } = facts;
+  const notes: string[] = [];
+  for (const path of targets.flatMap(({ dataDir, walDir }) => (walDir === undefined ? [dataDir] : [dataDir, walDir]))) {
+    if (await isDeniedToUser(account, '-x', dirname(path), signal))
+      notes.push(`${name} cannot start on ${path}, because its user may not enter ${dirname(path)}: choose another directory`);
+    if (!writablePaths.some((writable) => isWithin(path, writable)))
+      notes.push(`${name} has ProtectSystem=strict: before it starts on ${path}, add that directory to its ReadWritePaths=`);
+  }
+  return { user: account, notes };
 }

@@ -7,7 +7,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { readRecords } from '../../platform/attempts/records.ts';
 import { compareBigints } from '../../util/values.ts';
 import { clusterIdOf } from '../build/identity.ts';
-import type { DataVersion } from '../membership/on-disk.ts';
+import type { DataVersion } from '../disk-clusters.ts';
 import type { RunningCheck } from '../running-members.ts';
 import type { KnownRevision } from './bump-rules.ts';
 

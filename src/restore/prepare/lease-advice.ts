@@ -6,10 +6,10 @@ import {
   INITIALIZE,
   isLeaderKey,
   isSystemIdentifier,
+  KeySample,
   LEADER_KEYS_ON_SCREEN,
   prefixBefore,
-} from '../build/database/leader-keys.ts';
-import { KeySample } from '../build/key-sample.ts';
+} from '../build/database/omitted-keys.ts';
 import type { Content } from '../build/types.ts';
 import { KEEP_PATRONI_NOTE } from '../plan/restart-caches.ts';
 

@@ -6,7 +6,7 @@ import { refused, usageError } from '../../errors.ts';
 import { type NewestWrites, readNewestWrites } from '../from-member/continuity.ts';
 import { type BaseBackup, type DataDirOptions, type DataDirSource, openDataDirSource } from '../from-member/data-dir-source.ts';
 import { openMemberData } from '../from-member/member-data.ts';
-import type { StoredBase, WithBases } from '../from-member/stored-bases.ts';
+import type { StoredBase, WithBases } from '../from-member/check-values.ts';
 import { sourceOfBackup } from '../build/snapshot-source.ts';
 import { chooseBackup } from '../choose-backup.ts';
 import { summarizeBackup } from './summarize-backup.ts';

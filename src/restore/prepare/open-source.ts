@@ -1,28 +1,33 @@
 /** Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log. */
-import type { Catalog } from '../../catalog/types.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
-import { withCheckedValues } from '../from-member/check-values.ts';
-import type { Survivor } from '../from-member/survivor.ts';
+import { dataKey } from '../../format/object-keys.ts';
+import { storesInOrder } from '../../inspect/copies.ts';
 import { requireRevision } from '../../mvcc/state.ts';
-import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
-import type { RestoreSource } from '../build/types.ts';
+import { startEarlyDownload } from '../../store/read/early-download.ts';
+import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { shortList } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
+import { openFileSource, sourceOfBackup } from '../build/snapshot-source.ts';
+import type { RestoreSource } from '../build/types.ts';
 import { factsOf } from '../candidates/collect.ts';
 import { requireAcceptedPoint } from '../changes/accepted-point.ts';
 import { recordingOf } from '../changes/gap.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import { chooseRecoveryPoint, type ChooseRecoveryPointOptions, type ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { type BackupSelector, namesBackupId } from '../choose-backup.ts';
-import { findNamedDirectories } from '../membership/on-disk.ts';
-import { downloadEarly } from './early-download.ts';
+import { findNamedDirectories } from '../disk-clusters.ts';
+import { withCheckedValues } from '../from-member/check-values.ts';
+import type { Survivor } from '../from-member/survivor.ts';
 import { basesOf, openMember } from './open-member.ts';
+import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
 import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
-import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
+
+// § Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log.
 
 const MAX_LISTED_IDS = 3;
 
@@ -179,4 +184,30 @@ function onStore(catalog: Catalog, store: string): Catalog {
     .map((backup) => ({ ...backup, copies: backup.copies.filter((copy) => copy.store === store) }))
     .filter(({ copies }) => copies.length > 0);
   return { ...catalog, backups, unreachable: catalog.unreachable.filter((each) => each.store === store) };
+}
+
+// § Decides whether the download of a backup starts while the restore is still being checked. It writes nothing.
+
+/** A smaller backup is read with one request. */
+const MIN_STORED_BYTES = 8 << 20;
+
+export interface StoresForBuild {
+  readonly stores: readonly Store[];
+  readonly cancel: () => Promise<void>;
+}
+
+function downloadEarly(
+  backup: Backup,
+  { purpose, store }: Pick<RestoreOptions, 'purpose' | 'store'>,
+  { stores, catalog }: Pick<RestoreInputs, 'stores' | 'catalog'>,
+  signal: AbortSignal,
+): StoresForBuild {
+  const { id, cluster, manifest } = backup;
+  const [first] = storesInOrder(backup, { stores, store });
+  // Where signatures are required, the checks first hash the entire copy.
+  const isBuiltSoon = purpose.kind === 'restore' && catalog?.trust === undefined;
+  const isLargeAndRemote = first !== undefined && first.kind !== 'local' && manifest.stored.bytes >= MIN_STORED_BYTES;
+  if (!isBuiltSoon || !isLargeAndRemote) return { stores, cancel: () => Promise.resolve() };
+  const early = startEarlyDownload(first, dataKey(cluster, id, manifest.stored.encryption), signal);
+  return { stores: stores.map((each) => (each === first ? early.store : each)), cancel: early.cancel };
 }

@@ -2,11 +2,10 @@
 import type { JobContext } from '../../context.ts';
 import { requireKnownSchema } from '../../mvcc/schema.ts';
 import { listInstances } from '../../platform/instances/list.ts';
-import { parseOwner } from '../build/directory/owner.ts';
-import { refuseControlCharacters } from '../build/control-characters.ts';
-import { readInstalledEtcdVersion } from '../build/etcd-binaries.ts';
+import { parseOwner } from '../build/directory/location.ts';
+import { refuseControlCharacters } from '../build/identity.ts';
+import { chooseMinor, type ChosenMinor, readInstalledEtcdVersion } from '../build/versions.ts';
 import { type MemberOptions, requireLocalMember, resolveMembers } from '../build/targets.ts';
-import { chooseMinor, type ChosenMinor } from '../build/versions.ts';
 import { draftNewRestore } from './attempt.ts';
 import { chooseMembers } from './choose-members.ts';
 import { searchLeases } from './leases.ts';

@@ -14,10 +14,10 @@ import { streamSnapshot } from '../../inspect/stream.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import { readHead } from '../../mvcc/head.ts';
 import type { RecoveryPointInputs } from '../changes/database.ts';
-import type { RecoveryPoint } from '../changes/types.ts';
+import type { RecoveryPoint } from '../changes/recovery-point.ts';
 import { openRecoveryPoint } from '../changes/open.ts';
-import { prefixBefore } from '../build/database/leader-keys.ts';
-import { readAhead } from '../build/database/rewrite.ts';
+import { prefixBefore } from '../build/database/omitted-keys.ts';
+import { readAhead } from '../build/database/build.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';
 
 export interface OpenedData {

@@ -18,11 +18,21 @@ import type { RecoveryPointInputs } from '../changes/database.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
 import { openRunningCluster, type RunningCluster } from './running-cluster.ts';
-import { compareData, initialProgress, prefixesFirst, type PreviewKey, type ComparisonProgress, restrictedTo } from './compare.ts';
+import {
+  compareData,
+  type ComparisonProgress,
+  EXTERNAL_RESOURCES,
+  initialProgress,
+  prefixesFirst,
+  type PreviewKey,
+  resourceName,
+  restrictedTo,
+  Tally,
+  type UndoneChanges,
+} from './compare.ts';
 import { continuesHistory, openData, type OpenedData } from './open-data.ts';
 import { dataTimeMs } from '../../changes/recovery-window.ts';
 import { type NewerRestorePoint, newerRestorePoints } from './newer-restore-points.ts';
-import { EXTERNAL_RESOURCES, resourceName, Tally, type UndoneChanges } from './tally.ts';
 
 export interface PreviewInputs extends RecoveryPointInputs {
   readonly catalog: Catalog | undefined;

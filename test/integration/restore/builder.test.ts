@@ -3,7 +3,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { buildMembers } from '../../../src/restore/build/build.ts';
-import { chooseBuilder, type BuilderOptions } from '../../../src/restore/build/builder/choose.ts';
+import { chooseBuilder, type BuilderOptions } from '../../../src/restore/build/builder.ts';
 import type { BuildResult } from '../../../src/restore/build/types.ts';
 import { ETCD_MINORS, program } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

@@ -8,7 +8,7 @@ import { MemberClient } from '../../../src/etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import type { RestoreRecord } from '../../../src/format/types.ts';
 import { checkRestored } from '../../../src/restore/check/check.ts';
-import { findRestoreRecord } from '../../../src/restore/check/find-record.ts';
+import { findRestoreRecord } from '../../../src/restore/check/probe.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import { writeCertificates } from '../../support/network/certificates.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/wal.ts';
+import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/raft-files.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { DiskModel, type DiskState } from '../../support/stores/power-loss.ts';
 import { traceCalls, type Call } from '../../support/strace.ts';

@@ -4,7 +4,7 @@ import { hash } from 'node:crypto';
 import { copyFileSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { WAL_FILE_NAME } from '../../../src/restore/build/directory/wal.ts';
+import { WAL_FILE_NAME } from '../../../src/restore/build/directory/raft-files.ts';
 import { startPlainEtcd } from '../../support/etcd/plain-etcd.ts';
 import { run } from '../../support/processes.ts';
 import { runWarden } from '../../support/run-warden.ts';

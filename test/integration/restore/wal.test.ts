@@ -3,8 +3,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { encodeSnap, snapFileName } from '../../../src/restore/build/directory/snap.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/wal.ts';
+import { encodeSnap, encodeWal, snapFileName, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/raft-files.ts';
 import { newCluster, parseInitialCluster } from '../../../src/restore/build/identity.ts';
 import { minorsUnderTest, program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';

@@ -2,10 +2,14 @@
 import { mergeSuccessions } from '../../../src/format/succession.ts';
 import { graphOf, isReversed } from '../../../src/format/succession-graph.ts';
 import { accountOf, unreadable } from '../../../src/restore/loss/account/account.ts';
-import { compareDigests, type Digests, evidenceOf } from '../../../src/restore/loss/account/evidence.ts';
-import { openGenerationsOf } from '../../../src/restore/loss/account/generations.ts';
+import {
+  compareDigests,
+  type Digests,
+  evidenceOf,
+  openGenerationsOf,
+  undoneWithNewerData,
+} from '../../../src/restore/loss/account/evidence.ts';
 import type { History, OtherHistory } from '../../../src/restore/loss/account/types.ts';
-import { undoneWithNewerData } from '../../../src/restore/loss/account/undone.ts';
 import { responds, revisionOf } from './facts.ts';
 import { type Data, generationOf, type Host, isPublic, type World } from './world.ts';
 

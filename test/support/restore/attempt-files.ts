@@ -5,7 +5,7 @@ import { onTestFinished } from 'vitest';
 import { encodeRestoreRecord } from '../../../src/format/restore-record.ts';
 import type { JournalHead } from '../../../src/platform/attempts/journals.ts';
 import { type Attempts, readAttempts } from '../../../src/platform/attempts/read.ts';
-import { encodeWal, WAL_FILE_NAME } from '../../../src/restore/build/directory/wal.ts';
+import { encodeWal, WAL_FILE_NAME } from '../../../src/restore/build/directory/raft-files.ts';
 import { sampleRestore } from '../backups/manifests.ts';
 import { removeDirectory, temporaryDirectory } from '../watchdog.ts';
 

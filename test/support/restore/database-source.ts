@@ -6,8 +6,7 @@ import type { BuiltDatabase, Content, EtcdMinor, NewCluster, RestoreContext, Res
 import type { Backup } from '../../../src/catalog/types.ts';
 import type { Manifest, Proof } from '../../../src/format/types.ts';
 import { buildDatabase } from '../../../src/restore/build/database/build.ts';
-import { encodeSnap, snapFileName } from '../../../src/restore/build/directory/snap.ts';
-import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/wal.ts';
+import { encodeSnap, encodeWal, snapFileName, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../../src/restore/build/directory/raft-files.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 
 const TRAILER = 32;

@@ -1,5 +1,5 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
-import type { ExportResult, ExportSink } from '../../../restore/export/backup.ts';
+import type { ExportResult, ExportSink } from '../../../restore/export/export.ts';
 import type { ExportFile } from '../../../restore/export/file.ts';
 import { possibleSourcesOf } from '../../../catalog/copies.ts';
 import { findAcceptedBackup } from '../../../catalog/find.ts';
@@ -77,7 +77,7 @@ export const definition = defineCommand({
       );
     const [{ isFileReference }, { exportBackup, exportFile }] = await Promise.all([
       import('../../../inspect/open.ts'),
-      import('../../../restore/export/backup.ts'),
+      import('../../../restore/export/export.ts'),
     ]);
     const selection = { at: invocation.options.at, revision: revisionOption(invocation, 'revision') };
     const isDisk = isFileReference(reference) && (await (await import('../../restore/export.ts')).isDataDir(reference));
@@ -145,11 +145,11 @@ async function save(
   work: (sink: ExportSink) => Promise<ExportResult>,
 ): Promise<CommandResult> {
   if (path === STDOUT && output.isDiscarded?.() === true) {
-    await work((await import('../../../restore/export/backup.ts')).DISCARDING_SINK);
+    await work((await import('../../../restore/export/export.ts')).DISCARDING_SINK);
     return {};
   }
   const { createExportFile, streamTo } = await import('../../../restore/export/file.ts');
-  const { findEvictionWarning, withCopyOutHint } = await import('../../../restore/export/pod.ts');
+  const { findEvictionWarning, withCopyOutHint } = await import('../../../restore/export/file.ts');
   const force = options.force === true;
   const stdout = { write: (block: Buffer) => output.write(block), close: () => Promise.resolve() };
   const createFile = (): Promise<ExportFile> =>

@@ -7,7 +7,7 @@ import { podNamed, verdictOf } from '../../../recover/statefulset/plan.ts';
 import type { ExaminedPod } from '../../../recover/statefulset/pod-state.ts';
 import { perform, type PreparedRun, prepareRebuild } from '../../../recover/statefulset/run.ts';
 import { waitUntilReady } from '../../../recover/statefulset/start-watch.ts';
-import { hasUncheckedValues } from '../../../restore/from-member/value-check.ts';
+import { hasUncheckedValues } from '../../../restore/from-member/reconstruction.ts';
 import type { CommandResult } from '../../command.ts';
 import { verbatim } from '../../output/text.ts';
 import { clusterJson, resultOf, type Screen } from '../call.ts';

@@ -4,7 +4,7 @@ import { parseReference } from '../../../platform/statefulset/workload.ts';
 import type { ExportRequest } from '../../../recover/statefulset/export.ts';
 import type { HelperSettings } from '../../../recover/statefulset/helpers.ts';
 import type { FoundSet, SessionRequest } from '../../../recover/statefulset/session.ts';
-import { parseOwner } from '../../../restore/build/directory/owner.ts';
+import { parseOwner } from '../../../restore/build/directory/location.ts';
 import { durationOption, firstGiven } from '../../options.ts';
 import { printNote } from '../../output/terminal.ts';
 import { parseRestoreOptions } from '../../restore/options.ts';

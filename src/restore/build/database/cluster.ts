@@ -1,10 +1,4 @@
-/**
- * Replaces the old cluster's metadata in the database: its members, the raft log position, and the compact revision.
- * All of this is in small buckets. Users, roles and leases are kept.
- *
- * Sources: etcdutl/snapshot/v3_snapshot.go (saveDB, saveWALAndSnap, updateCIndex) and server/storage/schema (meta.go,
- * membership.go, cindex.go), 3.4 to 3.7.
- */
+/** Replaces the old cluster's metadata in the database. */
 import type { Bolt } from '../../../boltdb/bolt.ts';
 import type { NewEntry } from '../../../boltdb/write/sink.ts';
 import { refused } from '../../../errors.ts';
@@ -12,9 +6,14 @@ import { notEtcd } from '../../../mvcc/errors.ts';
 import type { Head } from '../../../mvcc/head.ts';
 import { encodeRevision } from '../../../mvcc/revision.ts';
 import { requireKnownSchema } from '../../../mvcc/schema.ts';
-import { isConfirmed } from '../confirmation.ts';
 import { memberJson } from '../directory/encoding.ts';
-import type { DatabaseRequest, EtcdMinor, NewCluster } from '../types.ts';
+import type { DatabaseRequest, EtcdMinor, NewCluster, RestoreSource } from '../types.ts';
+
+// § Replaces the old cluster's metadata in the database: its members, the raft log position, and the compact revision.
+// All of this is in small buckets. Users, roles and leases are kept.
+//
+// Sources: etcdutl/snapshot/v3_snapshot.go (saveDB, saveWALAndSnap, updateCIndex) and server/storage/schema (meta.go,
+// membership.go, cindex.go), 3.4 to 3.7.
 
 export interface ClusterChange {
   readonly cluster: NewCluster;
@@ -55,7 +54,7 @@ function memberEntries({ members }: NewCluster): NewEntry[] {
 }
 
 /**
- * The snapshot record of a restored log counts one entry of term 1 for each member (directory/wal.ts).
+ * The snapshot record of a restored log counts one entry of term 1 for each member (directory/raft-files.ts).
  * 3.4 knows neither `term` nor `confState`. 3.6 and later read the schema version from `term`.
  * Early releases of 3.6 also need `confState`, or they raise the storage version only after the next raft snapshot.
  * etcdutl leaves the old members in `confState`; nothing but this check reads them.
@@ -131,4 +130,12 @@ export function bigEndian(value: bigint): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(value);
   return bytes;
+}
+
+/**
+ * Whether a member other than the one that sent the backup had the same data. If so, a CORRUPT alarm, which applies to
+ * a single member, does not make the backup suspect.
+ */
+export function isConfirmed({ backup, proof }: Pick<RestoreSource, 'backup' | 'proof'>): boolean {
+  return proof?.members.some((name) => name !== backup?.manifest.member?.name) === true;
 }

@@ -12,10 +12,9 @@ import { isTombstone, mainOf } from '../../../mvcc/revision.ts';
 import type { RawRecord } from '../../../mvcc/record-source.ts';
 import { liveRecords, requireRevision } from '../../../mvcc/state.ts';
 import { release } from '../../../store/release-buffer.ts';
-import { KeySample } from '../key-sample.ts';
+import { INITIALIZE, isLeaderKey, isSystemIdentifier, KeySample, MAX_LEADER_KEYS, prefixBefore } from './omitted-keys.ts';
 import type { Content } from '../types.ts';
 import { HOST_ORDER } from './file.ts';
-import { INITIALIZE, isLeaderKey, isSystemIdentifier, MAX_LEADER_KEYS, prefixBefore } from './leader-keys.ts';
 import { mustCompact } from './revision-bump.ts';
 import type { Verified } from './verified.ts';
 

@@ -1,19 +1,23 @@
 /** Reads a source once, writes its bytes to a file, and scans them in passing as thoroughly as `verify --level proved`. */
-import { randomInt } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
+import { readBlocks } from '../../../archive/file-access.ts';
 import { createSweeper } from '../../../archive/free-memory.ts';
+import { createHashThread } from '../../../archive/hash-thread.ts';
 import { type Bolt, openBolt } from '../../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../../boltdb/random-access.ts';
 import { WardenError } from '../../../errors.ts';
 import { isComparable } from '../../../format/proof.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
+import { hashKv } from '../../../mvcc/hash-kv.ts';
 import { createIntegrityScan } from '../../../mvcc/integrity-scan/integrity-scan.ts';
 import type { IntegrityScan, IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
-import { hashKv } from '../../../mvcc/hash-kv.ts';
 import { openRecords } from '../../../mvcc/records.ts';
 import type { Scratch } from '../../../mvcc/scratch.ts';
+import { release } from '../../../store/release-buffer.ts';
+import type { DatabaseRead, InPlaceDatabase, RestoreContext, RestoreSource } from '../types.ts';
 import type { DatabaseFile } from './file.ts';
-import { buildAndRead } from './in-place.ts';
-import type { DatabaseRead, RestoreContext, RestoreSource } from '../types.ts';
+
+// § Reads a source once, writes its bytes to a file, and scans them in passing as thoroughly as `verify --level proved`.
 
 export interface PlainFile {
   readonly ahead?: number;
@@ -141,4 +145,37 @@ function mismatchError(message: string): WardenError {
   return new WardenError('verification-failed', message, {
     hint: "restore another backup: this backup does not match its cluster's data",
   });
+}
+
+// § Lets a source build its database in place, then reads it once for both the hash and the integrity scan.
+
+/** Starting a thread costs as much as hashing 50 MiB. */
+const HASH_THREAD_MIN_BYTES = 256 * 2 ** 20;
+
+/** @param onBlock receives the bytes in file order, and must not keep them */
+async function buildAndRead(
+  build: NonNullable<RestoreSource['buildInto']>,
+  file: InPlaceDatabase,
+  onBlock: (block: Buffer) => void,
+  signal: AbortSignal,
+): Promise<DatabaseRead> {
+  const built = await build(file, signal);
+  const { databaseBytes } = built;
+  const access = file.access(databaseBytes);
+  const sha256 = databaseBytes < HASH_THREAD_MIN_BYTES ? undefined : createHashThread();
+  const inlineHash = createHash('sha256');
+  const sweep = createSweeper();
+  try {
+    for await (const block of readBlocks(access, signal)) {
+      onBlock(block);
+      sweep(block.length);
+      if (sha256 === undefined) {
+        inlineHash.update(block);
+        release(block);
+      } else await sha256.update(block as Buffer<ArrayBuffer>);
+    }
+    return { ...built, databaseSha256: sha256 === undefined ? inlineHash.digest('hex') : await sha256.digest(), compared: true };
+  } finally {
+    await sha256?.close();
+  }
 }

@@ -18,9 +18,8 @@ import { removeDirectory, temporaryDirectory } from '../../../../test/support/wa
 import { copySelinuxLabel } from '../../../disk/selinux-label.ts';
 import type { BuildTarget } from '../types.ts';
 import { checkTargets } from './check.ts';
-import { findLeftovers, removeLeftovers } from './leftovers.ts';
+import { findLeftovers, listenAsWriter, removeLeftovers } from './staging.ts';
 import { resolveLocation, stagingName } from './location.ts';
-import { listenAsWriter } from './writer-socket.ts';
 
 let directory: string;
 beforeEach(() => {

@@ -13,10 +13,9 @@ import { readFreeBytes } from '../../../disk/free-space.ts';
 import { command } from '../../../util/quote.ts';
 import { abortAfter } from '../../../util/timeouts.ts';
 import type { BuildTarget } from '../types.ts';
-import { findLeftovers, listStagedData, readUsedBytes } from './leftovers.ts';
-import { checkOwner, resolveOwner } from './owner.ts';
-import { BLOCKER, BUILDING, resolveLocation, type Directory, type TargetLocation } from './location.ts';
-import { WAL_FILE_BYTES } from './wal.ts';
+import { findLeftovers, listStagedData, readUsedBytes } from './staging.ts';
+import { BLOCKER, BUILDING, checkOwner, type Directory, resolveLocation, resolveOwner, type TargetLocation } from './location.ts';
+import { WAL_FILE_BYTES } from './raft-files.ts';
 import { memberText } from '../../../util/names.ts';
 import { rootContainerHint } from '../../../util/container.ts';
 

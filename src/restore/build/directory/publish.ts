@@ -25,12 +25,10 @@ import { syncDirectory } from '../../../disk/directories.ts';
 import { copySelinuxLabel } from '../../../disk/selinux-label.ts';
 import { temporaryName } from '../../../disk/temporary-files.ts';
 import { writeNew } from './durable.ts';
-import type { Blocker } from './leftovers.ts';
+import type { Blocker, Staging } from './staging.ts';
 import type { BuildRequest } from '../types.ts';
-import { resolveOwner } from './owner.ts';
-import { BLOCKER, BUILDING, KEPT_SUFFIX, stagingName, type Directory, type TargetLocation } from './location.ts';
-import type { Staging } from './staging.ts';
-import { WAL_FILE_NAME } from './wal.ts';
+import { BLOCKER, BUILDING, type Directory, KEPT_SUFFIX, resolveOwner, stagingName, type TargetLocation } from './location.ts';
+import { WAL_FILE_NAME } from './raft-files.ts';
 import { memberText } from '../../../util/names.ts';
 
 const LABEL_HINT =

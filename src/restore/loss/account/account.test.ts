@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { accountOf, lossLines, unreadable } from './account.ts';
-import { compareDigests, evidenceOf } from './evidence.ts';
-import { openGenerationsOf } from './generations.ts';
+import { compareDigests, evidenceOf, openGenerationsOf } from './evidence.ts';
 import type { History, OtherHistory } from './types.ts';
 
 const KEPT: History = { kind: 'disk', name: '/data', revision: '10' };

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { bitnamiManifest, customManifest, podsIn, sidecarManifest } from '../../../../test/support/kubernetes/statefulsets.ts';
-import { refuseUnstartable } from './gates.ts';
+import { refuseUnstartable } from './members.ts';
 
 const facts = (text: string, given: Parameters<typeof podsIn>[2] = {}): unknown =>
   podsIn(text, {}, given).members.map(({ name, peerUrls, clientUrls, dataDir, mounts }) => [
