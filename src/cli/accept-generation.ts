@@ -1,5 +1,10 @@
-/** The part of `accept-cluster` for a cluster that another tool has restored or rebuilt. */
+/** The part of `accept-cluster` for a cluster that another tool has restored or rebuilt, and how an accepted history is recorded. */
+import { writeGenerationFact } from '../catalog/facts.ts';
+import { isAccepted } from '../catalog/generations/states.ts';
+import type { Generation } from '../catalog/generations/types.ts';
 import { unlistedText } from '../catalog/load.ts';
+import { signedFactContext } from '../catalog/signing/settings.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import {
   type AcceptancePlan,
   areBackupsAccepted,
@@ -8,20 +13,16 @@ import {
   readLossOfFlag,
   withGenerationToAccept,
 } from '../restore/accept-generation.ts';
-import { isAccepted } from '../catalog/generations/states.ts';
-import { writeGenerationFact } from '../catalog/facts.ts';
-import type { Generation } from '../catalog/generations/types.ts';
-import type { ClusterConfig } from '../config/types.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
-import { acceptWith } from './acceptance.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';
 import type { PREVIEW_ACCEPTANCE, REASON } from './flags.ts';
 import { lostText, showBeforeActing } from './output/loss.ts';
-import { labelled, type Text } from './output/text.ts';
 import { printNote } from './output/terminal.ts';
+import { labelled, type Text } from './output/text.ts';
 import { withCatalog } from './selection.ts';
-import { signedFactContext } from '../catalog/signing/settings.ts';
+
+// § The part of `accept-cluster` for a cluster that another tool has restored or rebuilt.
 
 const FIRST_BACKUP = 'its next backup starts a new generation, so take one now';
 
@@ -86,4 +87,22 @@ function alreadyAcceptedText(generation: Generation, probeFailure: Error | undef
 
 function nameOf({ id, clusterId, firstId }: Generation): string {
   return `cluster ${clusterId} (generation ${id}, since ${firstId})`;
+}
+
+// § The one way in which `accept-cluster` records a history: after its account.
+
+/**
+ * Does not prompt: the command itself is the operator's decision, and it removes no data.
+ * @param record writes the fact, and returns the result with these fields
+ */
+export async function acceptWith(
+  invocation: Invocation<[typeof PREVIEW_ACCEPTANCE]>,
+  json: { readonly loss: LossAccount } & Readonly<Record<string, unknown>>,
+  record: (json: object) => Promise<CommandResult>,
+): Promise<CommandResult> {
+  const screen = lostText(json.loss);
+  if (invocation.options.dryRun === true)
+    return { json: { ...json, accepted: false, dryRun: true, stores: [] }, text: [screen, 'dry run: nothing was changed'] };
+  if (!invocation.json) showBeforeActing(invocation, screen, json.loss);
+  return record(json);
 }

@@ -8,7 +8,7 @@ import { hex } from '../etcd/ids.ts';
 import { withStores } from '../store/stores.ts';
 import { acceptSize } from '../backup/succession/voters.ts';
 import { count } from '../util/plural.ts';
-import { acceptWith } from './acceptance.ts';
+import { acceptWith } from './accept-generation.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import { factResult } from './facts.ts';
 import type { CLUSTER_ID, PREVIEW_ACCEPTANCE, REASON } from './flags.ts';

@@ -1,11 +1,13 @@
-/** Accepts etcdctl-style command lines: `--flag=true`, and flags before the command. */
+/** Adapts the command line before it is parsed. Accepts etcdctl's `--flag=true` and flags before the command, and notices slips. */
 import type { Command, Option } from 'commander';
 import { goBoolean } from '../config/load/given-values.ts';
 import { usageError } from '../errors.ts';
+import { times } from '../util/plural.ts';
+import { quote } from '../util/quote.ts';
 import { SHORT_FLAGS } from './flags.ts';
 import { RENAMED_FLAGS } from './foreign-syntax.ts';
-import { type GivenFlag, repetitionWarningsOf } from './repeated-flags.ts';
-import { checkUnquotedTimes } from './unquoted-time.ts';
+
+// § Accepts etcdctl-style command lines: `--flag=true`, and flags before the command.
 
 export interface AdaptedArgs {
   readonly args: readonly string[];
@@ -79,4 +81,60 @@ function parseFlag(arg: string): { name?: string; value?: string } {
 /** Also finds `--discover`, which exists only as `--no-discover`. */
 function optionOf(command: Command, name: string): Option | undefined {
   return command.options.find(({ long }) => long === `--${name}`) ?? command.options.find(({ long }) => long === `--no-${name}`);
+}
+
+// § Warns about a flag whose earlier value is dropped. That is no error, because scripts override their defaults this way.
+
+interface GivenFlag {
+  readonly option: Option;
+  readonly value: string | boolean | undefined;
+}
+
+/** How to get what the repetition was probably meant to do. */
+const ADVICE: Readonly<Record<string, string>> = {
+  '--identity-file': 'to try several keys, put them into one file',
+  '--cacert': 'to trust several CAs, put them into one file',
+  '--cluster': 'run the command once for each cluster',
+  '--s3-endpoint': 'for buckets at different endpoints, use a configuration file',
+};
+
+/** The values are left out, because they may be secrets. */
+function repetitionWarningsOf(given: readonly GivenFlag[]): string[] {
+  return [...Map.groupBy(given, ({ option }) => option)].flatMap(([option, uses]) => {
+    const collectsValues = option.variadic || option.parseArg !== undefined;
+    const values = new Set(uses.map(({ value }) => value));
+    if (collectsValues || values.size === 1) return [];
+    const flag = option.long!;
+    if (values.has(true)) return [`${flag} is given as both true and false: remove one`];
+    const warning = `${flag} is given ${times(uses.length)}, and only the last value is used`;
+    return [flag in ADVICE ? `${warning}: ${ADVICE[flag]}` : warning];
+  });
+}
+
+// § Finds a time that the shell has split at its spaces. Its second part would become a key, a prefix or a file name.
+
+const DATE = /^\d{4}-\d\d-\d\d$/;
+const DATE_AND_CLOCK = /^\d{4}-\d\d-\d\d[T ]\d\d:[\d:.,]+$/i;
+const CLOCK = /^T?(\d{1,2}:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?(?:Z|UTC|GMT|[AP]M|[+-]\d\d(?::?\d\d)?))?)$/i;
+const ZONE = /^(?:UTC|GMT|[+-]\d\d:?\d\d)$/;
+
+/**
+ * @returns warnings about time zones that stand alone
+ * @throws WardenError `usage` for a clock time directly after a date
+ */
+export function checkUnquotedTimes(args: readonly string[]): string[] {
+  return args.flatMap((arg, index) => {
+    const value = arg.replace(/^--[\w-]+=/, '');
+    const [next = '', afterNext = ''] = args.slice(index + 1, index + 3);
+    const clock = CLOCK.exec(next)?.[1]?.replace(/^\d:/, '0$&');
+    if (DATE.test(value) && clock !== undefined) {
+      const time = [value, clock, ...(ZONE.test(afterNext) ? [afterNext] : [])].join(' ');
+      throw usageError(
+        `${value} ${next} is a time in two arguments`,
+        `quote it: ${quote(time)}. If ${next} is a key or a name, put -- before it`,
+      );
+    }
+    const hasLostZone = DATE_AND_CLOCK.test(value) && ZONE.test(next);
+    return hasLostZone ? [`${next} is an argument of its own, not the time zone of ${value}: write ${quote(`${value} ${next}`)}`] : [];
+  });
 }

@@ -11,7 +11,7 @@ import { replaceFile } from '../disk/small-file.ts';
 import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
 import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
 import { version } from '../version.ts';
-import { readPreviousReport, writeReport } from './report-file.ts';
+import { readPreviousReport, writeReport } from './report-files.ts';
 import { isShortfall } from '../format/backup-warnings.ts';
 
 /** Counters are omitted, because they would reset on every run. */

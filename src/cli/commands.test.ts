@@ -11,7 +11,7 @@ import { loadConfig } from '../config/load/load.ts';
 import { realFiles, type FileAccess } from '../config/load/file-access.ts';
 import { ERRORS } from '../errors.ts';
 import { EXIT_CODES } from './help/text.ts';
-import { buildProgram } from './program.ts';
+import { buildProgram } from './run.ts';
 import { COMMANDS } from './commands.ts';
 import { commandsWhere, hasTask, requirementsOf } from '../config/command-traits.ts';
 

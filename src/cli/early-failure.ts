@@ -34,7 +34,7 @@ export async function recordEarlyFailure(
 ): Promise<void> {
   const note = (thrown: unknown): void => printNote(output, asError(thrown).message);
   if (terminationMessage !== undefined) {
-    const { writeTerminationMessage } = await import('./termination-message.ts');
+    const { writeTerminationMessage } = await import('./report-files.ts');
     await writeTerminationMessage(terminationMessage, failure).catch(note);
   }
   if (metricsFile !== undefined) {

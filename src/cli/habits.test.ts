@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { runInProcess } from '../../test/support/run-in-process.ts';
 import { definition as init } from './commands/daemon/init.ts';
-import { checkEmptyValues } from './lifecycle/empty-values.ts';
-import { checkUnquotedTimes } from './unquoted-time.ts';
+import { checkEmptyValues } from './lifecycle/configure.ts';
+import { checkUnquotedTimes } from './args.ts';
 
 test.each([
   ['get latest /a --prefix', 'etcd-warden keys ID PREFIX'],

@@ -1,29 +1,33 @@
 /** The prompts and the output of `init`. */
+import { exitCodeOfBackup } from '../backup/shortcomings.ts';
+import { type Flags, mergeGiven } from '../config/load/given-values.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
+import { OPTIONS } from '../config/options/table.ts';
 import type { ObjectStoreConfig } from '../config/types.ts';
-import { refused } from '../errors.ts';
+import { refused, usageError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { applyInit } from '../init/apply.ts';
 import { IDENTITY } from '../init/encryption.ts';
+import { updateRecord } from '../init/etcd-record.ts';
 import { clusterDropInOf, DAEMON_UNIT } from '../init/installed-service.ts';
-import { planInit, type InitContext, type InitPlan } from '../init/plan.ts';
-import { addCluster, findServices, type AddedCluster, type Services } from '../installed/add-cluster.ts';
+import { type InitContext, type InitPlan, planInit } from '../init/plan.ts';
+import { addCluster, type AddedCluster, findServices, type Services } from '../installed/add-cluster.ts';
 import { probeServices } from '../installed/prove-service.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { describePolicy } from '../retention/rules.ts';
 import { policyOn } from '../retention/stores.ts';
 import { clusterText } from '../util/names.ts';
+import { maskQueriesIn } from '../util/net/mask-query.ts';
 import { count } from '../util/plural.ts';
 import { quote } from '../util/quote.ts';
 import type { CommandResult, Invocation } from './command.ts';
-import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
 import { backupText } from './commands/backups/backup.ts';
-import { initRecord } from './init-record.ts';
+import type { ACCEPT_CLUSTER, DRY_RUN, YES } from './flags.ts';
 import { confirm, terminalQuestion } from './output/prompt.ts';
 import { probeText } from './output/service-probe.ts';
-import { fields, indented, labelled, render, verbatim, type Text } from './output/text.ts';
-import { maskQueriesIn } from '../util/net/mask-query.ts';
-import { exitCodeOfBackup } from '../backup/shortcomings.ts';
+import { fields, indented, labelled, render, type Text, verbatim } from './output/text.ts';
+
+// § The prompts and the output of `init`.
 
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;
@@ -220,4 +224,24 @@ async function showLoss(invocation: Invocation, { config, draft }: InitPlan): Pr
   const { showLossOfFlag } = await import('./accept-generation.ts');
   const context = { ...invocation.context, config };
   return showLossOfFlag({ ...invocation, context }, config.clusters[draft.cluster]!);
+}
+
+// § The output of `init --record`.
+
+const SETUP_FLAGS = ['to', 'encrypt', 'acceptCluster'];
+
+async function initRecord(flags: Flags, signal: AbortSignal): Promise<CommandResult> {
+  const hasSetupFlag = SETUP_FLAGS.some((name) => flags[name] !== undefined) || mergeGiven(OPTIONS.cluster, { env: {}, flags }).size > 0;
+  if (hasSetupFlag)
+    throw usageError('--record changes no configuration, so it takes no options for one', 'run `etcd-warden init --record`');
+  const dryRun = flags['dryRun'] === true;
+  const { files, start } = await updateRecord(dryRun, signal);
+  const verb = dryRun ? 'would write' : 'wrote';
+  return {
+    json: { files, start, dryRun },
+    text: [
+      files.map(({ path, existed }) => `${existed ? 'unchanged:' : verb} ${path}`),
+      !dryRun && start !== undefined && ['', 'Apply the drop-ins:', verbatim(`  ${start}`)],
+    ],
+  };
 }

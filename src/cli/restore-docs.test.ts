@@ -8,7 +8,7 @@ import { ERRORS } from '../errors.ts';
 import { planRestore } from '../restore/plan/plan.ts';
 import type { PlanInput } from '../restore/plan/types.ts';
 import { PLATFORMS } from '../platform/platform-table.ts';
-import { buildProgram } from './program.ts';
+import { buildProgram } from './run.ts';
 import { COMMANDS } from './commands.ts';
 
 const pages = ['guides/restore', 'reference/restore', 'reference/platforms']

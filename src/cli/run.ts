@@ -1,17 +1,21 @@
 /** Parses a command line, and runs its command. */
-import { type Command, CommanderError } from 'commander';
+import { Command, CommanderError } from 'commander';
+import { asError, usageError, type WardenError } from '../errors.ts';
 import { trimEnvironment } from '../util/line-breaks.ts';
 import { closest } from '../util/suggestions.ts';
-import { asError, type WardenError, usageError } from '../errors.ts';
-import { adviceForCommand, adviceForExtraArgument, adviceForFlag } from './foreign-syntax.ts';
-import { describeFailure, printFailure } from './output/failure.ts';
-import { terminalOutput } from './output/terminal.ts';
-import { buildProgram } from './program.ts';
-import type { NamedCommand } from './command.ts';
-import { COMMANDS } from './commands.ts';
+import { version } from '../version.ts';
 import type { AdaptedArgs } from './args.ts';
+import type { NamedCommand } from './command.ts';
+import { COMMAND_GROUPS, COMMANDS } from './commands.ts';
+import { adviceForCommand, adviceForExtraArgument, adviceForFlag } from './foreign-syntax.ts';
+import { commandHelp, programHelp } from './help/text.ts';
 import { type CliEnvironment, type Options, requestOf, withoutOwnFlags } from './lifecycle/request.ts';
 import { runCommand } from './lifecycle/run-command.ts';
+import { describeFailure, printFailure } from './output/failure.ts';
+import { type Output, terminalOutput } from './output/terminal.ts';
+import { render } from './output/text.ts';
+
+// § Parses a command line, and runs its command.
 
 /** The commands that write a metrics file. */
 const UNATTENDED_COMMANDS: ReadonlySet<string> = new Set(['backup', 'run']);
@@ -104,4 +108,42 @@ function adviceFor({ code, message }: CommanderError, argv: readonly string[], c
   if (code === 'commander.optionMissingArgument' && message.includes("'--cluster "))
     return '--cluster takes the name of a configured cluster; `status` always queries every member, and `defrag --all` defragments all members';
   return undefined;
+}
+
+// § Builds the command-line parser: commands, flags and help.
+
+export type Dispatch = (definition: NamedCommand, args: readonly string[], options: Readonly<Record<string, unknown>>) => Promise<void>;
+
+/** Longer lines are hard to read. */
+const HELP_WIDTH = 100;
+
+/** @param argv only the commands named in these arguments get their help and flags, because loading all commands is slow */
+export async function buildProgram(output: Output, dispatch: Dispatch, argv: readonly string[]): Promise<Command> {
+  const width = Math.min(output.width, HELP_WIDTH);
+  const program = new Command('etcd-warden')
+    .version(version, '-V, --version')
+    .exitOverride()
+    .configureHelp({ formatHelp: () => render(programHelp(COMMAND_GROUPS), width) })
+    // runCli prints the errors.
+    .configureOutput({
+      writeOut: (text) => output.out(text.trimEnd()),
+      writeErr: (text) => output.err(text),
+      outputError: () => undefined,
+    });
+  for (const { name, arguments: args, hidden, load } of COMMANDS) {
+    const usage = `${name} ${args ?? ''}`.trim();
+    const command = program.command(usage, { hidden: hidden === true });
+    if (!argv.includes(name)) continue;
+    const [{ definition }, { commandFlags }] = await Promise.all([load(), import('./help/flags.ts')]);
+    if (definition.choices !== undefined) command.registeredArguments[0]!.choices(definition.choices);
+    const named = { ...definition, name };
+    const flags = commandFlags(named);
+    for (const { option, repeatable, heading } of flags) {
+      if (repeatable) option.argParser((value: string, previous: readonly string[] | undefined) => [...(previous ?? []), value]);
+      command.addOption(option.hideHelp(heading === undefined));
+    }
+    command.configureHelp({ formatHelp: () => render(commandHelp(usage, definition, flags), width) });
+    command.action(() => dispatch(named, command.args, command.opts()));
+  }
+  return program;
 }

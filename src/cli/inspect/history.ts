@@ -1,25 +1,27 @@
+/** Implements `history`: the versions of one key, from backups and the change log. */
 import { newestFor } from '../../catalog/choice/selectors.ts';
 import type { Backup } from '../../catalog/types.ts';
-import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
+import { readDatedChanges } from '../../changes/dated-changes.ts';
+import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { errorDetails, type ErrorDetails, usageError, WardenError } from '../../errors.ts';
+import type { RevisionMark } from '../../format/types.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
-import { bracketText, type HistoryLine, type KnownChanges, mergeHistory } from '../../inspect/history.ts';
-import type { RevisionMark } from '../../format/types.ts';
+import { bracketText, type HistoryLine, type KnownChanges, mergeHistory, revisionMarkOf } from '../../inspect/history.ts';
+import type { KeyRevision } from '../../inspect/types.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { Semaphore } from '../../util/semaphore.ts';
+import { nullable } from '../../util/values.ts';
+import type { CommandResult } from '../command.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import type { CommandResult } from '../command.ts';
-import { pushAll } from '../../util/arrays.ts';
-import { nullable } from '../../util/values.ts';
 import type { HistoryInvocation } from './flags.ts';
-import { notFound } from './not-found.ts';
-import { inspect } from './recovery-point.ts';
-import { readKeyChanges, idOf } from './key-changes.ts';
 import { locateOne, missingObjectError, targetOf } from './objects.ts';
-import { keyJson, leaseJson, type InspectedSnapshot, snapshotJson, type Sources, withSnapshot } from './shared.ts';
+import { inspect } from './recovery-point.ts';
+import { type InspectedSnapshot, keyJson, leaseJson, notFound, snapshotJson, type Sources, withSnapshot } from './shared.ts';
 
 const PREVIEW_CHARACTERS = 60;
 /** A lookup decodes about two frames of a key index. */
@@ -204,3 +206,41 @@ const COLUMNS: readonly Column<Row & { readonly preview?: string | undefined }>[
   { title: 'VALUE', spare: 4, wrap: true, value: 'preview' },
   { title: 'BACKUPS', wrap: true, value: ({ heldBy, recorded }) => [...heldBy, recorded === true ? CHANGE_LOG : ''].join(' ').trim() },
 ];
+
+// § Finds the changes of one key in the change log.
+
+export interface KeyChanges {
+  readonly revisions: readonly KeyRevision[];
+  /** The time marks before and after each change. */
+  readonly marks: RevisionMark[];
+  /** The value previews, keyed by {@link idOf}. */
+  readonly previews: ReadonlyMap<string, string>;
+}
+
+/** @param segments must belong to one generation */
+async function readKeyChanges(
+  key: Buffer,
+  segments: readonly StoredSegment[],
+  readOptions: ReadSegmentOptions,
+  preview: (value: Buffer) => string | undefined,
+): Promise<KeyChanges> {
+  const revisions: KeyRevision[] = [];
+  const marks: RevisionMark[] = [];
+  const previews = new Map<string, string>();
+  const found = readDatedChanges(segments, readOptions, ({ main, sub, tombstone }, record) => {
+    if (!record.key.equals(key)) return undefined;
+    const { createRevision, version, lease, value } = record;
+    const text = tombstone ? undefined : preview(value);
+    if (text !== undefined) previews.set(idOf({ main, sub }), text);
+    return { main, sub, tombstone, createRevision, version, lease, valueBytes: value.length };
+  });
+  for await (const { kept, by, after } of found) {
+    revisions.push(kept);
+    for (const mark of [after, by]) if (mark !== undefined) marks.push(revisionMarkOf(mark));
+  }
+  return { revisions, marks, previews };
+}
+
+export function idOf({ main, sub }: Pick<KeyRevision, 'main' | 'sub'>): string {
+  return `${main}/${sub}`;
+}

@@ -1,21 +1,26 @@
-/** Helpers for the commands that inspect a snapshot: they open the snapshot with its keys, and format keys as JSON. */
+/** What the commands that inspect a snapshot share: they open it with its keys, format keys, and report a missing one. */
 import { isUtf8 } from 'node:buffer';
 import { loadIdentities } from '../../archive/age/identity.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
-import { usageError } from '../../errors.ts';
-import { openKeyDirectory } from '../../inspect/key-directory.ts';
+import { usageError, WardenError } from '../../errors.ts';
+import { displayKey } from '../../inspect/display/text.ts';
 import type { ShownValue } from '../../inspect/display/value.ts';
+import { openKeyDirectory } from '../../inspect/key-directory.ts';
 import { isFileReference, openSnapshot } from '../../inspect/open.ts';
-import { readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
-import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
+import { changeAt, liveAt, readRevisionRange, type RevisionRange } from '../../inspect/revisions.ts';
+import { findSimilarKeys } from '../../inspect/similar-keys.ts';
+import type { KeyDirectory, KeyEntry, OpenedSnapshot } from '../../inspect/types.ts';
 import type { Store } from '../../store/types.ts';
-import { printNote } from '../output/terminal.ts';
-import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
-import { withChangeStores } from '../restore/change-stores.ts';
-import type { CommandResult } from '../command.ts';
+import { command } from '../../util/quote.ts';
 import { nullable } from '../../util/values.ts';
+import type { CommandResult } from '../command.ts';
+import { printNote } from '../output/terminal.ts';
+import { withChangeStores } from '../restore/change-stores.ts';
+import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import type { KeyInvocation } from './flags.ts';
+
+// § Helpers for the commands that inspect a snapshot: they open the snapshot with its keys, and format keys as JSON.
 
 /** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';
@@ -157,4 +162,40 @@ export function liveJson(revision: bigint): Record<string, unknown> {
 /** Formats a lease ID in hex, as etcdctl does. Returns null if there is no lease. */
 export function leaseJson(lease: bigint): string | null {
   return lease === 0n ? null : BigInt.asUintN(64, lease).toString(16);
+}
+
+/** Builds the error for a key that does not exist at this revision. The hint reports what is known about the key. */
+export async function notFound(
+  { directory, snapshot, held, indexed }: InspectedSnapshot,
+  key: Buffer,
+  entry: KeyEntry | undefined,
+  at: bigint,
+  signal: AbortSignal,
+): Promise<WardenError> {
+  const name = displayKey(key);
+  const change = entry && changeAt(entry, at);
+  if (change !== undefined) {
+    const before = change.main - 1n;
+    const readable = before >= held.first && liveAt(entry!, before) !== undefined;
+    return new WardenError('nothing-found', `${name} was deleted at revision ${change.main}`, {
+      hint: readable
+        ? `to see the last value, add --revision ${before}`
+        : `an older backup may contain it: \`${command('etcd-warden', 'history', snapshot.backup?.id ?? 'latest', key.toString(), '--all')}\``,
+    });
+  }
+  const first = entry?.revisions.find(({ tombstone }) => !tombstone);
+  if (first !== undefined)
+    return new WardenError('nothing-found', `${name} did not exist yet at revision ${at} of ${snapshot.name}`, {
+      hint: `it was created at revision ${first.createRevision}`,
+    });
+  // Without an index, the search would re-read the entire file.
+  const similar = indexed ? await findSimilarKeys(directory, key, at, signal) : [];
+  return new WardenError('nothing-found', `${snapshot.name} has no key ${name}`, {
+    hint:
+      similar.length === 0
+        ? 'list the keys with `etcd-warden keys latest`; Kubernetes keys start with /registry/, or with /kubernetes.io/ on OpenShift'
+        : similar.every((one) => one.subarray(0, key.length).equals(key))
+          ? `there are keys with this prefix: \`${command('etcd-warden', 'keys', snapshot.name, key.toString())}\` lists them`
+          : `similar keys: ${similar.map(displayKey).join(', ')}`,
+  });
 }

@@ -12,11 +12,9 @@ import { command, optionalFlag } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { type Output, printNote } from '../output/terminal.ts';
 import { printable } from '../output/text.ts';
-import type { DeletionHints } from './deletion-hints.ts';
-import type { Lead } from './deletion-search.ts';
-import { findRemedies, type ShownData } from './encrypted.ts';
+import type { DeletionHints, Lead } from './deletion-hints.ts';
+import { applyCommand, findRemedies, putCommand, type ShownData } from './get-command.ts';
 import type { GetInvocation } from './flags.ts';
-import { applyCommand, putCommand } from './get-command.ts';
 import { isPut } from './shared.ts';
 
 interface ObjectList extends ObjectSelection {

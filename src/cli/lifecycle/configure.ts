@@ -1,19 +1,26 @@
-/** Loads the configuration of a command, and falls back to the etcd of this host. */
-import { type Call, hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
+/** Loads the configuration of a command, and checks its flags. Falls back to the etcd of this host. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { type Call, type CommandName, hasTask, requirementsOf, traitsOf } from '../../config/command-traits.ts';
+import { type Misreading, misreadingOf, misreadWarningOf, showMisread } from '../../config/formats/misread-path.ts';
+import { PROTECTION_OPTIONS } from '../../config/load/added-protection.ts';
+import { isDefaultFilePutAside } from '../../config/load/choose-file.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import { realFiles } from '../../config/load/file-access.ts';
-import { isDefaultFilePutAside } from '../../config/load/choose-file.ts';
+import { type Flags, givenNames, isEmptyList } from '../../config/load/given-values.ts';
 import { loadConfig, type LoadedConfig, type LoadInput } from '../../config/load/load.ts';
-import { asError } from '../../errors.ts';
+import { actsOnFlag, SCOPED_OPTIONS } from '../../config/options/flag-scope.ts';
+import { camelCase } from '../../config/options/flags.ts';
+import { asError, refused, usageError } from '../../errors.ts';
+import { loadProtectedConfig } from '../../installed/inherit-protection.ts';
+import { choosePreference } from '../../installed/preferred-access.ts';
+import { plural } from '../../util/plural.ts';
 import type { LocalEtcd } from '../local-etcd.ts';
 import { flagOf } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
-import { ignoredFlagWarningsOf } from './ignored-flags.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
-import { checkOutputPaths } from './output-paths.ts';
-import { loadProtectedConfig } from '../../installed/inherit-protection.ts';
-import { choosePreference } from '../../installed/preferred-access.ts';
-import { checkEmptyValues } from './empty-values.ts';
+
+// § Loads the configuration of a command, and falls back to the etcd of this host.
 
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
@@ -114,4 +121,76 @@ function loadWithStores({ definition, options, env, output }: CommandRequest, { 
     printNote(output, `cannot look for a recovery in the stores: ${asError(error).message}`, 'warning');
     return undefined;
   }
+}
+
+// § An empty flag usually comes from an environment variable that is not set, so it never turns a protection off.
+
+const ADVICE = 'check whether its environment variable is set';
+
+/**
+ * The loader refuses an empty value that is no list.
+ * @returns the warnings
+ * @throws WardenError `refused`
+ */
+export function checkEmptyValues({ definition, options }: Pick<CommandRequest, 'definition' | 'options'>): string[] {
+  const flags = withoutOwnFlags(definition, options);
+  const isEmpty = (flag: string): boolean => {
+    const values = flags[camelCase(flag)];
+    return Array.isArray(values) && values.some(isEmptyList) && actsOnFlag(definition.name, flag);
+  };
+  // The gate refuses plain data later, so that the failed backup is reported, and a recovery finishes.
+  const isGated = (flag: string): boolean => flag === 'recipients' && traitsOf(definition.name).writesBackups === true;
+  const empty = PROTECTION_OPTIONS.flatMap(({ flag }) => flag ?? []).find((flag) => isEmpty(flag) && !isGated(flag));
+  if (empty !== undefined && options['acceptLessProtection'] !== true)
+    throw refused(`a value of --${empty} is empty`, `${ADVICE}. To do without that key, omit the empty flag`);
+  return isEmpty('backup-files') ? [`a value of --backup-files is empty, so it stores no host files: ${ADVICE}`] : [];
+}
+
+// § Warns about flags that a command accepts, but does not act on.
+
+export function ignoredFlagWarningsOf({ definition, args, options }: Pick<CommandRequest, 'definition' | 'args' | 'options'>): string[] {
+  const warningOf = (flags: readonly string[], when: string): string[] =>
+    flags.length === 0 ? [] : [`${flags.join(', ')} ${plural(flags.length, 'has', 'have')} no effect ${when}`];
+
+  const ignored = ignoredFlagsOf(definition.name, withoutOwnFlags(definition, options));
+  const inMode = definition.ignoresFlags?.(args, options);
+  const typed = new Set(Object.entries(options).map(([key, value]) => `${value === false ? 'no-' : ''}${flagOf(key)}`));
+  const ignoredInMode = (inMode?.flags ?? []).filter((name) => typed.has(name)).map((name) => `--${name}`);
+  return [...warningOf(ignored, `on the command ${definition.name}`), ...warningOf(ignoredInMode, inMode?.when ?? '')];
+}
+
+/**
+ * @param flags without the command's own flags
+ * @returns the given flags that the command does not act on, as they are typed
+ */
+function ignoredFlagsOf(command: CommandName, flags: Flags): string[] {
+  return SCOPED_OPTIONS.flatMap((option) => {
+    const [name] = givenNames([option], {}, flags).flags;
+    if (name === undefined || actsOnFlag(command, name)) return [];
+    return [option.format === 'boolean' && option.default === true ? `--no-${name}` : `--${name}`];
+  });
+}
+
+// § Checks output paths that evidently mean something else, such as `host:/srv/snapshot.db`.
+
+/**
+ * @returns warnings about files
+ * @throws WardenError `usage` instead of creating such a directory
+ */
+function checkOutputPaths({ definition, args, options }: CommandRequest): string[] {
+  const { files = [], directories = [] } = definition.outputs?.(args, options) ?? {};
+  const [directory] = findMisread(directories);
+  if (directory !== undefined)
+    throw usageError(
+      `${showMisread(directory.text)} looks like ${directory.looksLike}, not like a directory`,
+      'give a directory on this host or on a mount; for a directory of this name, put ./ before it',
+    );
+  return findMisread(files.filter((file) => file !== '-')).map((file) => misreadWarningOf(file.text, resolve(file.text), file));
+}
+
+function findMisread(paths: readonly (string | undefined)[]): (Misreading & { readonly text: string })[] {
+  return paths.flatMap((text = '') => {
+    const misreading = misreadingOf(text);
+    return misreading === undefined || existsSync(text) ? [] : [{ ...misreading, text }];
+  });
 }

@@ -2,17 +2,19 @@
 import type { Coverage } from '../../all-clusters/plan.ts';
 import { traitsOf } from '../../config/command-traits.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
-import { asError, usageError } from '../../errors.ts';
+import { abandonBlockedStores } from '../../disk/disk-timeout.ts';
+import { asError, usageError, WardenError } from '../../errors.ts';
 import { setRefusalPolicy } from '../../store/refused-connections.ts';
+import { exitProcess } from '../../util/runtime/exit.ts';
 import type { NamedCommand } from '../command.ts';
 import { describeFailure } from '../output/failure.ts';
 import { keepRunningOnClosedPipe } from '../output/terminal.ts';
 import type { CommandConfig } from './configure.ts';
-import { withFileHint } from './file-hint.ts';
 import { causeOf, invoke } from './invoke.ts';
 import { Reporter } from './reporter.ts';
-import type { CommandRequest } from './request.ts';
-import { stopOnSignals } from './signals.ts';
+import { type CommandRequest, withFileHint } from './request.ts';
+
+// § Runs one command: loads its configuration, calls it, and reports its outcome.
 
 /**
  * @param onEarlyFailure gets an error that ends the command before its work, if it is reported here instead of thrown
@@ -94,4 +96,40 @@ function refusePrefix({ name }: NamedCommand, { config: { storePrefix }, selecte
     `${name} does not accept a prefix in --cluster`,
     `append the prefix to the address of the store: --from STORE/${storePrefix} --cluster ${cluster}`,
   );
+}
+
+const BLOCKED_STORE_POLL_MS = 500;
+
+/**
+ * The first SIGINT or SIGTERM starts a graceful shutdown. The second exits immediately.
+ * @param announce called for the first signal
+ */
+export function stopOnSignals(
+  announce: (name: string) => void,
+  exit: (code: number) => void = exitProcess,
+): { signal: AbortSignal; includeHangup: () => void; remove: () => void } {
+  const controller = new AbortController();
+  let storePoll: NodeJS.Timeout | undefined;
+  const stop = (name: NodeJS.Signals): void => {
+    if (controller.signal.aborted) {
+      // Both the shell and the kernel report a lost terminal.
+      if (name !== 'SIGHUP') exit(130);
+      return;
+    }
+    announce(name);
+    // Clean-up steps ignore the signal, and would wait minutes for a hung store.
+    storePoll = setInterval(abandonBlockedStores, BLOCKED_STORE_POLL_MS).unref();
+    const hint = 'no incomplete backup is left behind; the next run removes temporary files';
+    controller.abort(new WardenError('interrupted', `stopped by ${name}`, { hint }));
+  };
+  process.on('SIGINT', stop);
+  process.on('SIGTERM', stop);
+  return {
+    signal: controller.signal,
+    includeHangup: () => void process.on('SIGHUP', stop),
+    remove() {
+      clearInterval(storePoll);
+      process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop);
+    },
+  };
 }

@@ -2,7 +2,7 @@
 import { type Readings, readingsOf } from '../../catalog/time.ts';
 import { WardenError } from '../../errors.ts';
 import type { Invocation } from '../command.ts';
-import { isBackupArgument } from './file-hint.ts';
+import { isBackupArgument } from './request.ts';
 import type { Flags } from '../options.ts';
 import { repeatCommand } from '../rerun.ts';
 

@@ -1,32 +1,34 @@
 /** Implements `compact`, `defrag` and `disarm`, with the same rules as the daemon. */
 import type { ClusterConfig } from '../../config/types.ts';
-import { clusterText } from '../../util/names.ts';
-import { count } from '../../util/plural.ts';
-import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
 import { maintain, policyOf, previewMaintenance } from '../../maintenance/maintain.ts';
 import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { noticeText } from '../../maintenance/obstacles.ts';
-import type { Plan, Policy, Refusal } from '../../maintenance/planner/types.ts';
+import { hasNoHistory, historyBytesOf } from '../../maintenance/planner/live-data.ts';
 import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
+import type { ClusterState, Plan, Policy, Refusal } from '../../maintenance/planner/types.ts';
 import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
 import type { ActionResult, MaintainRequest, Observation, RoundResult } from '../../maintenance/types.ts';
-import { command } from '../../util/quote.ts';
 import { clusterOf } from '../../store/stores.ts';
-import { confirm } from '../output/prompt.ts';
-import { hintLine } from '../output/hint.ts';
+import { minimum } from '../../util/arrays.ts';
+import { clusterText } from '../../util/names.ts';
+import { count } from '../../util/plural.ts';
+import { command } from '../../util/quote.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
+import type { CommandResult, Invocation } from '../command.ts';
+import type { DRY_RUN, YES } from '../flags.ts';
+import { withNextSteps } from '../next-steps.ts';
 import { pick } from '../output/json.ts';
+import { confirm } from '../output/prompt.ts';
 import { rulesTable } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
-import { labelled, render, type Text } from '../output/text.ts';
-import { withNextSteps } from '../next-steps.ts';
+import { hintLine, labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
-import type { CommandResult, Invocation } from '../command.ts';
-import { historyNoteText } from './history-note.ts';
-import { actionText, memberName, planJson, planText, refusalsText, outagesOf } from './plan.ts';
-import type { DRY_RUN, YES } from '../flags.ts';
+import { actionText, memberName, outagesOf, planJson, planText, refusalsText } from './plan.ts';
+
+// § Implements `compact`, `defrag` and `disarm`, with the same rules as the daemon.
 
 /** Tests substitute their own implementation. */
 export interface MaintenanceJobs {
@@ -307,4 +309,33 @@ function interrupted(error: unknown, reason: unknown, paused: string | undefined
   return new WardenError('interrupted', `${stopped} during the defragmentation of ${paused}, which may still be unresponsive`, {
     hint: 'do not defragment another member until `etcd-warden status` shows that this member responds',
   });
+}
+
+// § Tells an operator who defragments that deleted keys and old revisions stay in the file until a compaction.
+
+/** Less history is the normal state of a cluster that is compacted regularly. */
+const NOTABLE_SHARE = 0.25;
+const NOTABLE_BYTES = 4 * 1024 * 1024;
+
+/**
+ * @param state the cluster before the actions
+ * @param actions a defragmented file has no half-empty pages, so its size gives the better estimate
+ */
+function historyNoteText(state: ClusterState, actions: readonly ActionResult[] = []): Text {
+  if (hasNoHistory(state) || state.alarms.length > 0) return undefined;
+  const reported = state.members.filter(({ reachable }) => reachable).map(({ dbSizeInUse }) => dbSizeInUse);
+  const defragmented = actions.flatMap(({ afterBytes }) => afterBytes ?? []);
+  const inUseBytes = minimum([...reported, ...defragmented]);
+  const bytes = historyBytesOf(inUseBytes, state.live);
+  if (bytes === undefined || bytes < Math.max(NOTABLE_BYTES, NOTABLE_SHARE * inUseBytes)) return undefined;
+
+  const compact = '`etcd-warden compact --keep 1 --yes` removes all history now, and watches that are behind must then restart';
+  return [
+    `note: ${defragmented.length > 0 ? 'about' : 'up to'} ${formatBytes(bytes)} of the database is history (deleted keys and old revisions), which a defragmentation frees only after a compaction`,
+    hintLine(
+      state.kubernetes === true
+        ? `Kubernetes compacts it within 10 minutes by default; defragment after that. Or ${compact}`
+        : `compact first, then defragment: ${compact}`,
+    ),
+  ];
 }

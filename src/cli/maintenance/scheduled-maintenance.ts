@@ -6,10 +6,10 @@ import type { Plan } from '../../maintenance/planner/types.ts';
 import { clusterOf } from '../../store/stores.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import type { DRY_RUN, TERMINATION_MESSAGE } from '../flags.ts';
-import { nextWindow, nextWindowText } from '../output/next-window.ts';
+import { nextWindow, nextWindowText } from '../output/schedule.ts';
 import { printNote } from '../output/terminal.ts';
 import { chosenCluster } from '../selection.ts';
-import { writeTerminationMessage } from '../termination-message.ts';
+import { writeTerminationMessage } from '../report-files.ts';
 import type { MaintainRequest } from '../../maintenance/types.ts';
 import { dryRun, roundCommandResult } from './manual-maintenance.ts';
 

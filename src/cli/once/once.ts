@@ -11,7 +11,7 @@ import { writeRunMetrics } from '../backup-metrics.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { fields, indented, printable, type Text } from '../output/text.ts';
 import { chosenCluster, requireStore } from '../selection.ts';
-import { writeTerminationMessage } from '../termination-message.ts';
+import { writeTerminationMessage } from '../report-files.ts';
 import type { ONCE_FLAGS } from './flags.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { clusterText } from '../../util/names.ts';

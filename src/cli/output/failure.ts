@@ -1,9 +1,8 @@
 /** Reports the failure of a command. */
 import { asError, type ErrorCode, ERRORS, WardenError } from '../../errors.ts';
-import { hintLine } from './hint.ts';
+import { hintLine, printable } from './text.ts';
 import { jsonText } from './json.ts';
 import type { Output } from './terminal.ts';
-import { printable } from './text.ts';
 import { errnoMessageOf } from '../../util/errno.ts';
 import { withoutNodeAdvice } from '../../util/net/tls-faults.ts';
 

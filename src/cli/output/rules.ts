@@ -1,7 +1,6 @@
 /** Formats the safety rules that are checked before maintenance and membership changes. */
-import { hintLine } from './hint.ts';
+import { hintLine, type Text } from './text.ts';
 import { type Column, table } from './table.ts';
-import type { Text } from './text.ts';
 
 export interface CheckedRule {
   readonly rule: string;

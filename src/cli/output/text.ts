@@ -1,7 +1,10 @@
 /** Human-readable text. Line breaks depend on the terminal width, so they are added at print time. */
 import { stripVTControlCharacters } from 'node:util';
 import { eastAsianWidth } from 'get-east-asian-width';
+import { HINT_LABEL } from '../../errors.ts';
 import { maximum } from '../../util/arrays.ts';
+
+// § Human-readable text. Line breaks depend on the terminal width, so they are added at print time.
 
 /**
  * A string is a paragraph, and an empty string an empty line. A function makes its own line breaks.
@@ -107,4 +110,8 @@ const MARKS = /[\p{Mn}\p{Me}\p{Cf}]/u;
 function columnsOf(character: string): number {
   if (character <= '~') return 1;
   return MARKS.test(character) ? 0 : eastAsianWidth(character.codePointAt(0)!);
+}
+
+export function hintLine(hint: string): string {
+  return `${HINT_LABEL}${hint}`;
 }

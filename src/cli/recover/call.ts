@@ -1,24 +1,27 @@
 /** What the modes of `recover` share: the screen, the confirmation, and the form of the result. */
 import { ERRORS, type WardenError } from '../../errors.ts';
-import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
 import { findUndeclared, resolveLost } from '../../recover/decide/members.ts';
 import type { OldCluster, OldMember } from '../../recover/decide/types.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
 import type { HostRun } from '../../recover/run/perform.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { type Step, stepJson } from '../../step.ts';
+import { ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
-import { lostRow, showBeforeActing } from '../output/loss.ts';
-import type { RecoverInvocation } from './flags.ts';
 import { flagOf } from '../options.ts';
+import { lostRow, showBeforeActing } from '../output/loss.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
-import { briefStepsText } from '../output/steps.ts';
+import { briefStepsText, stepsText } from '../output/steps.ts';
 import { fields, labelled, render, type Text, unwrapped } from '../output/text.ts';
-import { ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
+import { narrow } from '../restore/plan-text.ts';
+import type { RecoverInvocation } from './flags.ts';
+
+// § What the modes of `recover` share: the screen, the confirmation, and the form of the result.
 
 export interface Call extends HostRun {
   readonly invocation: RecoverInvocation;
@@ -280,4 +283,10 @@ export function clusterJson({ clusterId, members }: OldCluster): Record<string, 
     clusterId: clusterId ?? null,
     members: members.map(({ name, id, peerUrls, learner, state }) => ({ name, id, peerUrls, learner, state })),
   };
+}
+
+// § Formats a plan of `recover --plan` that restores no data.
+
+export function stepsResult(headline: string, steps: readonly Step[], outcome: 'planned' | 'healthy' = 'planned'): CommandResult {
+  return { json: { outcome, steps: steps.map(stepJson) }, text: narrow([headline, '', stepsText(steps)]) };
 }

@@ -5,19 +5,21 @@ import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, RebuildDecision } from '../../recover/decide/types.ts';
 import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
-import { cleanUpSteps, evictionTimeOf, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
+import type { Health } from '../../recover/kubeadm/health.ts';
+import { cleanUpSteps, evictionTimeOf, namesText, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';
 import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
-import type { CommandResult } from '../command.ts';
-import { etcdFor, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
-import { type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen, asRestore } from './call.ts';
-import { lossPolicyOf } from '../restore/same-command.ts';
 import { connectionFlags } from '../../suggest/config-flags.ts';
-import { RECOVER_FLAGS } from './flags.ts';
-import { healthJson, healthText } from './health-text.ts';
-import { continuingScreen, rebuildScreen, uncheckedText } from './rebuild-screen.ts';
 import { memberText } from '../../util/names.ts';
+import type { CommandResult } from '../command.ts';
+import { fields, type Text } from '../output/text.ts';
+import { etcdFor, lossPolicyOf, parseRestoreOptions, salvageOf, searchOptionsOf } from '../restore/options.ts';
+import { asRestore, type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resultOf, type Screen } from './call.ts';
+import { RECOVER_FLAGS } from './flags.ts';
+import { continuingScreen, rebuildScreen, uncheckedText } from './rebuild-screen.ts';
+
+// § Shows, confirms and runs a rebuild, or the rest of one.
 
 const NO_BACKUP = 'the new cluster has no backup, because no store was given: run `etcd-warden backup --to STORE`, or start the daemon';
 
@@ -122,4 +124,24 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
       },
     },
   );
+}
+
+// § Says what works in Kubernetes after a recovery, and what does not yet.
+
+/** @param overdue the nodes that do not report, apart from those that were declared lost */
+export function healthText(health: Health | undefined, overdue: readonly string[]): Text {
+  if (health === undefined) return undefined;
+  const reporting = health.nodes?.reporting ?? [];
+  const works = [...health.works, ...(reporting.length === 0 ? [] : [`nodes that report: ${namesText(reporting)}`])];
+  const problems = [...health.problems, ...(overdue.length === 0 ? [] : [`nodes that do not report: ${namesText(overdue)}`])];
+  return fields([
+    ['checked', works.length === 0 ? undefined : works.join('; ')],
+    ['NOT YET', problems.length === 0 ? undefined : problems],
+  ]);
+}
+
+export function healthJson(health: Health | undefined, evictionTime: string | undefined): Record<string, unknown> | null {
+  if (health === undefined) return null;
+  const { works, problems, nodes } = health;
+  return { works, problems, nodes: nodes ?? null, evictionTime: evictionTime ?? null };
 }

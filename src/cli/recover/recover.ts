@@ -1,30 +1,58 @@
-/** Implements `recover`: finds this host's member and the stores, and runs what is decided for them. */
+/** Implements `recover`: finds this host's member and the stores, then shows, confirms and runs what is decided for them. */
 import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, refused, usageError, WardenError } from '../../errors.ts';
-import { joinHostOf } from '../../recover/decide/join.ts';
-import type { Command, CommandMode, NothingToDo } from '../../recover/decide/types.ts';
-import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
-import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isHealthy } from '../../etcd/cluster/voters.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ReplaceTask } from '../../member/replace/replace.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import { explainAbsentEtcd } from '../../platform/instances/without-etcd.ts';
 import { NeedsManualSteps } from '../../platform/manual-steps.ts';
+import { hasConfiguredStore } from '../../recover/context.ts';
+import { joinHostOf } from '../../recover/decide/join.ts';
+import { findUndeclared, locationOf, othersOf } from '../../recover/decide/members.ts';
+import type { Command, CommandMode, JoinDecision, NothingToDo, RepairDecision, UndoDecision } from '../../recover/decide/types.ts';
+import { staleLeaderWarningsOf } from '../../recover/decide/undo.ts';
+import { finishedNotes, finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
+import { serviceOf } from '../../recover/host/service.ts';
+import { describeWritesLeftBehind } from '../../recover/left-behind.ts';
+import { cleanUpSteps, restartSteps } from '../../recover/next-steps.ts';
+import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
-import { readWaysFurtherBack } from '../../recover/run/undo.ts';
+import { type PreparedJoin, prepareJoin } from '../../recover/run/join.ts';
+import { prepareRepair } from '../../recover/run/repair.ts';
+import { prepareUndo, readBumpConsent, readWaysFurtherBack } from '../../recover/run/undo.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
+import { lineOf } from '../../step.ts';
+import { memberText } from '../../util/names.ts';
+import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
-import type { RecoverInvocation } from './flags.ts';
+import { confirmAndReplace } from '../member/replace.ts';
 import { firstGiven } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
+import { unwrapped } from '../output/text.ts';
 import { hasStores, settingsForFile } from '../selection.ts';
-import { type Call, healthyResult, namedSourceOf, SOURCE_OPTIONS, stepProgressOf } from './call.ts';
+import {
+  type Call,
+  clusterJson,
+  confirmScreen,
+  healthyResult,
+  ignoreHangup,
+  membersText,
+  namedSourceOf,
+  remoteFlagsOf,
+  resultOf,
+  type Screen,
+  SOURCE_OPTIONS,
+  stepProgressOf,
+} from './call.ts';
 import { type Backups, openContext, withReachableStores } from './context.ts';
-import { join } from './join.ts';
+import type { RecoverInvocation } from './flags.ts';
 import { planRecovery } from './plan.ts';
-import { rebuild, requestOf, resume } from './rebuild.ts';
-import { nothingBroken, repair } from './repair.ts';
-import { undo } from './undo.ts';
-import { memberText } from '../../util/names.ts';
+import { healthJson, healthText, rebuild, requestOf, resume } from './rebuild.ts';
+
+// § Implements `recover`: finds this host's member and the stores, and runs what is decided for them.
 
 const PLAN_HINT = 'the manual steps, add --plan to the same command';
 
@@ -175,4 +203,156 @@ async function printPlan(invocation: RecoverInvocation, reason: string): Promise
     json: { action: 'plan', outcome: 'by-hand', reason, restorePlan: json },
     text: [text, '', `NOTHING WAS CHANGED: ${message}. Follow the plan above.`],
   };
+}
+
+// § Shows, confirms and runs `recover --join`.
+
+export async function join(call: Call, decision: JoinDecision, host: string): Promise<CommandResult> {
+  const prepared = await prepareJoin(call, decision, host);
+  const { member } = prepared;
+  const screen = joinScreen(call, decision, prepared);
+  const answer = await confirmScreen(call, screen, { what: `stop ${memberText(member.name)} and join it to the recovered cluster` });
+  if (answer.kind === 'dry-run') return answer.result;
+  const { journal, outcome, loss, kept, health, next } = await prepared.run();
+  return resultOf(call, { ...screen, loss }, outcome, {
+    summary: `JOINED: ${memberText(member.name)} is a voter of cluster ${journal.successor}.`,
+    details: healthText(health, []),
+    next,
+    later: [],
+    kept,
+    cleanUp: cleanUpSteps(journal, kept),
+    isPartial: false,
+    json: { clusterId: journal.successor, oldData: kept, survivor: journal.survivor ?? null, kubernetes: healthJson(health, undefined) },
+  });
+}
+
+function joinScreen(
+  { readings: { situation } }: Call,
+  { endpoint, start, succession, endsQuorum }: JoinDecision,
+  { member, edits, warnings, steps, loss }: PreparedJoin,
+): Screen {
+  const current = situation?.current;
+  const hasQuorum = situation?.quorum !== undefined;
+  const found = current && [
+    `the old cluster ${current.clusterId ?? 'of unknown ID'} has ${hasQuorum ? 'a' : 'no'} quorum`,
+    membersText(current),
+  ];
+  return {
+    action: 'join',
+    headline:
+      start === 'resume'
+        ? `Continue joining ${memberText(member.name)} to the cluster at ${endpoint}.`
+        : `Join ${memberText(member.name)}, which runs as ${member.label}, to the cluster that is recovered at ${endpoint}.`,
+    facts: [
+      [
+        'found',
+        start === 'take-back' ? 'the recovery on this host is unfinished, and no client has seen it. It is taken back first' : found,
+      ],
+      [
+        'data',
+        succession === undefined
+          ? 'the new cluster does not run yet; this command stops the member and waits for it'
+          : `cluster ${succession.successor}, recovered on ${succession.host} at ${succession.time} from revision ${succession.source.revision}`,
+      ],
+      ['edits', edits.length === 0 ? undefined : `${edits.join(', ')}; the original is kept`],
+    ],
+    warnings: [
+      ...warnings,
+      ...(endsQuorum ? [`stopping ${memberText(member.name)} ENDS THE QUORUM of the old cluster, which then accepts no writes`] : []),
+    ],
+    loss,
+    steps,
+    json: { joins: endpoint, ...(current && { oldClusters: [clusterJson(current)], quorum: hasQuorum, endsQuorum, edits }) },
+  };
+}
+
+// § Confirms and runs the repair of this host's member, in a cluster that has a quorum.
+
+export async function repair(call: Call, { startMaySuffice }: RepairDecision): Promise<CommandResult> {
+  const { invocation, context, member } = call;
+  const { request, task, warnings } = await prepareRepair(call);
+  const { start } = serviceOf(member).commands;
+  if (startMaySuffice)
+    printNote(invocation.output, `this host's data is intact, and etcd is only stopped. Starting it may be enough: \`${lineOf(start)}\``);
+  for (const warning of warnings) printNote(invocation.output, warning, 'warning');
+  const confirmed: ReplaceTask = {
+    ...task,
+    run(events) {
+      ignoreHangup();
+      return task.run(events);
+    },
+  };
+  const { json, ...result } = await confirmAndReplace({ ...invocation, context }, request, confirmed);
+  const { outcome, dryRun, cluster, loss } = json as Readonly<Record<string, unknown>>;
+  const { name, platform, dataDir } = member;
+  return { ...result, json: { action: 'repair', outcome, dryRun, cluster, member: { name, platform, dataDir }, loss, replacement: json } };
+}
+
+async function nothingBroken(call: Call): Promise<CommandResult> {
+  const situation = gathered(call.readings, 'situation');
+  const quorum = gathered(situation, 'quorum');
+  const { members, clusterId, alarms } = quorum.view;
+  const others = members.filter((each) => !situation.probe.isSelf(each));
+  const broken = others.filter((each) => (each.learner ? !each.reachable : !isHealthy(each))).map(labelOf);
+  const leftBehind = await describeWritesLeftBehind({ quorum }, call.context);
+  return healthyResult(
+    call,
+    `nothing is broken on this host: ${memberText(call.member.name)} works, and cluster ${hex(clusterId)} has a quorum`,
+    [
+      ...finishedNotes(finishedRebuildOf(call.journal, call.member), members.length, remoteFlagsOf(call.invocation)),
+      ...broken.map((name) => `${name} does not work: run \`etcd-warden recover\` there`),
+      ...(alarms.length === 0 ? [] : ['an alarm is active: run `etcd-warden doctor`']),
+      ...leftBehind,
+      'to go back in time, name the source: a backup ID, --latest or --at',
+    ],
+  );
+}
+
+// § Shows, confirms and runs `recover --undo`.
+
+export async function undo(call: Call, decision: UndoDecision, given: Command): Promise<CommandResult> {
+  const { invocation } = call;
+  const { undeclared, endsQuorum } = decision;
+  const journal = gathered(call, 'journal');
+  const { member } = journal;
+  const built = journal.mode === 'rebuild' ? journal : undefined;
+  const prepared = await prepareUndo(call, decision, journal, given);
+  const { written, loss, steps } = prepared;
+  const consent = await readBumpConsent(journal, decision, invocation.options);
+  const quorumWarning = `stopping ${memberText(member.name)} ENDS THE QUORUM of cluster ${journal.successor}, which then accepts no writes`;
+  const screen: Screen = {
+    action: 'undo',
+    headline: `Undo the ${built === undefined ? 'join' : 'recovery'} of ${memberText(member.name)} that started at ${journal.stamp}.`,
+    facts: [],
+    loss,
+    warnings: [...(endsQuorum ? [quorumWarning] : []), ...consent.warnings, ...staleLeaderWarningsOf(built)],
+    steps,
+    json: { endsQuorum, written: written === undefined ? null : { revisions: String(written.revisions), keys: written.keys ?? null } },
+  };
+  // `--lost` may also name a host or a cluster that only the start of the old member depends on.
+  const clusters = undeclared.length === 0 ? [] : [gathered(decision, 'cluster')];
+  const answer = await confirmScreen(call, screen, {
+    what: `undo it on ${memberText(member.name)}`,
+    clusters,
+    findRefusal: (lost) => findUndeclared(undeclared, lost) ?? consent.refusal,
+  });
+  if (answer.kind === 'dry-run') return answer.result;
+  const outcome = await prepared.run();
+  const again = command('etcd-warden', 'recover', '--undo', ...remoteFlagsOf(invocation));
+  const others = othersOf(built?.rebuild.clusters ?? []).map((other) => ({
+    title: 'start the other old members; if `recover --join` has stopped one, this does it',
+    where: locationOf(other),
+    commands: [again],
+  }));
+  const state = journal.keepsData === true ? `keeps what is in ${member.dataDir}` : 'has its old data and settings again';
+  return resultOf(call, screen, outcome, {
+    summary: `UNDONE: ${memberText(member.name)} ${state}.`,
+    details: (await readWaysFurtherBack(call)).map(unwrapped),
+    next: [...others, ...restartSteps(built, 'undone')],
+    later: [],
+    kept: [],
+    cleanUp: [],
+    isPartial: journal.owesStores === true && (hasConfiguredStore(call.context) || journal.isPublished === true),
+    json: {},
+  });
 }

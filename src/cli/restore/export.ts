@@ -14,7 +14,7 @@ import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bum
 import { hasUncheckedValues, type LossPolicy, reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { ERRORS } from '../../errors.ts';
 import type { Flags } from '../options.ts';
-import { lossPolicyOf } from './same-command.ts';
+import { etcdFor, lossPolicyOf, salvageOf } from './options.ts';
 import { printNote } from '../output/terminal.ts';
 import { rerunWithSource } from '../rerun.ts';
 import { type BackupSource, settingsForFile, withCatalog } from '../selection.ts';
@@ -22,7 +22,6 @@ import type { CommandResult } from '../command.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { backupsOnDemand } from './base-backups.ts';
 import { withChangeStores } from './change-stores.ts';
-import { etcdFor, salvageOf } from './options.ts';
 import { selectorFor, type RecoveryPointSelector } from './recovery-point-selector.ts';
 
 type Save = (expectedBytes: number, work: (sink: ExportSink) => Promise<ExportResult>, assurance?: string) => Promise<CommandResult>;

@@ -4,15 +4,18 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { usageError } from '../../errors.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { PLATFORMS } from '../../platform/platform-table.ts';
+import type { Content } from '../../restore/build/types.ts';
 import type { SearchOptions } from '../../restore/candidates/choose.ts';
 import { parseSurvivorArg } from '../../restore/candidates/collect.ts';
 import type { DataDirOptions, LogApplier } from '../../restore/from-member/data-dir-source.ts';
+import type { LossPolicy } from '../../restore/from-member/reconstruction.ts';
 import { ANY_ETCD } from '../../restore/from-member/survivor.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
-import type { Content } from '../../restore/build/types.ts';
-import { choiceOption, firstGiven, flagOf, numberOption, revisionOption } from '../options.ts';
+import { choiceOption, firstGiven, flagOf, type Flags, numberOption, revisionOption } from '../options.ts';
+import { repeatFlags } from '../rerun.ts';
 import { RESTORE_FLAGS, type RestoreInvocation } from './flags.ts';
-import { lossPolicyOf } from './same-command.ts';
+
+// § Parses the flags of `restore`. The flags of `etcdutl snapshot restore` are also accepted.
 
 type RestoreArgs = Pick<RestoreInvocation, 'arguments' | 'options'>;
 
@@ -181,4 +184,19 @@ function pathOf(given: RestoreArgs, name: 'dataDir' | 'walDir' | 'fromDataDir' |
   const path = given.options[name];
   if (path !== '') return path;
   throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the environment variable is set');
+}
+
+// § Repeats the current command in a hint.
+
+interface Given {
+  readonly arguments: readonly string[];
+  readonly options: object & { readonly acceptMissingWrites?: boolean | undefined };
+}
+
+/** @param flags the command's own flags. Every suggested command gets those of the configuration when it is printed. */
+export function lossPolicyOf(name: string, flags: Flags, given: Given): LossPolicy {
+  return {
+    acceptsMissingWrites: given.options.acceptMissingWrites === true,
+    invokedAs: [name, ...given.arguments.filter(Boolean), ...repeatFlags(flags, given.options)],
+  };
 }

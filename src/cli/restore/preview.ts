@@ -11,9 +11,8 @@ import type { NewerRestorePoint } from '../../restore/preview/newer-restore-poin
 import type { ComparedPart, Preview, CurrentData } from '../../restore/preview/preview.ts';
 import { RESTORE_EFFECTS, type RestoreEffect, type Group, type VolatileObjects } from '../../restore/preview/compare.ts';
 import { durationOption, numberOption } from '../options.ts';
-import { hintLine } from '../output/hint.ts';
+import { hintLine, indented, render, type Text, verbatim } from '../output/text.ts';
 import { type Column, table } from '../output/table.ts';
-import { indented, render, type Text, verbatim } from '../output/text.ts';
 import type { RestoreInvocation } from './flags.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
 import { narrow } from './plan-text.ts';

@@ -1,26 +1,27 @@
 /** Implements `restore`: restores, plans or previews. */
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
-import { ERRORS } from '../../errors.ts';
-import type { OnSwap } from '../../restore/build/types.ts';
-import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
+import { asError, ERRORS, WardenError } from '../../errors.ts';
+import type { OnSwap, SwapState } from '../../restore/build/types.ts';
 import type { OldData } from '../../restore/flows/old-data.ts';
 import { runPreview } from '../../restore/flows/preview.ts';
 import { runRestore } from '../../restore/flows/restore.ts';
+import { hasUncheckedValues } from '../../restore/from-member/reconstruction.ts';
 import type { RestoreOptions } from '../../restore/prepare/prepare.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText, showBeforeActing } from '../output/loss.ts';
-import type { RestoreInvocation } from './flags.ts';
 import { confirm } from '../output/prompt.ts';
 import { printNote } from '../output/terminal.ts';
 import { readStatefulSetIfPlanned, type RestoreCall, withRestoreCall } from './call.ts';
 import { previewDisk } from './candidates-report.ts';
-import { explainInterruption } from './interruption.ts';
+import { planFlagsOf } from './commands.ts';
+import type { RestoreInvocation } from './flags.ts';
 import { searchOptionsOf } from './options.ts';
 import { printPlan } from './plan.ts';
-import { planFlagsOf } from './plan-input.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 import { restoredJson, restoredText } from './restored.ts';
+
+// § Implements `restore`: restores, plans or previews.
 
 export function restore(invocation: RestoreInvocation): Promise<CommandResult> {
   const { context, output } = invocation;
@@ -87,4 +88,36 @@ async function confirmReplacement(invocation: RestoreInvocation, { directories, 
   const question = `${what} with ${source}? The old data is kept as NAME.before-restore-TIME.`;
   const facts = doubts.map(({ message }) => message);
   await confirm(invocation, [what, ...facts].join('; '), [...facts, question].join('. '), '--plan');
+}
+
+// § Tells the operator whether an interrupted restore has replaced the data.
+
+const OUTCOMES: Readonly<Record<SwapState, string>> = {
+  'not-started': 'this run has NOT replaced any data. Run the same command to start again',
+  started: 'the directories were being swapped. Do not start etcd: run the same command again, with --replace. Any old data is kept',
+  finished:
+    'the restored data IS IN PLACE, and any old data is kept. For the next steps and the rollback, run the same command again, with --replace',
+};
+
+/** @param print gets the outcome if the process exits during the work, as after a second Ctrl-C */
+export async function explainInterruption<T>(
+  work: (onSwap: OnSwap) => Promise<T>,
+  signal: AbortSignal,
+  print: (text: string) => void,
+): Promise<T> {
+  let state: SwapState = 'not-started';
+  const onExit = (): void => print(OUTCOMES[state]);
+  process.on('exit', onExit);
+  try {
+    return await work((next) => {
+      state = next;
+    });
+  } catch (error) {
+    const isInterruption = error instanceof WardenError && error.code === 'interrupted';
+    if (!isInterruption && !signal.aborted) throw error;
+    const { message } = asError(isInterruption ? error : signal.reason);
+    throw new WardenError('interrupted', message, { hint: OUTCOMES[state], cause: error });
+  } finally {
+    process.off('exit', onExit);
+  }
 }

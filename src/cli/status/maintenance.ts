@@ -6,7 +6,7 @@ import { FRAGMENTATION_ALERT } from '../../maintenance/planner/fragmentation-ale
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { actionText, planJson, refusalsText, actionJson } from '../maintenance/plan.ts';
-import { nextWindow, nextWindowText } from '../output/next-window.ts';
+import { nextWindow, nextWindowText } from '../output/schedule.ts';
 import { labelled, type Text } from '../output/text.ts';
 import { nullable } from '../../util/values.ts';
 

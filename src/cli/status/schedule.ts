@@ -10,7 +10,7 @@ import { type Holder, isOnHost } from '../../etcd/coordination/leased-key.ts';
 import type { EnabledUnit } from '../../init/installed-service.ts';
 import { readSchedulingUnit } from '../../installed/units.ts';
 import { formatAgo } from '../../util/units.ts';
-import { type NextRuns, nextRuns, nextRunsText } from '../output/next-runs.ts';
+import { type NextRuns, nextRuns, nextRunsText } from '../output/schedule.ts';
 import { labelled, type Text } from '../output/text.ts';
 
 type Times = Pick<Schedule, 'cron' | 'timeZone'>;

@@ -5,8 +5,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CommanderError } from 'commander';
-import { loadInputOf } from '../../../src/cli/lifecycle/configure.ts';
-import { ignoredFlagWarningsOf } from '../../../src/cli/lifecycle/ignored-flags.ts';
+import { ignoredFlagWarningsOf, loadInputOf } from '../../../src/cli/lifecycle/configure.ts';
 import type { CommandRequest } from '../../../src/cli/lifecycle/request.ts';
 import {
   type Call,

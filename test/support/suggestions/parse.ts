@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { adaptArgs } from '../../../src/cli/args.ts';
 import { type CommandRequest, requestOf } from '../../../src/cli/lifecycle/request.ts';
-import { buildProgram, type Dispatch } from '../../../src/cli/program.ts';
+import { buildProgram, type Dispatch } from '../../../src/cli/run.ts';
 import { recordedOutput } from '../recorded-output.ts';
 
 const output = recordedOutput();

@@ -22,8 +22,7 @@ import {
   NAMES_CLUSTER,
   COVERS_ALL_CLUSTERS,
 } from '../../flags.ts';
-import { hintLine } from '../../output/hint.ts';
-import { indented, type Text } from '../../output/text.ts';
+import { hintLine, indented, type Text } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { chosenCluster, requireStore } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
@@ -100,7 +99,7 @@ export const definition = defineCommand({
     const messageFile = invocation.options.terminationMessage;
     const reportFailure = async (failure: Error | readonly string[]): Promise<void> => {
       if (messageFile === undefined) return;
-      const { writeTerminationMessage } = await import('../../termination-message.ts');
+      const { writeTerminationMessage } = await import('../../report-files.ts');
       await writeTerminationMessage(messageFile, failure).catch((error: unknown) => printNote(output, asError(error).message));
     };
     const notify = async (outcome: BackupAndPruning | Error): Promise<void> => {

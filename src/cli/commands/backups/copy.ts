@@ -1,7 +1,7 @@
 import type { CopyLine } from '../../../backup/transfer/copy.ts';
 import { ERRORS, usageError } from '../../../errors.ts';
 import { commonExitCode } from '../../output/failure.ts';
-import { hintLine } from '../../output/hint.ts';
+import { hintLine } from '../../output/text.ts';
 import { type Column, table } from '../../output/table.ts';
 import { printNote } from '../../output/terminal.ts';
 import { resolveCluster, storesHiddenByTo, withCopyStores } from '../../selection.ts';

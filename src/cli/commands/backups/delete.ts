@@ -1,4 +1,4 @@
-import { hintLine } from '../../output/hint.ts';
+import { hintLine } from '../../output/text.ts';
 import { printNote } from '../../output/terminal.ts';
 import { storesNamed, withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';

@@ -1,7 +1,6 @@
 import { usageError } from '../../../errors.ts';
 import type { StoreTestResult } from '../../../store/connection-test.ts';
-import { hintLine } from '../../output/hint.ts';
-import { type Text, verbatim } from '../../output/text.ts';
+import { hintLine, type Text, verbatim } from '../../output/text.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { clusterText } from '../../../util/names.ts';
 import { PROBE_SCOPES, PROBE_VARIABLE } from '../../../installed/probe-protocol.ts';
@@ -57,8 +56,8 @@ async function check({ loaded, context, options }: ConfigInvocation): Promise<Co
   const { requireMatchingIdentities } = await import('../../../backup/identity-check.ts');
   refuseAmbiguousPeriods(loaded.entries);
   await requireMatchingIdentities(loaded.config);
-  const { nextRuns, nextRunsText } = await import('../../output/next-runs.ts');
-  const { nextWindow, nextWindowText } = await import('../../output/next-window.ts');
+  const { nextRuns, nextRunsText } = await import('../../output/schedule.ts');
+  const { nextWindow, nextWindowText } = await import('../../output/schedule.ts');
   const { sparseRetentionNotesOf } = await import('../../../backup/sparse-retention.ts');
   const { emergencyKeepNotesOf } = await import('../../../config/emergency-keep.ts');
   const notes = [...sparseRetentionNotesOf(loaded.config, context.now()), ...emergencyKeepNotesOf(loaded)];

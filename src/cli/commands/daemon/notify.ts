@@ -2,8 +2,7 @@ import { errorDetails, usageError, WardenError } from '../../../errors.ts';
 import type { Notice } from '../../../notify/types.ts';
 import { defineCommand } from '../../command.ts';
 import { RECEIVER_FLAGS } from '../../flags.ts';
-import { hintLine } from '../../output/hint.ts';
-import { labelled } from '../../output/text.ts';
+import { hintLine, labelled } from '../../output/text.ts';
 
 export const definition = defineCommand({
   description:

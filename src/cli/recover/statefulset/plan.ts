@@ -8,12 +8,11 @@ import { readObjects } from '../../../recover/statefulset/session.ts';
 import { findWardenContainer } from '../../../restore/plan/statefulset/warden-container.ts';
 import { command, optionalFlag } from '../../../util/quote.ts';
 import type { CommandResult } from '../../command.ts';
-import { ownFlags } from '../../restore/plan-input.ts';
+import { ownFlags } from '../../restore/commands.ts';
 import { type GivenStatefulSet, statefulSetOf } from '../../restore/statefulset.ts';
 import { hasStores } from '../../selection.ts';
-import { asRestore, sourceArgsOf } from '../call.ts';
+import { asRestore, sourceArgsOf, stepsResult } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
-import { stepsResult } from '../manual-steps.ts';
 import { refuseHostFlags } from './request.ts';
 
 export async function planStatefulSet(

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { OnSwap } from '../../restore/build/types.ts';
-import { explainInterruption } from './interruption.ts';
+import { explainInterruption } from './restore.ts';
 
 test.each([
   ['not-started', 'NOT replaced'],

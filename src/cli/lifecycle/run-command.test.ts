@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { stopOnSignals } from './signals.ts';
+import { stopOnSignals } from './run-command.ts';
 
 function watchSignals() {
   const announced: string[] = [];

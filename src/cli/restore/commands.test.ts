@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ownFlags } from './plan-input.ts';
+import { ownFlags } from './commands.ts';
 
 test('a second plan for the same pods gets all flags that affected the first plan', () => {
   expect(ownFlags({ plan: true, latest: true, manifest: ['a.yaml'] })).toEqual([]);

@@ -5,9 +5,9 @@ import { OPTIONS } from '../../config/options/table.ts';
 import { COMMANDS } from '../commands.ts';
 import { actsOnFlag } from '../../config/options/flag-scope.ts';
 import { commandFlags } from '../help/flags.ts';
-import { buildProgram } from '../program.ts';
+import { buildProgram } from '../run.ts';
 import { runCli } from '../../../test/support/run-cli.ts';
-import { ignoredFlagWarningsOf } from './ignored-flags.ts';
+import { ignoredFlagWarningsOf } from './configure.ts';
 
 async function warningsOf(line: string): Promise<string[]> {
   const argv = line.split(' ');

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { nextWindow, nextWindowText } from './next-window.ts';
+import { nextWindow, nextWindowText } from './schedule.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
