@@ -156,7 +156,6 @@ describe.each([
   'docs/guides/recovery.md',
   'docs/guides/troubleshooting.md',
   'docs/guides/point-in-time.md',
-  'docs/guides/doctor.md',
   'docs/reference/platforms.md',
   'docs/guides/members.md',
   'docs/guides/replace.md',

@@ -4,7 +4,7 @@ import type { Step } from '../step.ts';
 export interface Condition {
   /** Undefined if the problem concerns the daemon itself. */
   readonly cluster: string | undefined;
-  /** See docs/guides/monitoring.md. Conditions with the same cluster and code are one problem. */
+  /** See docs/reference/notifications.md. Conditions with the same cluster and code are one problem. */
   readonly code: string;
   readonly severity: 'critical' | 'warning';
   readonly text: string;

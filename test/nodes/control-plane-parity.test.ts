@@ -16,7 +16,7 @@ const KEYS_FILE = '/etc/kubernetes/pki/encryption/config.yaml';
 const ROOT_CONFIG = `${HOME}/config.yaml`;
 const WAIT = { timeoutMs: 300_000, everyMs: 3_000 };
 
-/** The allowed differences, by their row in docs/guides/kubernetes.md. */
+/** The allowed differences, by their row in docs/reference/kubernetes.md. */
 const DIFFERENCES: Readonly<Record<string, RegExp>> = {
   "etcd's history retention": /\.no-time-known\./,
   "etcd's other settings": /\.members\.measured:/,
@@ -86,7 +86,7 @@ test("the pod's diagnosis differs from root's only as the manual says", async ()
   const { report, unlisted } = await compare('doctor');
   expect(unlisted).toEqual([]);
   expect(report).toContain('3 of 3 voters respond');
-  for (const row of Object.keys(DIFFERENCES)) expect(readProjectFile('docs/guides/kubernetes.md')).toContain(`\n| ${row}`);
+  for (const row of Object.keys(DIFFERENCES)) expect(readProjectFile('docs/reference/kubernetes.md')).toContain(`\n| ${row}`);
 });
 
 test('the pod beside a stopped member stays ready, and in the leader election', async () => {

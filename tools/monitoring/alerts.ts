@@ -111,7 +111,7 @@ One incident can fire ten alerts. Merge [alertmanager.example.yaml](../../deploy
 
 **If several Prometheus servers share an Alertmanager, give each its own value of the external label \`prometheus\`.** Otherwise a cluster \`main\` of one server mutes the \`main\` of another. The Prometheus Operator sets this label to the namespace and name of the server, which are often the same in each Kubernetes cluster. It ignores an entry \`prometheus\` in \`spec.externalLabels\`, unless you also set \`spec.prometheusExternalLabelName: ""\`. Set both, or use another label in the example.
 
-An \`AlertmanagerConfig\` gets only alerts with its \`namespace\`, which the chart [can add](../guides/kubernetes.md#labels-on-alerts).
+An \`AlertmanagerConfig\` gets only alerts with its \`namespace\`, which the chart [can add](kubernetes.md#labels-on-alerts).
 
 ## If you have a label \`cluster\`
 

@@ -44,7 +44,7 @@ async function run(command: string): Promise<string> {
 test.each([
   { page: 'guides/backups.md', prefix: 'list', except: /^$/ },
   // This cluster has one member, and no drill has run.
-  { page: 'guides/doctor.md', prefix: 'status', except: /follower|^last successful drill/ },
+  { page: 'guides/monitoring.md', prefix: 'status', except: /follower|^last successful drill/ },
   { page: 'guides/restore.md', prefix: 'restore --latest --plan', except: /^ +find / },
 ])('docs/$page shows what `$prefix` prints', async ({ page, prefix, except }) => {
   const { command, output } = exampleOf(readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8'), prefix);
