@@ -13,7 +13,7 @@ import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { chooseMembers } from '../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../etcd/ids.ts';
-import { isReplayBounded } from '../etcd/kv/load-limit.ts';
+import { isReplayBounded } from '../etcd/kv/pages.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import { SAME_HISTORY, unknownBecause } from '../format/history-comparison.ts';
 import { withTimeout } from '../util/timeouts.ts';

@@ -1,7 +1,6 @@
 /** Lets a command work on a node without flags, by connecting to the only etcd of this host. */
 import type { LoadedConfig, LoadInput } from '../config/load/load.ts';
-import { probeEndpoints } from '../etcd/cluster/address-probes.ts';
-import { probePort } from '../etcd/cluster/port-state.ts';
+import { probeEndpoints, probePort } from '../etcd/cluster/address-probes.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { findLocalConnection, tlsFlagsOf } from '../platform/instances/connection.ts';
 import { describeInstance, listInstances } from '../platform/instances/list.ts';

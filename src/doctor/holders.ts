@@ -6,7 +6,7 @@ import { accessOf, voterFallbackAccess } from '../etcd/client/access.ts';
 import { openCoordination } from '../etcd/coordination/coordination.ts';
 import type { Holder } from '../etcd/coordination/leased-key.ts';
 import type { ClusterView } from '../etcd/types.ts';
-import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { isMajorityDown } from '../etcd/cluster/voters.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 
 export interface WorkReport {

@@ -7,7 +7,7 @@ import type { ClusterView, Member } from '../etcd/types.ts';
 import type { MetricsPage } from '../etcd/client/metrics-page.ts';
 import { openPages, type PageReader } from '../maintenance/observe/metrics.ts';
 import { metricsParser, type ParsedMetrics } from './leadership/metrics-parser.ts';
-import { isDropped } from '../etcd/cluster/presence.ts';
+import { isDropped } from '../etcd/cluster/voters.ts';
 
 /** Counters start at zero when the member starts. */
 export interface MetricsSample extends Partial<ParsedMetrics> {

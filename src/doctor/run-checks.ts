@@ -26,7 +26,7 @@ import { emptyView, checkUnreachableCluster } from './unreachable-cluster.ts';
 import { listChangeLog, storedSource } from './stored-backups.ts';
 import type { DoctorCheck, CheckName, CheckReport, DoctorRun, DoctorState, CheckContext } from './types.ts';
 import { parseTarget, requireUpgrade } from './upgrade/releases.ts';
-import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { isMajorityDown } from '../etcd/cluster/voters.ts';
 import { assessStored } from '../backup/succession/with-catalog.ts';
 import type { SuccessionState } from '../backup/succession/types.ts';
 import { assessChecks } from './assessment/assess.ts';

@@ -6,7 +6,7 @@ import { ConnectionError, includesTimeout, memberErrorOf, upstreamMessage, witho
 import { dialTimeout, failure } from './transport/http2-call.ts';
 import { combineEndpointErrors } from './cluster/cluster-selection.ts';
 import { isStopped } from './cluster/cluster-view.ts';
-import { isHang } from './cluster/presence.ts';
+import { isHang } from './cluster/voters.ts';
 
 const CALL = { endpoint: 'http://10.0.0.1:2379', method: 'Maintenance/Status', user: undefined, signal: undefined, deadlineMs: 5_000 };
 

@@ -1,5 +1,5 @@
 /** Words the proxy that `init` saves for the service, and how to remove it. */
-import { probePort } from '../etcd/cluster/port-state.ts';
+import { probePort } from '../etcd/cluster/address-probes.ts';
 import { readText } from '../platform/instances/files.ts';
 import { parseEnvironmentFile } from '../platform/instances/unit-syntax.ts';
 import { pickVariables, PROXY_URL_VARIABLES, PROXY_VARIABLES, type Variables } from '../util/net/environment.ts';

@@ -3,7 +3,7 @@ import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { accessOf } from '../etcd/client/access.ts';
-import { isMajorityDown } from '../etcd/cluster/presence.ts';
+import { isMajorityDown } from '../etcd/cluster/voters.ts';
 import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
 import { openMaintenanceClient, type MaintenanceClient } from '../etcd/kv/maintenance-client.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';

@@ -1,9 +1,20 @@
 /** Checks a membership change against the rules. */
-import { argumentOf, labelOf } from '../etcd/cluster/cluster-view.ts';
+import { argumentOf, knownQuorum, labelOf, QUORUM_UNKNOWN } from '../etcd/cluster/cluster-view.ts';
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
-import { BLOCKED_HINT, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../etcd/cluster/presence.ts';
-import { knownQuorum, QUORUM_UNKNOWN } from '../etcd/cluster/quorum.ts';
-import { countText, healthyOf, isHealthy, majority, MAX_LAG, votersOf } from '../etcd/cluster/voters.ts';
+import {
+  BLOCKED_HINT,
+  countText,
+  healthyOf,
+  isHang,
+  isHealthy,
+  isUnknown,
+  majority,
+  MAX_LAG,
+  REACH_HINT,
+  reachHint,
+  unknownText,
+  votersOf,
+} from '../etcd/cluster/voters.ts';
 import { hex } from '../etcd/ids.ts';
 import { bugAffecting } from '../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../etcd/types.ts';

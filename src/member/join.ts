@@ -3,7 +3,7 @@ import type { Refusal } from '../data-dir/data-dir.ts';
 import { asError, WardenError } from '../errors.ts';
 import { interruption } from '../etcd/client/call-errors.ts';
 import { argumentOf } from '../etcd/cluster/cluster-view.ts';
-import { probePort } from '../etcd/cluster/port-state.ts';
+import { probePort } from '../etcd/cluster/address-probes.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { MAX_LAG } from '../etcd/cluster/voters.ts';
 import { hex } from '../etcd/ids.ts';

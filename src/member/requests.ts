@@ -1,11 +1,10 @@
 /** Sends membership changes and leadership transfers, and keeps the connection to the cluster through them. */
 import type { JobContext } from '../context.ts';
 import { asError, refused, WardenError } from '../errors.ts';
-import { interruption } from '../etcd/client/call-errors.ts';
+import { changedNothing, interruption } from '../etcd/client/call-errors.ts';
 import { credentialsOf } from '../etcd/client/credentials.ts';
 import { transferLeadership } from '../etcd/client/leadership-transfer.ts';
 import { MemberClient, withMember } from '../etcd/client/member-client.ts';
-import { changedNothing } from '../etcd/client/membership-errors.ts';
 import { labelOf } from '../etcd/cluster/cluster-view.ts';
 import { detectLoadBalancer } from '../etcd/cluster/load-balancer.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';

@@ -2,7 +2,7 @@
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../errors.ts';
 import { accessOf, accessThrough } from '../etcd/client/access.ts';
 import { withMember } from '../etcd/client/member-client.ts';
-import { probePort } from '../etcd/cluster/port-state.ts';
+import { probePort } from '../etcd/cluster/address-probes.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { NO_QUORUM_CODES } from '../etcd/error-causes.ts';
 import { hex } from '../etcd/ids.ts';

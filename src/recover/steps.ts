@@ -1,6 +1,6 @@
 /** The steps that all modes share on a host, and what a failure says about that host. */
 import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
-import { probePort } from '../etcd/cluster/port-state.ts';
+import { probePort } from '../etcd/cluster/address-probes.ts';
 import { runHostCommand } from '../platform/service/run-command.ts';
 import { controlKubelet, locateManifest } from '../platform/service/static-pods.ts';
 import type { HostStepName } from './decide/step-names.ts';

@@ -35,7 +35,7 @@ import { confirmQuorum } from '../etcd/cluster/confirm-quorum.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { chooseMembers } from '../etcd/cluster/snapshot-candidates.ts';
 import { hex } from '../etcd/ids.ts';
-import { MAX_PAGE_KEYS } from '../etcd/kv/load-limit.ts';
+import { MAX_PAGE_KEYS } from '../etcd/kv/pages.ts';
 import { ownKey, ownKeys } from '../etcd/kv/own-keys.ts';
 import type { ClusterAccess, ClusterView } from '../etcd/types.ts';
 import type { AcceptedData } from '../format/types.ts';

@@ -57,7 +57,7 @@ const PLAIN_FILES = new Set([
   'util/values.ts',
   'util/fallback.ts',
   'etcd/cluster/voters.ts',
-  'etcd/cluster/presence.ts',
+  'etcd/cluster/voters.ts',
   'etcd/cluster/split.ts',
   'util/suggestions.ts',
   'util/yaml-errors.ts',

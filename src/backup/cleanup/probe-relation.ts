@@ -11,7 +11,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
-import { isReplayBounded } from '../../etcd/kv/load-limit.ts';
+import { isReplayBounded } from '../../etcd/kv/pages.ts';
 import { unknownBecause } from '../../format/history-comparison.ts';
 import { assessStored } from '../succession/with-catalog.ts';
 import { sourceOf } from '../take/generation.ts';

@@ -3,7 +3,7 @@ import { WardenError } from '../../errors.ts';
 import { withoutLogin } from '../../etcd/client/access.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import { fetchProcessStart } from '../../etcd/client/process-start.ts';
+import { fetchProcessStart } from '../../etcd/client/member-metrics.ts';
 import { hex } from '../../etcd/ids.ts';
 import { dialRefusalReason } from '../../etcd/transport/endpoint.ts';
 import type { ClusterAccess, MemberStatus } from '../../etcd/types.ts';

@@ -7,7 +7,7 @@ import { type GenerationAssignment, withoutAcceptance } from '../../catalog/gene
 import { earlierGenerationIds } from '../../catalog/generations/states.ts';
 import { type LastRecorded, readLastRecorded } from '../../changes/last-recorded.ts';
 import { asError } from '../../errors.ts';
-import { isMajorityDown } from '../../etcd/cluster/presence.ts';
+import { isMajorityDown } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
 import { findLocalDataDirs, findSharedDeviceWarning, type LocalDataDir } from '../../platform/shared-device.ts';

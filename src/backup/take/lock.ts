@@ -3,7 +3,7 @@ import { detectGeneration } from '../../catalog/generations/continuity.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { notesOf } from '../../etcd/cluster/cluster-view.ts';
 import { confirmQuorum } from '../../etcd/cluster/confirm-quorum.ts';
-import { isMajorityDown } from '../../etcd/cluster/presence.ts';
+import { isMajorityDown } from '../../etcd/cluster/voters.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import type { BackupRun } from './backup-run.ts';

@@ -3,7 +3,7 @@
  * an unknown lease would never expire after a restore.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { LeaseTtl } from '../../etcd/transport/lease-ttl.ts';
+import type { LeaseTtl } from '../../etcd/transport/codecs.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { encodeLease } from '../segments/frames.ts';
 

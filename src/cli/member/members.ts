@@ -1,16 +1,14 @@
 /** Formats the members of a cluster for the `member` command. */
 import { hex } from '../../etcd/ids.ts';
-import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { knownQuorum, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { MemberGate } from '../../member/rules.ts';
-import { countText, healthyOf } from '../../etcd/cluster/voters.ts';
+import { countText, healthyOf, isUnknown, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
 import { command } from '../../util/quote.ts';
 import { pick } from '../output/json.ts';
 import { rulesText } from '../output/rules.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';
-import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { compareNames, nullable } from '../../util/values.ts';
 import { memberArgument, memberText } from '../../util/names.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts';
+import type { DaemonSettings } from '../../etcd/coordination/leased-key.ts';
 import { type ScheduleFacts, scheduleViewOf, type ScheduleView } from './schedule.ts';
 
 const NOW = new Date('2026-11-22T10:30:00Z');

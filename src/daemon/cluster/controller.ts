@@ -3,7 +3,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { FailedProbe, RecordingFacts } from '../../doctor/assessment/facts.ts';
 import type { DoctorRun } from '../../doctor/types.ts';
 import { asError } from '../../errors.ts';
-import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts';
+import type { DaemonSettings } from '../../etcd/coordination/leased-key.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { samplesFile } from '../../maintenance/samples.ts';
 import type { UnsentProblems } from '../../notify/types.ts';

@@ -3,7 +3,7 @@ import { withOnlyConfirmedMembers } from '../../config/known-members.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import type { Coordination } from '../../etcd/coordination/coordination.ts';
-import type { DaemonSettings } from '../../etcd/coordination/daemon-settings.ts';
+import type { DaemonSettings } from '../../etcd/coordination/leased-key.ts';
 import type { BeforeTakeover, Campaign, Leadership as Elected } from '../../etcd/coordination/leader-election.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';

@@ -4,11 +4,17 @@ import type { FailedProbe } from '../../doctor/assessment/facts.ts';
 import { missingVotersOf } from '../../doctor/members/dead-voters.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { probeFailureOf } from '../../etcd/error-causes.ts';
-import { isRejection, isUnknown } from '../../etcd/cluster/presence.ts';
+import { isRejection, isUnknown } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
-import { knownQuorum, partitionedIn } from '../../etcd/cluster/quorum.ts';
-import { absentOf, hasOnlyDeadEndpoints, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import {
+  absentOf,
+  hasOnlyDeadEndpoints,
+  knownQuorum,
+  lastingDivergence,
+  partitionedIn,
+  statusesOf,
+} from '../../etcd/cluster/cluster-view.ts';
 import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
 import { FileGrowthTracker } from '../../maintenance/planner/file-growth.ts';
 import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
@@ -22,7 +28,6 @@ import { maximum } from '../../util/arrays.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 import { QuotaCache, type ReadQuota } from './quota-cache.ts';
-import { lastingDivergence } from '../../etcd/cluster/divergence.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 
 export type Observe = (cluster: ClusterConfig, signal: AbortSignal, logger: Logger) => Promise<ClusterView>;

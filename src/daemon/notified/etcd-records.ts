@@ -6,7 +6,7 @@ import type { Attempt } from '../../etcd/kv/endpoint-link.ts';
 import { FailoverClient } from '../../etcd/kv/failover-client.ts';
 import { ownKeyIn } from '../../etcd/kv/own-keys.ts';
 import { readKey, swapKey } from '../../etcd/kv/single-key.ts';
-import { RANGE_PAGE } from '../../etcd/transport/range-page.ts';
+import { RANGE_PAGE } from '../../etcd/transport/codecs.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { decodeNotices } from '../../notify/sent-notice.ts';
 import { type Change, type Entry, withChanges } from './records.ts';

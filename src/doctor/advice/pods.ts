@@ -1,6 +1,6 @@
 /** Advice for members that are pods of a StatefulSet. */
 import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { strayOf } from '../../etcd/cluster/presence.ts';
+import { strayOf } from '../../etcd/cluster/voters.ts';
 import type { Member } from '../../etcd/types.ts';
 import { setAsideClusterCommand } from '../../platform/data-commands.ts';
 import { podWithPeerUrl, VOLUME_PATH } from '../../platform/sidecar/pod.ts';

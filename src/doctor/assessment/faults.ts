@@ -1,5 +1,5 @@
 /** Selects the reasons why `status` fails. Other findings are warnings. */
-import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/quorum.ts';
+import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { CERTIFICATE_FAULT_CODES } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';

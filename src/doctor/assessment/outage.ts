@@ -4,7 +4,7 @@
  */
 import type { ClusterConfig } from '../../config/types.ts';
 import { errorDetails } from '../../errors.ts';
-import { BLOCKED_HINT, isHang } from '../../etcd/cluster/presence.ts';
+import { BLOCKED_HINT, isHang } from '../../etcd/cluster/voters.ts';
 import { memberErrorOf, probeFailureOf } from '../../etcd/error-causes.ts';
 import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { UNREACHED_TEXT } from '../../telemetry/findings/members.ts';

@@ -1,5 +1,5 @@
 /** Says which findings a probe or a doctor run could not check. Their absence does not mean that the problem is gone. Pure. */
-import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { knownQuorum } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';
 import { missingVotersOf } from '../members/dead-voters.ts';

@@ -2,7 +2,7 @@
 import { parseEndpoint, dialRefusalReason, type Endpoint } from '../../etcd/transport/endpoint.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { isDropped } from '../../etcd/cluster/presence.ts';
+import { isDropped } from '../../etcd/cluster/voters.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { compareNames } from '../../util/values.ts';
 

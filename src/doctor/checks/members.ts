@@ -1,12 +1,10 @@
 /** Checks that all members are present and consistent with each other, and that their disks have room. */
-import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { knownQuorum, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { votersOf } from '../../etcd/cluster/voters.ts';
+import { isUnknown, reachHint, unknownText, votersOf } from '../../etcd/cluster/voters.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { count } from '../../util/plural.ts';
 import { certainOf, conditionsOf } from '../members/evaluate.ts';
-import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { respondingText } from '../members/presence.ts';
 import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-period.ts';
 import { findLocalMembers, type LocalMembers } from '../local-members.ts';

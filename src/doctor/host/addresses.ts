@@ -1,6 +1,5 @@
 /** Finds out why nothing responds at a peer URL of the member list: the member may have moved, or only that port may be closed. */
-import { probePeers } from '../../etcd/cluster/address-probes.ts';
-import { probePort } from '../../etcd/cluster/port-state.ts';
+import { probePeers, probePort } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ListedMember } from '../../etcd/types.ts';
 import { isAnyOnThisHost } from '../../platform/instances/match.ts';

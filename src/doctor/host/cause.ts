@@ -3,7 +3,7 @@ import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import type { Exit } from '../../etcd/log/exits.ts';
 import type { FaultCode, StartCause } from '../../etcd/log/faults.ts';
-import { describePeerTls, START_REMEDIES } from '../../etcd/log/remedies.ts';
+import { describePeerTls, START_REMEDIES } from '../../etcd/log/diagnosis.ts';
 import type { StartObstacle, StartObstacleCode } from '../../platform/start/types.ts';
 import { neededRelease, versionOfImage } from '../../platform/start/version.ts';
 import { type Step, stepLine } from '../../step.ts';

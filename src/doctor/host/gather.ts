@@ -3,7 +3,7 @@ import { readFile, readlink, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { basename, join } from 'node:path';
 import { asError } from '../../errors.ts';
-import { type LastRun, lastRunOf } from '../../etcd/log/last-run.ts';
+import { type LastRun, lastRunOf } from '../../etcd/log/diagnosis.ts';
 import { type DataPaths, inspectDataDir, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { type DatabaseFacts, readDatabaseFacts } from '../../data-dir/database-facts.ts';
 import { findLockHolder } from '../../data-dir/in-use.ts';

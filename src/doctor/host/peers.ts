@@ -1,8 +1,7 @@
 /** Asks the peers of this host's member who runs, and whether they have a quorum. Sends no password. */
 import { asError } from '../../errors.ts';
 import { fetchMetricsPage } from '../../etcd/client/metrics-page.ts';
-import { probePeers } from '../../etcd/cluster/address-probes.ts';
-import { probePort } from '../../etcd/cluster/port-state.ts';
+import { probePeers, probePort } from '../../etcd/cluster/address-probes.ts';
 import { healthyOf } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import { TlsMaterial } from '../../etcd/transport/tls.ts';

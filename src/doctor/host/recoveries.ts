@@ -1,6 +1,6 @@
 /** Looks for an unfinished recovery: in its journal, or, without root, in what it leaves on the host. */
 import { dirname } from 'node:path';
-import { probePort } from '../../etcd/cluster/port-state.ts';
+import { probePort } from '../../etcd/cluster/address-probes.ts';
 import { listNames } from '../../platform/instances/files.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { HELD, MANIFESTS } from '../../platform/static-pods.ts';

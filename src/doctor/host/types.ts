@@ -1,5 +1,5 @@
 /** What the host of a member shows, as plain facts. What this user cannot see is undefined, and is never a cause. */
-import type { LastRun } from '../../etcd/log/last-run.ts';
+import type { LastRun } from '../../etcd/log/diagnosis.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import type { DataState } from '../../data-dir/data-dir.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';

@@ -2,7 +2,7 @@
 import type { Election, Elections, Signs } from './elections.ts';
 import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts';
 import { Exits } from '../../etcd/log/exits.ts';
-import { PeerTls } from '../../etcd/log/peer-tls.ts';
+import { PeerTls } from '../../etcd/log/diagnosis.ts';
 import { isStalledRequest } from './slow-requests.ts';
 
 /** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */

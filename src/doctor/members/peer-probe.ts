@@ -1,5 +1,5 @@
 /** Probes the peer URLs of the member list. Only the host of a member has to reach them, so other hosts probe nothing. */
-import { type PortState, probePort } from '../../etcd/cluster/port-state.ts';
+import { type PortState, probePort } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { isInOwnNetwork } from '../../platform/instances/endpoints.ts';

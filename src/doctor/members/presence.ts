@@ -1,10 +1,8 @@
 /** Detects members that are missing, superfluous or foreign. Pure. */
 import { hex } from '../../etcd/ids.ts';
-import { isUnknown, strayOf, unknownText } from '../../etcd/cluster/presence.ts';
-import { knownQuorum } from '../../etcd/cluster/quorum.ts';
+import { isUnknown, majority, MAX_LAG, strayOf, unknownText, votersOf } from '../../etcd/cluster/voters.ts';
+import { knownQuorum, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { majority, MAX_LAG, votersOf } from '../../etcd/cluster/voters.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { count, plural } from '../../util/plural.ts';
 import type { Finding } from '../types.ts';

@@ -1,6 +1,5 @@
 /** Evaluates members that respond, but have other data or complete no writes. Pure. */
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { divergenceText } from '../../etcd/cluster/divergence.ts';
+import { divergenceText, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Finding } from '../types.ts';
 import type { Condition, MembersObservation } from './types.ts';

@@ -9,7 +9,7 @@ import { downgradeMinorOf, downgradeSuffix } from './downgrade.ts';
 import type { NamedMember } from './membership.ts';
 import { mustUpdateFirst, panicsOnOldWal, releaseOf, recommendedRelease } from './releases.ts';
 import type { UpgradeFacts } from './types.ts';
-import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
+import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
 import { compareNames } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
 

@@ -24,7 +24,7 @@ import { type StreamedLists, streamLists } from './stream-lists.ts';
 import type { UpgradeFacts } from './types.ts';
 import { evaluateV2Files, LAST_WITH_V2, namesWith, readV2Files, type V2Files } from './v2-leftovers.ts';
 import { readUsedSettings } from '../used-settings.ts';
-import { probeV2Api, type V2Api } from '../../etcd/client/v2-api.ts';
+import { probeV2Api, type V2Api } from '../../etcd/client/http-json.ts';
 
 export interface UpgradeReport extends CheckReport {
   /** The steps of the whole upgrade. The steps of a finding only fix that finding. */

@@ -2,7 +2,7 @@ import type { ClusterView } from '../../etcd/types.ts';
 import type { Differences } from './membership.ts';
 import type { Target } from './releases.ts';
 import type { UsedSettings } from '../../platform/settings.ts';
-import type { V2Api } from '../../etcd/client/v2-api.ts';
+import type { V2Api } from '../../etcd/client/http-json.ts';
 
 /** What `--upgrade` measured, as input for the evaluation. The maps are keyed by member ID. */
 export interface UpgradeFacts {

@@ -1,7 +1,6 @@
 import { status as Code } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
-import { explainCall, isTokenRejected } from './call-errors.ts';
-import { changedNothing } from './membership-errors.ts';
+import { changedNothing, explainCall, isTokenRejected } from './call-errors.ts';
 
 function failure(code: number, details: string): Error {
   return Object.assign(new Error(`${code} X: ${details}`), { code, details });

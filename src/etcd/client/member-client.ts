@@ -4,21 +4,27 @@
  */
 import { WardenError } from '../../errors.ts';
 import { bugAffecting } from '../known-bugs.ts';
-import { AUTH_REVISION } from '../transport/auth-status.ts';
+import * as calls from '../transport/codecs.ts';
+import {
+  AUTH_REVISION,
+  COMPARE_EMPTY_KEY,
+  LEASE_TTL,
+  leaseListCodec,
+  type LeaseTtl,
+  type PageRequest,
+  RANGE_PAGE,
+  type RangePage,
+  ROLE_LIST,
+} from '../transport/codecs.ts';
 import { explainCall } from './call-errors.ts';
 import { Channel, type Codec } from '../transport/channel.ts';
-import * as calls from '../transport/codecs.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
 import { retryDuringElection } from './transient-retry.ts';
 import type { Endpoint } from '../transport/endpoint.ts';
 import { upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
-import { LEASE_TTL, leaseListCodec, type LeaseTtl } from '../transport/lease-ttl.ts';
 import type { ReportedIdentity, Identity } from '../cluster/cluster-selection.ts';
 import type { Member, StatusResponse } from '../proto/rpc_pb.ts';
-import { ROLE_LIST } from '../transport/role-list.ts';
-import { COMPARE_EMPTY_KEY } from '../transport/namespace-probe.ts';
-import { type PageRequest, RANGE_PAGE, type RangePage } from '../transport/range-page.ts';
 import { callSnapshot, SNAPSHOT_METHOD } from '../transport/snapshot-call.ts';
 import { snapshotBatches } from './snapshot-stream.ts';
 import type { Alarm, ClusterAccess, ListedMember, MemberHash, MemberList, MemberStatus, SnapshotMessage } from '../types.ts';

@@ -4,16 +4,19 @@
  */
 import { lookup } from 'node:dns/promises';
 import type { RequestOptions } from 'node:http';
+import { connect } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { asError } from '../../errors.ts';
-import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
-import { withoutLogin } from '../client/access.ts';
-import { parseEndpoint, isLoopback } from '../transport/endpoint.ts';
-import type { ClusterAccess, ListedMember, NewMember } from '../types.ts';
 import { orUndefined, tryParseJson } from '../../util/fallback.ts';
 import { readOwnAddresses } from '../../util/own-addresses.ts';
+import { abortAfter, raceTimeout } from '../../util/timeouts.ts';
 import { compareNames } from '../../util/values.ts';
-import { probePort } from './port-state.ts';
+import { withoutLogin } from '../client/access.ts';
+import { isLoopback, parseEndpoint } from '../transport/endpoint.ts';
+import type { ClusterAccess, ListedMember, NewMember } from '../types.ts';
+
+// § Probes whether etcd is running at the addresses of a planned restore. Usually nothing responds, so each probe has a
+// timeout. The clients are loaded only after a connection succeeds, because the gRPC modules take 250 ms to load.
 
 export type ListedVoter = Pick<NewMember, 'name' | 'peerUrls'>;
 
@@ -230,4 +233,28 @@ export async function resolvesToThisHost(url: string, { signal, timeoutMs }: Pro
   if (own.has(endpoint.host)) return true;
   const found = await raceTimeout(timeoutMs, signal, () => lookup(endpoint.host, { all: true })).catch(() => undefined);
   return found?.some(({ address }) => own.has(address)) === true;
+}
+
+// § Tells a port on which nothing listens from one that this host cannot reach.
+
+/** `refused`: the port refuses connections. `unknown`: it neither accepts nor refuses them. */
+export type PortState = 'open' | 'refused' | 'unknown';
+
+const PORT_PROBE_TIMEOUT_MS = 2_000;
+
+/** Connects without sending any data. */
+export function probePort(url: string, signal: AbortSignal, timeoutMs = PORT_PROBE_TIMEOUT_MS): Promise<PortState> {
+  const { host, port } = parseEndpoint(url, false);
+  const { promise, resolve } = Promise.withResolvers<PortState>();
+  // A host name may resolve to two addresses, so each gets half of the timeout.
+  const socket = connect({
+    host,
+    port,
+    signal: abortAfter(timeoutMs, signal),
+    autoSelectFamilyAttemptTimeout: Math.ceil(timeoutMs / 2),
+  });
+  socket.once('connect', () => resolve('open'));
+  // A powered-off host, or a firewall that drops packets, does not prove that no etcd is running there.
+  socket.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED' ? 'refused' : 'unknown'));
+  return promise.finally(() => socket.destroy());
 }

@@ -1,7 +1,9 @@
+/** Interprets the result of a probe: the leader, quorum, and members that have different data. Pure. */
 import { memberArgument, nameText } from '../../util/names.ts';
+import { compareNames } from '../../util/values.ts';
 import { hex } from '../ids.ts';
-import type { ClusterView, ListedMember, MemberError, MemberStatus, Stray } from '../types.ts';
-import { isUnknown, reachHint, unknownText } from './presence.ts';
+import type { ClusterView, Divergence, ListedMember, Member, MemberError, MemberStatus, Side, Stray } from '../types.ts';
+import { isLeftBehind, isUnknown, reachHint, unknownText } from './voters.ts';
 
 /** The host refuses connections, so etcd is not running. A hung etcd accepts or drops them. */
 export function isStopped(error: MemberError | undefined): boolean {
@@ -83,4 +85,97 @@ export function argumentOf({ id, name }: Pick<ListedMember, 'id' | 'name'>): str
 /** Finds a member name that differs only in letter case. Fuzzier matching would confuse m1 and m2. */
 export function nameInOtherCase(members: readonly Pick<ListedMember, 'name'>[], given: string): string | undefined {
   return members.find(({ name }) => name !== '' && name.toLowerCase() === given.toLowerCase())?.name;
+}
+
+// § Derives quorum and the leader from the member statuses. Pure.
+
+/**
+ * Returns undefined if only learners respond and some voter cannot be queried from this host. A learner cannot
+ * determine quorum, because it keeps reporting a dead leader.
+ */
+export function knownQuorum({ quorum, listed, members }: Pick<ClusterView, 'quorum' | 'listed' | 'members'>): boolean | undefined {
+  const responding = members.filter(({ reachable }) => reachable);
+  if (quorum || responding.length === 0 || responding.some(({ learner }) => !learner)) return quorum;
+  return listed === undefined ||
+    members.some(({ learner, started, askedAt, presence }) => !learner && started && (askedAt === undefined || presence === 'connected'))
+    ? undefined
+    : false;
+}
+
+export const QUORUM_UNKNOWN = 'only learners respond, and they cannot determine whether the cluster has quorum';
+
+export function isVoter({ role }: Pick<MemberStatus, 'role'>): boolean {
+  return role !== 'learner';
+}
+
+export function onlyLearnersNote(list: readonly ListedMember[], listed: ClusterView['listed']): string {
+  if (listed === undefined) return `${QUORUM_UNKNOWN}: specify a voter with --endpoints`;
+  const voters = list
+    .filter(({ learner }) => !learner)
+    .map((member) => `${labelOf(member)} (${member.clientUrls.join(', ') || 'never started'})`)
+    .toSorted(compareNames);
+  return `${QUORUM_UNKNOWN}. The voters are ${voters.join(', ')}: specify them with --endpoints`;
+}
+
+/**
+ * A follower drops its leader after an election timeout without heartbeats, and a leader without followers steps down.
+ * So a voter that reports a leader had quorum at most a few election timeouts ago; `confirmQuorum` closes that gap. A
+ * learner never campaigns (tickElection in raft.go), and keeps reporting a dead leader.
+ */
+export function hasLeader(members: readonly Member[]): boolean {
+  return members.some(({ status }) => status !== undefined && isVoter(status) && status.leader !== 0n);
+}
+
+/** Returns the voters without a leader or in an earlier term, if another voter has a leader. Their sizes and alarms are stale. */
+export function partitionedIn({ members }: Pick<ClusterView, 'members'>): MemberStatus[] {
+  const voters = members.flatMap(({ status }) => (status !== undefined && isVoter(status) ? [status] : []));
+  return voters.filter((voter) => isLeftBehind(voter, voters, ({ leader }) => leader !== 0n));
+}
+
+/** Returns the leader that most voters report. If possible, only voters in the quorum count. */
+export function leaderOf(members: readonly Member[]): bigint | undefined {
+  const voters = members.filter(({ learner }) => !learner);
+  const inQuorum = voters.filter(({ readMs }) => readMs !== undefined);
+  const reported = (inQuorum.length > 0 ? inQuorum : voters).flatMap(({ status }) =>
+    status === undefined || status.leader === 0n ? [] : [status.leader],
+  );
+  const counts = [...Map.groupBy(reported, (id) => id)].toSorted(([, a], [, b]) => b.length - a.length);
+  return counts[0]?.[0];
+}
+
+// § Describes and compares the sides of members that have different data. Pure.
+
+export function hasOneRevision(statuses: readonly MemberStatus[]): boolean {
+  return new Set(statuses.map(({ revision }) => revision)).size <= 1;
+}
+
+export function sideOf(divergence: Divergence | undefined, memberId: bigint): Side | undefined {
+  return divergence?.find(({ members }) => members.some(({ id }) => id === memberId));
+}
+
+/** A majority with a lower revision may have lost its data (etcd #13532), so it decides nothing. */
+export function leadingMajority(divergence: Divergence): Side | undefined {
+  return divergence.find(({ isMajority, revision }) => isMajority && divergence.every((other) => other.revision <= revision));
+}
+
+export function namesIn(...sides: readonly Side[]): string[] {
+  return sides.flatMap(({ members }) => members.map(({ name }) => name));
+}
+
+export function divergenceText(divergence: Divergence): string {
+  const each = divergence.map((side) => `${namesIn(side).join(', ')} at revision ${side.revision} (raft index ${side.raftIndex})`);
+  return `the same raft entries led to different revisions: ${each.join('; ')}`;
+}
+
+/**
+ * A probe can miss a divergence while a member restarts, or while writes outpace a small gap. An earlier one therefore
+ * lasts until its members have left the cluster, or report the same revision.
+ */
+export function lastingDivergence(earlier: Divergence | undefined, view: ClusterView): Divergence | undefined {
+  if (view.divergence !== undefined || earlier === undefined) return view.divergence;
+  const listed = view.members.filter(({ id }) => sideOf(earlier, id) !== undefined);
+  if (view.listed !== undefined && new Set(listed.map(({ id }) => sideOf(earlier, id))).size < 2) return undefined;
+  const statuses = statusesOf({ members: listed });
+  const isEverySideSeen = new Set(statuses.map(({ memberId }) => sideOf(earlier, memberId))).size === earlier.length;
+  return isEverySideSeen && hasOneRevision(statuses) ? undefined : earlier;
 }

@@ -2,7 +2,7 @@
 import { withMember } from '../client/member-client.ts';
 import { memberErrorOf, NO_QUORUM_CODES } from '../error-causes.ts';
 import type { ClusterAccess, ClusterView } from '../types.ts';
-import { isVoter } from './quorum.ts';
+import { isVoter } from './cluster-view.ts';
 
 /**
  * Unlike a probe with reads, this does not wait for an election if no voter reports a leader.

@@ -4,9 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterView, Divergence, MemberStatus, Side } from '../types.ts';
-import { labelOf, statusesOf } from './cluster-view.ts';
+import { hasOneRevision, labelOf, statusesOf } from './cluster-view.ts';
 import { majority, MAX_LAG } from './voters.ts';
-import { hasOneRevision } from './divergence.ts';
 
 const CONFIRMATIONS = 3;
 const MAX_SAMPLES = 6;

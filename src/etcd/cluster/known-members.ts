@@ -14,7 +14,7 @@ import { clusterText } from '../../util/names.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { credentialsOf } from '../client/credentials.ts';
 import { withMember } from '../client/member-client.ts';
-import { fetchProcessStart } from '../client/process-start.ts';
+import { fetchProcessStart } from '../client/member-metrics.ts';
 import { hex } from '../ids.ts';
 import { dialRefusalReason } from '../transport/endpoint.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../types.ts';

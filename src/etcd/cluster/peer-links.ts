@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import { fetchMetrics, metricsTls, metricsUrl } from '../client/metrics-address.ts';
+import { fetchMetrics, metricsTls, metricsUrl } from '../client/member-metrics.ts';
 import { createMetricsParser, type MetricsParser } from '../client/metrics-page.ts';
 import type { ClusterAccess } from '../types.ts';
-import type { PeerLinks } from './presence.ts';
+import type { PeerLinks } from './voters.ts';
 
 const TIMEOUT_MS = 2_000;
 /** Members notice that a peer has exited when they next dial it, which they do every 100 ms. */

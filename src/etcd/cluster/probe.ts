@@ -13,14 +13,13 @@ import { ConnectionError, memberErrorOf, probeFailureOf, upstreamMessage } from 
 import { hex } from '../ids.ts';
 import { fetchMemberListFromDatabase } from './database-member-list.ts';
 import { isListening } from './address-probes.ts';
-import { isBriefHang, isDropped, isHang, isMajorityDown, presenceOf, REACH_HINT } from './presence.ts';
+import { isBriefHang, isDropped, isHang, isMajorityDown, presenceOf, REACH_HINT } from './voters.ts';
 import { selectCluster, distinctMembers, type Identity, combineEndpointErrors } from './cluster-selection.ts';
-import { metricsUrlFailureText } from '../client/metrics-address.ts';
+import { metricsUrlFailureText } from '../client/member-metrics.ts';
 import { isProxyList, MemberClient } from '../client/member-client.ts';
 import { compareWithKnown, refuseSeparateClusters } from './separate-clusters.ts';
-import { hasLeader, isVoter, leaderOf, onlyLearnersNote, partitionedIn } from './quorum.ts';
+import { hasLeader, isVoter, labelOf, leaderOf, onlyLearnersNote, partitionedIn } from './cluster-view.ts';
 import type { ClusterAccess, ClusterView, ListedMember, Member, MemberError, MemberStatus, Stray } from '../types.ts';
-import { labelOf } from './cluster-view.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { clusterText, memberText } from '../../util/names.ts';
 import { abortAfter, isTimeUp, raceTimeout, withTimeout } from '../../util/timeouts.ts';

@@ -2,8 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { asError, WardenError } from '../../errors.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { ClusterLock, type ClusterLockOptions } from './cluster-lock.ts';
-import type { LockResult } from './coordination.ts';
-import type { Lock } from './lock-renewal.ts';
+import type { Lock, LockResult } from './coordination.ts';
 
 const { signal } = new AbortController();
 const BUSY: LockResult = { outcome: 'held-by-other', holder: 'h pid 1 (backup of main)' };

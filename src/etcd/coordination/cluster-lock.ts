@@ -8,13 +8,12 @@ import { AGAIN, poll, type PollOptions } from '../../util/polling.ts';
 import { command } from '../../util/quote.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import type { Coordination, LockResult } from './coordination.ts';
+import type { Coordination, Lock, LockResult } from './coordination.ts';
 import { hex } from '../ids.ts';
 import { ownKey } from '../kv/own-keys.ts';
 import { isClusterMismatch } from './leased-key.ts';
 import { OTHER_CLUSTER_HINT } from '../cluster/cluster-selection.ts';
 import { SEPARATE_HINT } from '../cluster/separate-clusters.ts';
-import type { Lock } from './lock-renewal.ts';
 
 /**
  * `refuse` fails the operation, and `continue` proceeds without the lock. A backup must not fail because etcd cannot

@@ -9,16 +9,24 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { WardenError } from '../../errors.ts';
-import { silentLogger, type Logger } from '../../telemetry/logger.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { asError, WardenError } from '../../errors.ts';
+import { type Logger, silentLogger } from '../../telemetry/logger.ts';
+import { hex } from '../ids.ts';
 import { FailoverClient } from '../kv/failover-client.ts';
-import { type BeforeTakeover, type Campaign, runCampaign } from './leader-election.ts';
-import { holdLock, type Lock } from './lock-renewal.ts';
-import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
 import { ownKey, ownKeyIn } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
-import { readSlot, recordSlot, isSlotServed, servedMsOf } from './slots.ts';
 import type { ClusterAccess } from '../types.ts';
+import { type BeforeTakeover, type Campaign, runCampaign } from './leader-election.ts';
+import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
+
+// § Daemons with the same configuration coordinate through a few small keys in etcd:
+// - `<prefix>/lock`: the cluster lock, see cluster-lock.ts
+// - `<prefix>/leader/<name>`: the active daemon, which runs the schedule of the cluster configured as <name>
+// - `<prefix>/slots/<name>`: the last served slot of that schedule, with the daemon and the backup
+// - `<prefix>/identity`: a random value, written once, that distinguishes etcd clusters with the same IDs
+// Maintenance also writes its record to `<prefix>/maintenance/<name>`, and tests writes with a put to `<prefix>/probe`.
+// For `<prefix>/succession` and `<prefix>/voters`, see src/backup/succession.
 
 export type LockResult =
   | { readonly outcome: 'held'; readonly lock: Lock }
@@ -191,4 +199,158 @@ async function ensureIdentityRevision(client: FailoverClient, key: string, signa
     // Another process may have written the key in between.
     return done || found === undefined ? revision : found.modRevision;
   });
+}
+
+// § Renews the cluster lock until it is released. A lost lock is reacquired as soon as possible: the loss is harmless as
+// long as no other process holds the lock.
+
+export interface Lock {
+  /** The cluster that stores the key. The lock protects nothing in any other cluster. */
+  readonly clusterId: bigint | undefined;
+  /**
+   * The listener is called with undefined when the lease may have expired. It is called one last time with the holder
+   * when another process has acquired the lock.
+   */
+  onLost(listener: (heldByOther: string | undefined) => void): void;
+  /** Checks in etcd whether another process holds the lock. @throws WardenError if the key cannot be read */
+  fetchOtherHolder(signal?: AbortSignal): Promise<string | undefined>;
+  /** Whether the lease is still valid according to the local clock. */
+  readonly held: boolean;
+  release(): Promise<void>;
+}
+
+export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lock {
+  const stop = new AbortController();
+  const listeners: ((heldByOther: string | undefined) => void)[] = [];
+  const notifyLost = (holder: string | undefined): void => {
+    for (const listener of listeners) listener(holder);
+  };
+
+  async function keepRenewing(): Promise<void> {
+    const periodMs = (ttlSeconds * 1000) / 3;
+    let delayMs = periodMs;
+    let lost = false;
+    let lastReason = '';
+    for (;;) {
+      await sleep(delayMs, undefined, { signal: stop.signal, ref: false });
+      delayMs = periodMs;
+      if (!lost) {
+        const startedMs = performance.now();
+        const renewed = await key.renew(stop.signal);
+        if (renewed === 'renewed' || (renewed === 'unclear' && key.alive)) {
+          // Subtract the time spent. Otherwise, after a renewal that timed out, the lease would expire before the next one.
+          delayMs = Math.max(0, startedMs + periodMs - performance.now());
+          continue;
+        }
+        lost = true;
+        notifyLost(undefined);
+      }
+      const reacquired = await key.acquire(stop.signal);
+      if (reacquired.outcome === 'held') {
+        logger.info({}, 'reacquired the cluster lock');
+        lost = false;
+        lastReason = '';
+      } else if (reacquired.outcome === 'held-by-other') {
+        // No process works under a stuck key, so a running backup goes on.
+        if (isStuck(reacquired.holder)) continue;
+        notifyLost(describeHolder(reacquired.holder));
+        return;
+      } else if (reacquired.error.code !== lastReason) {
+        lastReason = reacquired.error.code;
+        logger.warn({ reason: reacquired.error.message, error: reacquired.error }, 'lost the cluster lock and cannot reacquire it');
+      }
+    }
+  }
+
+  const renewing = keepRenewing().catch((error: unknown) => {
+    if (!stop.signal.aborted) logger.error({ error: asError(error) }, 'stopped renewing the cluster lock');
+  });
+
+  return {
+    clusterId: key.clusterId,
+    onLost: (listener) => {
+      listeners.push(listener);
+    },
+    fetchOtherHolder: async (signal) => {
+      const holder = await key.fetchOtherHolder(signal);
+      return holder === undefined ? undefined : describeHolder(holder);
+    },
+    get held() {
+      return key.alive;
+    },
+    release: async () => {
+      stop.abort();
+      await renewing;
+      await key.release();
+    },
+  };
+}
+
+// § Records the last served slot of a schedule, so that no other daemon serves it again.
+
+export interface SlotRecord {
+  /** An RFC 3339 timestamp. */
+  readonly slot: string;
+  readonly id: string;
+  readonly by: string;
+  readonly at: string;
+}
+
+/** A record further in the future than this comes from a wrong clock, and must not suppress backups until then. */
+const CLOCK_TOLERANCE_MS = 10 * 60_000;
+
+async function readSlot(client: FailoverClient, key: string, signal: AbortSignal | undefined): Promise<SlotRecord | undefined> {
+  return client.run(`reading ${key}`, signal, async (attempt) => {
+    const found = await readKey(attempt, key);
+    return found === undefined ? undefined : parseSlot(found.value.toString(), attempt.clusterId);
+  });
+}
+
+/** Whether this slot or a later one was served. Slots before a served slot no longer need a backup. */
+export function isSlotServed(record: SlotRecord | undefined, slot: string, now: number): boolean {
+  if (record === undefined) return false;
+  const recorded = Date.parse(record.slot);
+  const requested = Date.parse(slot);
+  if (recorded === requested) return true;
+  return recorded > requested && recorded <= now + CLOCK_TOLERANCE_MS;
+}
+
+/** Returns when the backup of the record was stored. A time in the future comes from a wrong clock, so it does not count. */
+function servedMsOf(record: SlotRecord | undefined, now: number): number | undefined {
+  if (record === undefined) return undefined;
+  const atMs = Date.parse(record.at);
+  return atMs <= now ? atMs : undefined;
+}
+
+/** Uses compare-and-swap, so that the newer slot wins if two daemons finish concurrently. */
+export async function recordSlot(client: FailoverClient, key: string, record: SlotRecord, signal: AbortSignal | undefined): Promise<void> {
+  await client.run(`recording ${key}`, signal, async (attempt) => {
+    let found = await readKey(attempt, key);
+    for (;;) {
+      const present = found === undefined ? undefined : parseSlot(found.value.toString(), attempt.clusterId);
+      if (isSlotServed(present, record.slot, Date.now())) return;
+      const value = JSON.stringify({ ...record, cluster: hex(attempt.clusterId) });
+      const swapped = await swapKey(attempt, { key, value, modRevision: found?.modRevision ?? 0n });
+      if (swapped.done) return;
+      // Another daemon wrote first. The deadline of the attempt bounds this loop.
+      found = swapped.found;
+    }
+  });
+}
+
+/**
+ * An unreadable record counts as absent, because an extra backup is better than none. So does the record of another
+ * cluster, which `etcdctl make-mirror` copies after each of its backups.
+ */
+function parseSlot(text: string, clusterId: bigint): SlotRecord | undefined {
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value !== 'object' || value === null) return undefined;
+    const { slot, id, by, at, cluster } = value as Readonly<Record<string, unknown>>;
+    if (cluster !== undefined && cluster !== hex(clusterId)) return undefined;
+    if (typeof slot !== 'string' || Number.isNaN(Date.parse(slot))) return undefined;
+    return { slot, id: String(id), by: String(by), at: String(at) };
+  } catch {
+    return undefined;
+  }
 }

@@ -6,8 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
-import { type DaemonSettings, wouldStopBackups } from './daemon-settings.ts';
-import { describeHolder, type Holder, isClusterMismatch, type LeasedKey } from './leased-key.ts';
+import { type DaemonSettings, describeHolder, type Holder, isClusterMismatch, type LeasedKey, wouldStopBackups } from './leased-key.ts';
 
 /**
  * - `leader`: this daemon is active, and its lease is valid.

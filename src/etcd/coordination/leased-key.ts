@@ -5,18 +5,20 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError, WardenError } from '../../errors.ts';
-import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE } from '../transport/codecs.ts';
-import type { FailoverClient } from '../kv/failover-client.ts';
+import { tryParseJson } from '../../util/fallback.ts';
+import { withTimeout } from '../../util/timeouts.ts';
+import { isRecord } from '../../util/values.ts';
 import { upstreamMessage } from '../error-causes.ts';
 import { hex } from '../ids.ts';
-import { LEASE_TTL } from '../transport/lease-ttl.ts';
+import type { Attempt } from '../kv/endpoint-link.ts';
+import type { FailoverClient } from '../kv/failover-client.ts';
 import { newLeaseId } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
-import { withTimeout } from '../../util/timeouts.ts';
-import { tryParseJson } from '../../util/fallback.ts';
-import { isRecord } from '../../util/values.ts';
-import type { Attempt } from '../kv/endpoint-link.ts';
-import { type DaemonSettings, parseDaemonSettings } from './daemon-settings.ts';
+import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE, LEASE_TTL } from '../transport/codecs.ts';
+
+// § A key that exists while its holder is alive: it is created only if absent, and attached to a lease that the holder
+// renews. The cluster lock and leader election use it. The holder chooses the lease ID and writes a unique name into
+// the key, so a call that is retried after an ambiguous failure recognizes its own earlier success.
 
 /** The value of the key, readable with etcdctl. `stuckWith` is not stored. */
 export interface Holder {
@@ -363,4 +365,34 @@ export function isStuck({ stuckWith }: Holder): boolean {
 
 export function isOnHost({ holder }: Holder, host: string): boolean {
   return holder.startsWith(`${host} pid `);
+}
+
+// § What the active daemon publishes about its configuration, in its leader key. A file on disk may have changed since.
+
+export interface DaemonSettings {
+  /** The backup schedule; undefined if it is off. */
+  readonly cron: string | undefined;
+  readonly timeZone: string;
+  /** The configuration file and its digest; undefined without a file. */
+  readonly file: string | undefined;
+  readonly digest: string | undefined;
+}
+
+/** Returns undefined for a key without settings, such as one that was written manually. */
+function parseDaemonSettings(value: unknown): DaemonSettings | undefined {
+  const { cron, timeZone, file, digest } = isRecord(value) ? value : {};
+  if (typeof timeZone !== 'string') return undefined;
+  return { cron: textOf(cron), timeZone, file: textOf(file), digest: textOf(digest) };
+}
+
+type Scheduled = Pick<DaemonSettings, 'cron'>;
+
+/** Whether scheduled backups stop if `candidate` is active instead of `other`. Unknown settings decide nothing. */
+export function wouldStopBackups(candidate: Scheduled | undefined, other: Scheduled | undefined): boolean {
+  if (candidate === undefined || other === undefined) return false;
+  return candidate.cron === undefined && other.cron !== undefined;
+}
+
+function textOf(value: unknown): string | undefined {
+  return typeof value === 'string' ? value : undefined;
 }

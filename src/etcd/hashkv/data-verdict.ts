@@ -6,8 +6,7 @@ import { hex } from '../ids.ts';
 import { type HashComparison, outvoted } from './hash-comparison.ts';
 import { type RecordedDifference, unrepaired } from './recorded-difference.ts';
 import type { ClusterView, Divergence, Member } from '../types.ts';
-import { labelOf } from '../cluster/cluster-view.ts';
-import { divergenceText, leadingMajority, sideOf } from '../cluster/divergence.ts';
+import { divergenceText, labelOf, leadingMajority, sideOf } from '../cluster/cluster-view.ts';
 
 export interface DataEvidence {
   readonly view: Pick<ClusterView, 'members' | 'alarms' | 'listed' | 'divergence'>;

@@ -9,7 +9,7 @@ import { refused, WardenError } from '../../errors.ts';
 import { hex } from '../ids.ts';
 import { withMember } from '../client/member-client.ts';
 import type { ClusterAccess, MemberHash, MemberStatus } from '../types.ts';
-import { REACH_HINT } from '../cluster/presence.ts';
+import { REACH_HINT } from '../cluster/voters.ts';
 
 /**
  * The cost for a member whose data is in memory. It first lists all keys, then reads the bytes. The measurements are in

@@ -6,11 +6,9 @@ import { asError, WardenError } from '../../errors.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { count } from '../../util/plural.ts';
 import { keysDenied, isTokenRejected } from '../client/call-errors.ts';
-import { TXN } from '../transport/codecs.ts';
+import { LEASE_TTL, RANGE_PAGE, TXN } from '../transport/codecs.ts';
 import { FailoverClient } from './failover-client.ts';
 import { isTooLargeError, upstreamMessage } from '../error-causes.ts';
-import { LEASE_TTL } from '../transport/lease-ttl.ts';
-import { RANGE_PAGE } from '../transport/range-page.ts';
 import { COMPARE_MOD } from './single-key.ts';
 import type { ClusterAccess } from '../types.ts';
 

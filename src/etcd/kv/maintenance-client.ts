@@ -4,10 +4,9 @@
  */
 import { asError, WardenError } from '../../errors.ts';
 import { abortable, keysDenied } from '../client/call-errors.ts';
-import { DELETE, WATCH } from '../transport/codecs.ts';
+import { DELETE, RANGE_PAGE, WATCH } from '../transport/codecs.ts';
 import { FailoverClient } from './failover-client.ts';
 import { MemberClient } from '../client/member-client.ts';
-import { RANGE_PAGE } from '../transport/range-page.ts';
 import { readKey, writeKey } from './single-key.ts';
 import type { ClusterAccess } from '../types.ts';
 import type { Attempt } from './endpoint-link.ts';

@@ -1,8 +1,7 @@
 /** Reads and writes one key within an attempt of the failover client. Reads are linearizable. */
 import { type KeyValue, parseKeyValue } from '../../mvcc/key-value.ts';
-import { PUT, TXN } from '../transport/codecs.ts';
+import { PUT, RANGE_PAGE, TXN } from '../transport/codecs.ts';
 import type { Attempt } from './endpoint-link.ts';
-import { RANGE_PAGE } from '../transport/range-page.ts';
 
 /** The MOD value of Compare.target. The default result, 0, means EQUAL. */
 export const COMPARE_MOD = 2;

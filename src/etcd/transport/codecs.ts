@@ -1,8 +1,11 @@
-/** Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and range-page.ts for ranges of many keys. */
+/** Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and watch-parser.ts for Watch. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, type MessageShape, toBinary } from '@bufbuild/protobuf';
-import type { Codec } from './channel.ts';
+import { BYTES, readBytes, readFields, readInt64, readUint64, skipValue, VARINT, varintBytes } from '../../mvcc/protobuf.ts';
 import * as rpc from '../proto/rpc_pb.ts';
-import { parseWatchResponse, type WatchResponse } from './watch-parser.ts';
+import type { Codec } from './channel.ts';
+import { parseHeader, parseWatchResponse, type WatchResponse } from './watch-parser.ts';
+
+// § Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and codecs.ts for ranges of many keys.
 
 export const STATUS = codec('Maintenance/Status', rpc.StatusRequestSchema, rpc.StatusResponseSchema);
 export const ALARM = codec('Maintenance/Alarm', rpc.AlarmRequestSchema, rpc.AlarmResponseSchema);
@@ -43,3 +46,117 @@ function encoder<Request extends DescMessage>(schema: Request): (value: MessageI
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   };
 }
+
+// § Decodes a page of keys. A generic decoder would allocate a dozen objects per key. With 200 000 keys, that is most of
+// the time and memory of a comparison.
+
+export type PageRequest = Parameters<typeof RANGE.encode>[0];
+
+export interface RangePage {
+  readonly clusterId: bigint;
+  /** The member's latest revision. */
+  readonly revision: bigint;
+  readonly more: boolean;
+  /** The number of keys in the whole range, not only on this page. */
+  readonly count: bigint;
+  /** KeyValues as etcd encodes them. */
+  readonly records: readonly Buffer[];
+}
+
+export const RANGE_PAGE: Codec<PageRequest, RangePage> = {
+  path: RANGE.path,
+  encode: (request) => RANGE.encode(request),
+  decode(bytes) {
+    const records: Buffer[] = [];
+    let header = { clusterId: 0n, revision: 0n };
+    let more = false;
+    let count = 0n;
+    // RangeResponse { header 1, kvs 2, more 3, count 4 }
+    readFields({ bytes, at: 0, what: 'a page of keys' }, (field, tag, cursor) => {
+      if (field === 2) records.push(readBytes(cursor));
+      else if (field === 1) header = parseHeader(readBytes(cursor));
+      else if (field === 3) more = readUint64(cursor) !== 0n;
+      else if (field === 4) count = readUint64(cursor);
+      else skipValue(cursor, tag);
+    });
+    return { ...header, more, count, records };
+  },
+};
+
+// § Lists leases, and reads the TTL that one was granted with. A snapshot contains it, but the change log does not.
+
+export interface LeaseTtl {
+  /** The remaining seconds, or -1n if the lease does not exist. */
+  readonly left: bigint;
+  readonly granted: bigint;
+}
+
+/** LeaseTimeToLiveRequest { ID 1 }, LeaseTimeToLiveResponse { header 1, ID 2, TTL 3, grantedTTL 4 }. */
+export const LEASE_TTL: Codec<bigint, LeaseTtl> = {
+  path: '/etcdserverpb.Lease/LeaseTimeToLive',
+  encode: (id) => Buffer.from([(1 << 3) | VARINT, ...varintBytes(id)]),
+  decode(bytes) {
+    let [left, granted] = [0n, 0n];
+    readFields({ bytes, at: 0, what: 'a LeaseTimeToLive response' }, (field, tag, cursor) => {
+      if ((tag & 7) === BYTES || field < 3 || field > 4) skipValue(cursor, tag);
+      else if (field === 3) left = readInt64(cursor);
+      else granted = readInt64(cursor);
+    });
+    return { left, granted };
+  },
+};
+
+/** LeaseLeasesResponse { header 1, leases 2 { ID 1 } }. etcd has no paging for it, so only the first IDs are decoded. */
+export function leaseListCodec(limit: number): Codec<undefined, bigint[]> {
+  const what = 'a LeaseLeases response';
+  return {
+    path: '/etcdserverpb.Lease/LeaseLeases',
+    encode: () => Buffer.alloc(0),
+    decode(bytes) {
+      const ids: bigint[] = [];
+      const readLease = (lease: Buffer): void =>
+        readFields({ bytes: lease, at: 0, what }, (field, tag, cursor) => {
+          if (field === 1) ids.push(readInt64(cursor));
+          else skipValue(cursor, tag);
+        });
+      readFields({ bytes, at: 0, what }, (field, tag, cursor) => {
+        if (field === 2 && ids.length < limit) readLease(readBytes(cursor));
+        else skipValue(cursor, tag);
+      });
+      return ids;
+    },
+  };
+}
+
+// § Reads the auth revision, which shows whether etcd users or roles have changed. Key changes do not show that.
+
+/** AuthStatusRequest {}, AuthStatusResponse { header 1, enabled 2, authRevision 3 }, since etcd 3.5. */
+export const AUTH_REVISION: Codec<undefined, bigint> = {
+  path: '/etcdserverpb.Auth/AuthStatus',
+  encode: () => Buffer.alloc(0),
+  decode(bytes) {
+    let revision = 0n;
+    readFields({ bytes, at: 0, what: 'an AuthStatus response' }, (field, tag, cursor) => {
+      if (field === 3) revision = readUint64(cursor);
+      else skipValue(cursor, tag);
+    });
+    return revision;
+  },
+};
+
+/** AuthRoleListRequest {}. With authentication enabled, every release serves it only to the root role. The roles are not decoded. */
+export const ROLE_LIST: Codec<undefined, true> = {
+  path: '/etcdserverpb.Auth/RoleList',
+  encode: () => Buffer.alloc(0),
+  decode: () => true,
+};
+
+/**
+ * A transaction that only compares the empty key: TxnRequest { compare 1 }. etcd rejects it. A grpc-proxy with
+ * --namespace adds its prefix first (client/v3/namespace/kv.go), which makes the key valid.
+ */
+export const COMPARE_EMPTY_KEY: Codec<undefined, true> = {
+  path: '/etcdserverpb.KV/Txn',
+  encode: () => Buffer.from([0x0a, 0]),
+  decode: () => true,
+};

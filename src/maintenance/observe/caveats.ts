@@ -1,5 +1,5 @@
 /** Says what an observation could not measure. A caveat changes no outcome, and causes no notification. */
-import { metricsUrlFailureText } from '../../etcd/client/metrics-address.ts';
+import { metricsUrlFailureText } from '../../etcd/client/member-metrics.ts';
 import { DEFAULT_QUOTA } from '../../platform/quota-setting.ts';
 import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';

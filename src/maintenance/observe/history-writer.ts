@@ -12,7 +12,7 @@ import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { TopWriter } from '../planner/types.ts';
 
-/** Half of the limit in etcd/kv/load-limit.ts, because clients keep writing until etcd starts the replay. */
+/** Half of the limit in etcd/kv/pages.ts, because clients keep writing until etcd starts the replay. */
 const SAMPLED_REVISIONS = 32n;
 /** One small request can delete any number of keys, and etcd loads a record for each. */
 const MAX_DELETED_KEYS = 50_000n;

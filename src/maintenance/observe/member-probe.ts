@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import { type PortState, probePort } from '../../etcd/cluster/port-state.ts';
+import { type PortState, probePort } from '../../etcd/cluster/address-probes.ts';
 import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
 import { isStopped } from '../../etcd/cluster/cluster-view.ts';
 import { rateOf } from '../planner/defrag-rate.ts';
@@ -12,7 +12,7 @@ import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts'
 import type { MetricsReader } from './metrics.ts';
 import type { MetricsReading } from './metrics-parser.ts';
 import { quotaOf } from './quota.ts';
-import { isDropped, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
+import { isDropped, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
 
 export interface MemberProbeContext {
   readonly access: ClusterAccess;

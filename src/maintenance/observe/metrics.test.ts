@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { type MetricsReader, openMetrics } from './metrics.ts';
-import { metricsUrl } from '../../etcd/client/metrics-address.ts';
+import { metricsUrl } from '../../etcd/client/member-metrics.ts';
 import { metricsParser } from './metrics-parser.ts';
 
 /** An excerpt from the metrics of etcd 3.6.16. */

@@ -3,7 +3,7 @@ import { status as Code } from '@grpc/grpc-js';
 import type { MaintenanceConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { explainCall } from '../../etcd/client/call-errors.ts';
-import { fetchMetrics, metricsTls, metricsUrl } from '../../etcd/client/metrics-address.ts';
+import { fetchMetrics, metricsTls, metricsUrl } from '../../etcd/client/member-metrics.ts';
 import type { MetricsPage, MetricsParser } from '../../etcd/client/metrics-page.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { abortAfter, isTimeUp } from '../../util/timeouts.ts';

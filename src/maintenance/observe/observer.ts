@@ -12,7 +12,7 @@ import { withMember } from '../../etcd/client/member-client.ts';
 import { type RecordedDifference, unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
 import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
-import { notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { divergenceText, namesIn, notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
@@ -26,7 +26,6 @@ import type { AlarmState, ClusterState, MaintenanceHistory, MemberState, Revisio
 import type { Observation } from '../types.ts';
 import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
-import { divergenceText, namesIn } from '../../etcd/cluster/divergence.ts';
 import type { ReadDisks } from './disks.ts';
 import { isFragmented, isNearQuota, sizesOf } from '../planner/thresholds.ts';
 

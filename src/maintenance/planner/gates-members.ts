@@ -1,6 +1,5 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
-import { BLOCKED_HINT } from '../../etcd/cluster/presence.ts';
-import { MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { BLOCKED_HINT, MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { memberText } from '../../util/names.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { checkOf, isRefused, passedCheck, refusedCheck, asWarning, type RuleCheck, type Purpose } from './check.ts';

@@ -1,15 +1,13 @@
 /** Diagnoses what is wrong with a member. */
 import { hex } from '../../etcd/ids.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
-import { lastRunOf } from '../../etcd/log/last-run.ts';
+import { lastRunOf } from '../../etcd/log/diagnosis.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { divergenceText, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { DataState, Refusal } from '../../data-dir/data-dir.ts';
-import { isHealthy } from '../../etcd/cluster/voters.ts';
+import { isHealthy, isUnknown } from '../../etcd/cluster/voters.ts';
 import type { StartConfig } from './start-config.ts';
 import type { ReplaceState, Symptom } from './types.ts';
-import { isUnknown } from '../../etcd/cluster/presence.ts';
-import { divergenceText } from '../../etcd/cluster/divergence.ts';
 
 /** Maps a fault in the etcd log to a symptom. Where the message names no cause, `quotes` appends the logged text. */
 const FAULTS: Readonly<Record<FaultCode, Symptom & { readonly quotes?: true }>> = {

@@ -6,12 +6,11 @@ import type { DetectedPlatform } from '../../platform/platform.ts';
 import { command } from '../../util/quote.ts';
 import { isPossible, pendingGates, quorumGate, quorumRecoveryHint, reachGates } from '../gates.ts';
 import { gate, type MemberGate } from '../rules.ts';
-import { countText, hasMajority, isHealthy, votersOf } from '../../etcd/cluster/voters.ts';
+import { countText, hasMajority, isHealthy, isUnknown, reachHint, unknownText, votersOf } from '../../etcd/cluster/voters.ts';
 import { symptomsOf, missingDataText, type Evidence } from './diagnose.ts';
 import { settingsProblems } from './start-config.ts';
 import { expectedSettingsOf, joinRoleOf, nameOf, type Subject, subjectOf } from './next-step.ts';
 import type { ReplaceState } from './types.ts';
-import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/presence.ts';
 import { memberText } from '../../util/names.ts';
 
 export interface GateOptions {

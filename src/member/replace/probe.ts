@@ -6,7 +6,7 @@ import { findStayingNames, type NeededPath, neededPathsOf } from '../../data-dir
 import { asError } from '../../errors.ts';
 import { credentialsOf } from '../../etcd/client/credentials.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
-import { probePort } from '../../etcd/cluster/port-state.ts';
+import { probePort } from '../../etcd/cluster/address-probes.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { probeWrites } from '../../etcd/cluster/write-probe.ts';
 import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';

@@ -1,4 +1,4 @@
-import type { PortState } from '../../etcd/cluster/port-state.ts';
+import type { PortState } from '../../etcd/cluster/address-probes.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import type { DataState } from '../../data-dir/data-dir.ts';
 

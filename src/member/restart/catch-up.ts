@@ -2,7 +2,7 @@
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
-import { isHang } from '../../etcd/cluster/presence.ts';
+import { isHang } from '../../etcd/cluster/voters.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { memberErrorOf } from '../../etcd/error-causes.ts';
 import { hex } from '../../etcd/ids.ts';

@@ -1,8 +1,7 @@
 /** Decides whether the etcd of this host may be restarted, and whether it would start and serve its clients afterwards. Pure. */
 import type { DatabaseFacts } from '../../data-dir/database-facts.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { isUnknown } from '../../etcd/cluster/presence.ts';
-import { countText, hasMajority, healthyOf, isHealthy, majority, votersOf } from '../../etcd/cluster/voters.ts';
+import { countText, hasMajority, healthyOf, isHealthy, isUnknown, majority, votersOf } from '../../etcd/cluster/voters.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import type { Launch } from '../../platform/instances/types.ts';
 import { fillsQuota } from '../../platform/quota-setting.ts';

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { hasKnownCause } from '../../etcd/log/exits.ts';
-import { lastRunOf } from '../../etcd/log/last-run.ts';
+import { lastRunOf } from '../../etcd/log/diagnosis.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import type { Definition } from '../instances/types.ts';
 

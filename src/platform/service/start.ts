@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { WardenError } from '../../errors.ts';
-import { lastRunOf } from '../../etcd/log/last-run.ts';
+import { lastRunOf } from '../../etcd/log/diagnosis.ts';
 import { parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
 import { abortAfter } from '../../util/timeouts.ts';

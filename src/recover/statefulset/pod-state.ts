@@ -1,7 +1,6 @@
 /** Reads what Kubernetes knows about the pods, nodes and PVCs of the members. */
 import { stripVTControlCharacters } from 'node:util';
-import { lastRunOf } from '../../etcd/log/last-run.ts';
-import { START_REMEDIES } from '../../etcd/log/remedies.ts';
+import { lastRunOf, START_REMEDIES } from '../../etcd/log/diagnosis.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ContainerStatus, KubernetesObject, Node, PersistentVolumeClaim, Pod } from '../../kubernetes/objects.ts';
 import { type Kubectl, nameOf } from '../../platform/statefulset/kubectl.ts';

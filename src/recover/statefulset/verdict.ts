@@ -1,7 +1,7 @@
 /** In a helper pod: applies the decision of a host to its member, and returns what the command outside needs. */
 import { WardenError } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { probePort } from '../../etcd/cluster/port-state.ts';
+import { probePort } from '../../etcd/cluster/address-probes.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
 import type { Succession } from '../../format/succession.ts';
 import { evidenceOf } from '../../restore/loss/account/evidence.ts';

@@ -6,7 +6,7 @@
 import { withMember } from '../../etcd/client/member-client.ts';
 import { countKeys } from '../../etcd/kv/live-data.ts';
 import { LiveRange } from '../../etcd/kv/live-range.ts';
-import { MAX_PAGE_KEYS } from '../../etcd/kv/load-limit.ts';
+import { MAX_PAGE_KEYS } from '../../etcd/kv/pages.ts';
 import { ownKeys } from '../../etcd/kv/own-keys.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { watchMember } from '../../etcd/client/watch.ts';

@@ -8,7 +8,7 @@ import type { ProofConfig } from '../../config/types.ts';
 import { maximum, minimum } from '../../util/arrays.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { hex } from '../../etcd/ids.ts';
-import { REACH_HINT } from '../../etcd/cluster/presence.ts';
+import { REACH_HINT } from '../../etcd/cluster/voters.ts';
 import { predictHashStallMs, unidentifiedText } from '../../etcd/hashkv/member-hash.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 

@@ -5,11 +5,10 @@ import { windowAt } from '../../config/time-window.ts';
 import type { JobContext } from '../../context.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
-import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { namesIn, sideOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { maximum } from '../../util/arrays.ts';
 import { expectedKeys, proofHistory, type KeyEstimate } from './history.ts';
 import { planProof, type ProofPlan } from './policy.ts';
-import { namesIn, sideOf } from '../../etcd/cluster/divergence.ts';
 
 export interface PlanContext {
   readonly cluster: ClusterConfig;

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { type Lock, type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { ALL, maintained } from '../../support/maintenance/maintenance.ts';
 import { until } from '../../support/processes.ts';
@@ -12,7 +12,6 @@ import { type Daemon, startDaemon } from '../../support/run-warden.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
 import { DISTANT_SCHEDULE } from '../../support/distant-schedule.ts';
-import type { Lock } from '../../../src/etcd/coordination/lock-renewal.ts';
 
 const KEYS = '/etcd-warden';
 /** The lease TTL in seconds. It is long enough for renewals to survive a brief stall of the host. */

@@ -14,7 +14,7 @@ import { REMOVED_SETTINGS } from '../../../src/doctor/upgrade/removed-settings.t
 import { asError } from '../../../src/errors.ts';
 import { accessOf } from '../../../src/etcd/client/access.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
-import { lastRunOf } from '../../../src/etcd/log/last-run.ts';
+import { lastRunOf } from '../../../src/etcd/log/diagnosis.ts';
 import { program, type EtcdMinor } from '../../../tools/programs.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { startPlainEtcd } from '../../support/etcd/plain-etcd.ts';

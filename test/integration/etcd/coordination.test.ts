@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, type TestContext } from 'vitest';
-import { type Coordination, type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
+import { type Coordination, type Lock, type LockResult, openCoordination } from '../../../src/etcd/coordination/coordination.ts';
 import type { Campaign } from '../../../src/etcd/coordination/leader-election.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { minorsUnderTest, program } from '../../../tools/programs.ts';
@@ -10,7 +10,6 @@ import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { run, startProcess, until } from '../../support/processes.ts';
 import { startTcpProxy } from '../../support/network/tcp-proxy.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-import type { Lock } from '../../../src/etcd/coordination/lock-renewal.ts';
 
 const PREFIX = '/etcd-warden';
 /** The lease is renewed after a third of its TTL. An etcdctl call and brief CPU starvation must fit into the rest. */

@@ -2,7 +2,7 @@
 /** The only endpoint that the operator specifies is a learner. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
-import { knownQuorum } from '../../../src/etcd/cluster/quorum.ts';
+import { knownQuorum } from '../../../src/etcd/cluster/cluster-view.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';

@@ -1,8 +1,7 @@
 /** Estimates how stale the data of a member may be. Pure. */
 import type { Backup } from '../../../catalog/types.ts';
 import type { ClusterView, MemberStatus } from '../../../etcd/types.ts';
-import { labelOf, statusesOf } from '../../../etcd/cluster/cluster-view.ts';
-import { isVoter, knownQuorum } from '../../../etcd/cluster/quorum.ts';
+import { isVoter, knownQuorum, labelOf, statusesOf } from '../../../etcd/cluster/cluster-view.ts';
 import { count } from '../../../util/plural.ts';
 
 export interface LagInput {

@@ -5,8 +5,7 @@
 import { newestFor } from '../../../catalog/choice/selectors.ts';
 import { type Backup, type Catalog, isProved } from '../../../catalog/types.ts';
 import { WardenError } from '../../../errors.ts';
-import { labelOf } from '../../../etcd/cluster/cluster-view.ts';
-import { divergenceText, leadingMajority, namesIn, sideOf } from '../../../etcd/cluster/divergence.ts';
+import { divergenceText, labelOf, leadingMajority, namesIn, sideOf } from '../../../etcd/cluster/cluster-view.ts';
 import { unrepaired } from '../../../etcd/hashkv/recorded-difference.ts';
 import { hex } from '../../../etcd/ids.ts';
 import type { Candidate, ClusterView, Divergence, Side } from '../../../etcd/types.ts';

@@ -1,6 +1,6 @@
 /** A snapshot contains only the v3 data. Up to etcd 3.5, clients such as older Patroni and flannel can use the v2 store instead. */
 import { createScratch } from '../../../archive/scratch.ts';
-import { hasOnlyV2Directories, probeV2Api, type V2Api } from '../../../etcd/client/v2-api.ts';
+import { hasOnlyV2Directories, probeV2Api, type V2Api } from '../../../etcd/client/http-json.ts';
 import { statusesOf } from '../../../etcd/cluster/cluster-view.ts';
 import { ownKeys } from '../../../etcd/kv/own-keys.ts';
 import { keyOf } from '../../../mvcc/key-value.ts';

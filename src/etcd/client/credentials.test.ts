@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { parseEndpoint } from '../transport/endpoint.ts';
-import { followsRaftLog, sharesRaftLog } from './raft-log-check.ts';
+import { followsRaftLog, sharesRaftLog } from './credentials.ts';
 import { TlsMaterial } from '../transport/tls.ts';
 
 /** Checks an etcd whose applied index is given by `applied` against a cluster whose log grows with each commit. */

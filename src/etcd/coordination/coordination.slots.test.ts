@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isSlotServed } from './slots.ts';
+import { isSlotServed } from './coordination.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const record = (slot: string) => ({ slot, id: 'x', by: 'somebody', at: slot });

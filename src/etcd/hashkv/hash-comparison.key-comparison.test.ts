@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { encode } from '../../../test/support/etcd/protobuf.ts';
-import { outvotedIn } from './key-comparison.ts';
+import { outvotedIn } from './hash-comparison.ts';
 
 /** KeyValue { key 1, value 5 }. */
 const page = (...values: string[]) => ({

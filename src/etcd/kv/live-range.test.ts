@@ -4,9 +4,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { rangeModel } from '../../../test/support/etcd/range-model.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
-import { type ComparisonRead, readComparisonPages } from './comparison-pages.ts';
-import { isAnyPageBounded } from './load-limit.ts';
-import { NUL } from './pages.ts';
+import { type ComparisonRead, readComparisonPages } from './live-range.ts';
+import { isAnyPageBounded, NUL } from './pages.ts';
 
 const { signal } = new AbortController();
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterView, Member, MemberStatus } from '../types.ts';
 import { detectDivergence } from './divergence-probe.ts';
-import { lastingDivergence, namesIn } from './divergence.ts';
+import { lastingDivergence, namesIn } from './cluster-view.ts';
 
 type Reading = readonly [revision: number, applied: number, changes?: Partial<MemberStatus>];
 

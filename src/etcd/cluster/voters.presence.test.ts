@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import type { Member, MemberError } from '../types.ts';
-import { isMajorityDown, type PresenceFacts, presenceOf, reachHint } from './presence.ts';
+import { isMajorityDown, type PresenceFacts, presenceOf, reachHint } from './voters.ts';
 
 const failing = (id: bigint, connection: NonNullable<MemberError['connection']>): Member => ({
   ...memberView(id, { is: 'down' }),

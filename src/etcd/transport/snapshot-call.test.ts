@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encode, type Field } from '../../../test/support/etcd/protobuf.ts';
-import { createSnapshotParser } from './snapshot-parser.ts';
+import { createSnapshotParser } from './snapshot-call.ts';
 
 /** Adds the gRPC message prefix. */
 function framed(message: Buffer): Buffer {

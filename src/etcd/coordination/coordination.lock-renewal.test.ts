@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { runCampaign } from './leader-election.ts';
-import { holdLock } from './lock-renewal.ts';
+import { holdLock } from './coordination.ts';
 import type { LeasedKey } from './leased-key.ts';
 
 const TTL_SECONDS = 0.3;

@@ -1,12 +1,14 @@
-/** Where and how a member's /metrics are read. */
+/** Where and how a member's /metrics are read, and what they say about the start of its process. */
 import { isIPv6 } from '../../config/formats/endpoint.ts';
 import { WardenError } from '../../errors.ts';
+import { maskQuery } from '../../util/net/mask-query.ts';
 import { parseEndpoint } from '../transport/endpoint.ts';
 import { TlsMaterial } from '../transport/tls.ts';
 import type { ClusterAccess, MetricsAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
-import { fetchMetricsPage, type MetricsPage, type MetricsParser } from './metrics-page.ts';
-import { maskQuery } from '../../util/net/mask-query.ts';
+import { createMetricsParser, fetchMetricsPage, type MetricsPage, type MetricsParser } from './metrics-page.ts';
+
+// § Where and how a member's /metrics are read.
 
 /**
  * Fetches the metrics at a URL. One without a path, as in etcd's --listen-metrics-urls, is tried as it is, because a
@@ -57,4 +59,31 @@ export function metricsUrl(endpoint: string, template: string | undefined): URL 
 export function metricsTls(access: ClusterAccess, { caFile, certFile, keyFile }: MetricsAccess): TlsMaterial {
   const given = Object.fromEntries(Object.entries({ caFile, certFile, keyFile }).filter(([, path]) => path !== undefined));
   return Object.keys(given).length === 0 ? credentialsOf(access).tls : new TlsMaterial({ ...access.tls, ...given });
+}
+
+interface ProcessStart {
+  /** In Unix milliseconds, by the member's clock. */
+  readonly startedMs: number;
+  /** The `Date` header of the response. */
+  readonly date: string | undefined;
+}
+
+/** Reads when a member's process started. Returns undefined if its metrics cannot be read. */
+export async function fetchProcessStart(access: ClusterAccess, endpoint: string, signal: AbortSignal): Promise<ProcessStart | undefined> {
+  try {
+    const { metrics = {} } = access;
+    const { content, date } = await fetchMetrics(metricsUrl(endpoint, metrics.url), metricsTls(access, metrics), startParser, signal);
+    return { startedMs: Math.round(content * 1000), date };
+  } catch {
+    return undefined;
+  }
+}
+
+function startParser(): MetricsParser<number> {
+  let startedSeconds: number | undefined;
+  return createMetricsParser({
+    wanted: /^process_start_time_seconds /,
+    series: (_name, _labels, value) => void (startedSeconds = value),
+    end: () => startedSeconds,
+  });
 }

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { lastRunOf } from './last-run.ts';
+import { lastRunOf } from './diagnosis.ts';
 
 function logOf(version: string, section: string): string[] {
   const text = readFileSync(join(import.meta.dirname, `../../../test/fixtures/etcd-logs/failures-${version}.txt`), 'utf8');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createFrameSplitter, encodeWindowUpdates } from './data-frames.ts';
+import { createFrameSplitter, encodeWindowUpdates } from './content-socket.ts';
 
 const DATA = 0;
 const HEADERS = 1;
