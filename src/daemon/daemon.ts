@@ -17,7 +17,7 @@ import { send } from '../notify/send.ts';
 import { senderOf } from '../notify/sent-notice.ts';
 import { sandboxOf } from '../platform/sandbox.ts';
 import type { Finding } from '../doctor/types.ts';
-import { detectSidecarPod, type SidecarPod } from '../platform/sidecar/pod.ts';
+import { detectSidecarPod, type SidecarPod } from '../platform/sidecar.ts';
 import { FINDINGS } from '../telemetry/findings/findings.ts';
 import { refuseUntrustedLinks } from '../util/links.ts';
 import { withDiskTimeout, registerDisk } from '../disk/disk-timeout.ts';
@@ -413,7 +413,7 @@ class Daemon {
   #probeSource(): ProbeSource {
     const pod = this.#pod;
     return {
-      volume: pod && (async () => (await import('../platform/sidecar/volume.ts')).readVolume(pod)),
+      volume: pod && (async () => (await import('../platform/sidecar.ts')).readVolume(pod)),
       ready: () => this.#ready(),
       metrics: async () => {
         this.#exportHealth();

@@ -1,8 +1,7 @@
 /** Lets the services test the API server's encryption keys, without permission to read any other file. */
 import { isAbsolute } from 'node:path';
 import type { ClusterConfig } from '../config/types.ts';
-import { findApiServerFile, readPresentKeys } from '../platform/encryption-config.ts';
-import { keysCredentialOf, MISSING_FILE } from '../platform/encryption-credential.ts';
+import { findApiServerFile, keysCredentialOf, MISSING_FILE, readPresentKeys } from '../platform/encryption-config.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { resolveLinks } from './directories.ts';

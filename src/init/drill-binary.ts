@@ -1,5 +1,5 @@
 /** Lets the service's drills start the etcd binary of this host. */
-import { findInServicePath, isScript, type UnitBinary } from '../platform/instances/binary.ts';
+import { findInServicePath, isScript, type UnitBinary } from '../platform/instances/units.ts';
 import { isSameFile } from '../platform/instances/files.ts';
 import type { Draft } from './draft.ts';
 

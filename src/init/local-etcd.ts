@@ -3,9 +3,9 @@ import { FILE_SETS } from '../config/formats/file-sets.ts';
 import { etcdctlGiven, mergeGiven, type Environment, type Flags } from '../config/load/given-values.ts';
 import { OPTIONS } from '../config/options/table.ts';
 import { usageError, WardenError } from '../errors.ts';
-import { readUnitBinary, type UnitBinary } from '../platform/instances/binary.ts';
+import { readUnitBinary, type UnitBinary } from '../platform/instances/units.ts';
 import { findLocalConnection } from '../platform/instances/connection.ts';
-import { listFlagFiles } from '../platform/instances/flag-files.ts';
+import { listFlagFiles } from '../platform/instances/api-server.ts';
 import { listInstances } from '../platform/instances/list.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 

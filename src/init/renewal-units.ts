@@ -2,7 +2,7 @@
  * Renders the timer for the renewals that a path unit misses. inotify watches the file behind a symbolic link, and that
  * file stays as it is when the link is swapped.
  */
-import { KEYS_CREDENTIAL_PREFIX } from '../platform/encryption-credential.ts';
+import { KEYS_CREDENTIAL_PREFIX } from '../platform/encryption-config.ts';
 import { DAEMON_UNIT } from './installed-service.ts';
 import { credentialsDirectoryOf } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, fileOf, word } from './units.ts';

@@ -1,7 +1,7 @@
 /** Words the proxy that `init` saves for the service, and how to remove it. */
 import { probePort } from '../etcd/cluster/address-probes.ts';
 import { readText } from '../platform/instances/files.ts';
-import { parseEnvironmentFile } from '../platform/instances/unit-syntax.ts';
+import { parseEnvironmentFile } from '../platform/instances/unit-files.ts';
 import { pickVariables, PROXY_URL_VARIABLES, PROXY_VARIABLES, type Variables } from '../util/net/environment.ts';
 import { proxyEnvFor } from '../util/net/proxy.ts';
 import { command } from '../util/quote.ts';

@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import { basename, resolve } from 'node:path';
 import { readText } from '../platform/instances/files.ts';
-import { parseEnvironmentFile, serviceDirectives, splitWords, withSpecifiers } from '../platform/instances/unit-syntax.ts';
+import { parseEnvironmentFile, serviceDirectives, splitWords, withSpecifiers } from '../platform/instances/unit-files.ts';
 import type { Variables } from '../util/net/environment.ts';
 
 export const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';

@@ -1,6 +1,6 @@
 /** Renders the systemd files that let the hardened units work with a configuration. */
 import { usageError } from '../errors.ts';
-import { MISSING_FILE } from '../platform/encryption-credential.ts';
+import { MISSING_FILE } from '../platform/encryption-config.ts';
 import { isInHome, isTemporary } from '../platform/sandbox.ts';
 
 export const CERTIFICATES_UNIT = 'etcd-warden-certificates';

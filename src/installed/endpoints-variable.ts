@@ -3,7 +3,7 @@ import { tryParseEndpoint } from '../config/formats/endpoint.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeEndpoints } from '../etcd/cluster/address-probes.ts';
-import { haveSharedEndpoint } from '../platform/instances/shared-endpoint.ts';
+import { haveSharedEndpoint } from '../platform/instances/endpoints.ts';
 
 const PROBE_TIMEOUT_MS = 2_000;
 

@@ -109,7 +109,7 @@ async function loadNamedStore(store: string, call: CommandCall, input: LoadInput
 }
 
 async function sharesEndpoint(first: readonly string[], second: readonly string[]): Promise<boolean> {
-  const { haveSharedEndpoint } = await import('../platform/instances/shared-endpoint.ts');
+  const { haveSharedEndpoint } = await import('../platform/instances/endpoints.ts');
   return haveSharedEndpoint(first, second);
 }
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { serviceDirectives } from '../platform/instances/unit-syntax.ts';
+import { serviceDirectives } from '../platform/instances/unit-files.ts';
 import { probeArgvOf, probeUnitOf } from './probe-unit.ts';
 
 const NAME = 'etcd-warden.service';

@@ -4,7 +4,7 @@ import { flagOptions } from '../config/options/flags.ts';
 import { DISKS_UNIT } from '../init/disk-units.ts';
 import { MOUNTS_UNIT } from '../init/store-mounts.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
-import { directivesOf } from '../platform/instances/unit-syntax.ts';
+import { directivesOf } from '../platform/instances/unit-files.ts';
 import { PROBE_VARIABLE, type ProbeScope } from './probe-protocol.ts';
 import type { InstalledUnit } from './units.ts';
 

@@ -9,7 +9,7 @@ import { asError, type ErrorDetails } from '../errors.ts';
 import { listServices } from '../init/installed-service.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
-import { serviceDirectives } from '../platform/instances/unit-syntax.ts';
+import { serviceDirectives } from '../platform/instances/unit-files.ts';
 import { type Properties, runTool, showUnits } from '../platform/start/tools.ts';
 import { writeWithMode } from '../disk/atomic-write.ts';
 import { orUndefined } from '../util/fallback.ts';

@@ -6,7 +6,7 @@ import { changeRancher, K3S, type Rancher, RKE2 } from './rancher.ts';
 import type { NewSetting } from './settings.ts';
 import { kubectlFor } from './statefulset/hosts.ts';
 import { MANIFESTS, POD_LOG, PODS_GONE, RESTART_KUBELET, stopPods, unparkPods } from './static-pods.ts';
-import { startWithTimeout } from './wait-commands.ts';
+import { startWithTimeout } from './shell-commands.ts';
 
 /** The ways in which etcd can run on a host. */
 export const PLATFORMS = ['systemd', 'kubeadm', 'rke2', 'k3s', 'docker', 'plain'] as const;

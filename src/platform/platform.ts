@@ -9,7 +9,7 @@ import { isAnyOnThisHost, isForeign, type Match, matchInstances, type WantedClus
 import type { Directories, EtcdInstance, Launch } from './instances/types.ts';
 import type { Platform } from './platform-table.ts';
 import { knownQuotaOf } from './quota-setting.ts';
-import type { RancherNode } from './rancher-node.ts';
+import type { RancherNode } from './instances/distributions.ts';
 import { configFileOf, settingOf } from './settings.ts';
 import { memberText } from '../util/names.ts';
 import { isStandaloneContainer } from '../util/container.ts';

@@ -4,7 +4,7 @@
  */
 import { command } from '../util/quote.ts';
 import type { NewSetting } from './settings.ts';
-import { startWithTimeout } from './wait-commands.ts';
+import { startWithTimeout } from './shell-commands.ts';
 
 export interface Rancher {
   readonly name: 'rke2' | 'k3s';

@@ -6,7 +6,7 @@ import { basename, dirname, isAbsolute, join } from 'node:path';
 import type { Command } from '../step.ts';
 import { command, quote } from '../util/quote.ts';
 import { and, described, enclosed, group, loop, or, pipe, sequence } from '../util/script.ts';
-import { waitForApiServer } from './wait-commands.ts';
+import { waitForApiServer } from './shell-commands.ts';
 
 export const MANIFESTS = '/etc/kubernetes/manifests';
 

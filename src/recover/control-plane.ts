@@ -10,7 +10,7 @@ import { hasData } from '../data-dir/data-dir.ts';
 import { exists, writeEdit } from '../data-dir/files.ts';
 import { refused } from '../errors.ts';
 import { NeedsManualSteps } from '../platform/manual-steps.ts';
-import { runHostCommand } from '../platform/service/run-command.ts';
+import { runHostCommand } from '../platform/start/tools.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
 import type { LocalConnection } from '../platform/instances/connection.ts';
 import { isSameFile } from '../platform/instances/files.ts';

@@ -1,7 +1,7 @@
 /** Finds the manual steps that do the work of `recover --join`, on any platform. */
 import { resolve } from 'node:path';
 import { listInstances } from '../platform/instances/list.ts';
-import { moveCopiesStep } from '../platform/instances/manifest-copies.ts';
+import { moveCopiesStep } from '../platform/instances/pods.ts';
 import { PLATFORM_TABLE } from '../platform/platform-table.ts';
 import type { Step } from '../step.ts';
 import type { ClusterConfig } from '../config/types.ts';

@@ -1,7 +1,7 @@
 /** The steps that all modes share on a host, and what a failure says about that host. */
 import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { probePort } from '../etcd/cluster/address-probes.ts';
-import { runHostCommand } from '../platform/service/run-command.ts';
+import { runHostCommand } from '../platform/start/tools.ts';
 import { controlKubelet, locateManifest } from '../platform/service/static-pods.ts';
 import type { HostStepName } from './decide/step-names.ts';
 import { hasChangedHost } from './decide/progress.ts';

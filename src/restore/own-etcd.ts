@@ -11,7 +11,7 @@ import type { JobContext } from '../context.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
 import { parseFingerprint } from '../format/fingerprint.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
-import { readRecords } from '../platform/attempts/records.ts';
+import { readRecords } from '../platform/attempts/read.ts';
 import { findHostUrl, withDockerFacts } from '../platform/instances/docker-facts.ts';
 import { findInstancesBehindEndpoints, isInOtherNetwork } from '../platform/instances/endpoints.ts';
 import { isSameFile } from '../platform/instances/files.ts';

@@ -10,7 +10,7 @@ import type { Command } from '../step.ts';
 import { formerNameOf, moveReasonOf, stampOf } from '../data-dir/moved-away.ts';
 import { listSetAside } from '../data-dir/set-aside.ts';
 import { readAttempts, type SetAsideData } from '../platform/attempts/read.ts';
-import { type Swap, swapCommand, type WalSwap } from '../platform/data-commands.ts';
+import { type Swap, swapCommand, type WalSwap } from '../platform/shell-commands.ts';
 import { isWithin } from '../util/mounts.ts';
 import { BLOCKER, type Directory, type TargetLocation } from './build/directory/location.ts';
 

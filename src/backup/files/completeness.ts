@@ -3,7 +3,7 @@ import { lstat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { FILE_SETS } from '../../config/formats/file-sets.ts';
 import type { FilesGap } from '../../format/files-gap.ts';
-import type { FlagFile } from '../../platform/instances/flag-files.ts';
+import type { FlagFile } from '../../platform/instances/api-server.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';

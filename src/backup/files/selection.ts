@@ -5,7 +5,7 @@ import { pathsOfFiles } from '../../config/formats/file-sets.ts';
 import { asError } from '../../errors.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { isMissing } from '../../platform/instances/files.ts';
-import { type FlagFile, listFlagFiles } from '../../platform/instances/flag-files.ts';
+import { type FlagFile, listFlagFiles } from '../../platform/instances/api-server.ts';
 import { mayBeHiddenIn, sandboxOf } from '../../platform/sandbox.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { orAbort } from '../../util/waiting.ts';

@@ -5,7 +5,7 @@
 import { basename } from 'node:path';
 import { mayBeConfiguration } from '../../kubernetes/encryption/configuration.ts';
 import { pathsInManifests } from '../../platform/encryption-config.ts';
-import type { FlagFile } from '../../platform/instances/flag-files.ts';
+import type { FlagFile } from '../../platform/instances/api-server.ts';
 import { decodeText } from '../../util/decode-text.ts';
 
 export interface ControlPlaneFile {

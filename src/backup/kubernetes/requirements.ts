@@ -22,8 +22,7 @@ import { describeFaults, mergeNeededKeys } from '../../kubernetes/encryption/nee
 import { isObject } from '../../kubernetes/json.ts';
 import { visitLiveKeys } from '../../mvcc/integrity-scan/visit-live-keys.ts';
 import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
-import { type ApiServerFile, findApiServerFile } from '../../platform/encryption-config.ts';
-import { readKeysCredential, withKeysAdvice } from '../../platform/encryption-credential.ts';
+import { type ApiServerFile, findApiServerFile, readKeysCredential, withKeysAdvice } from '../../platform/encryption-config.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { release } from '../../store/release-buffer.ts';
 import type { AttemptResult } from '../take/snapshot/attempt.ts';

@@ -6,7 +6,7 @@ import { FULL_CONTENT, plannedInput, plannedPeers, plannedSource, repeatedBlocks
 import { Block, type Command, screenLinesOf } from '../../step.ts';
 import { rancherReplacement } from '../../member/replace/platforms.ts';
 import { moveDataCommand } from '../../member/replace/step-text.ts';
-import { setAsideClusterCommand, swapCommand } from '../../platform/data-commands.ts';
+import { setAsideClusterCommand, swapCommand } from '../../platform/shell-commands.ts';
 import { PLATFORMS, serviceCommands } from '../../platform/platform-table.ts';
 import { K3S, RKE2 } from '../../platform/rancher.ts';
 import { planRestore } from '../../restore/plan/plan.ts';

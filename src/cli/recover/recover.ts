@@ -7,7 +7,7 @@ import { isHealthy } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import { listInstances } from '../../platform/instances/list.ts';
-import { explainAbsentEtcd } from '../../platform/instances/without-etcd.ts';
+import { explainAbsentEtcd } from '../../platform/instances/distributions.ts';
 import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { hasConfiguredStore } from '../../recover/context.ts';
 import { joinHostOf } from '../../recover/decide/join.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { VolumeReport } from '../../platform/sidecar/volume.ts';
+import type { VolumeReport } from '../../platform/sidecar.ts';
 import { type Evidence, weighEvidence } from './evidence.ts';
 
 const PODS = ['etcd-0', 'etcd-1', 'etcd-2'];

@@ -1,5 +1,5 @@
 /** Decides from the reports of all pods what an empty volume may do. Pure. */
-import type { VolumeReport } from '../../platform/sidecar/volume.ts';
+import type { VolumeReport } from '../../platform/sidecar.ts';
 
 export type Evidence =
   /** The cluster was created with this volume, which has never had data. */

@@ -5,7 +5,7 @@ import { asError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';
 import { isHealthy } from '../../etcd/cluster/voters.ts';
-import { isClusterOfPod, type SidecarPod } from '../../platform/sidecar/pod.ts';
+import { isClusterOfPod, type SidecarPod } from '../../platform/sidecar.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { type BootstrapState, tryBootstrap } from './bootstrap.ts';

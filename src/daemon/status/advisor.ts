@@ -5,7 +5,7 @@ import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Step } from '../../step.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
-import { sidecarPodOf } from '../../platform/sidecar/pod.ts';
+import { sidecarPodOf } from '../../platform/sidecar.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 

@@ -2,8 +2,8 @@
 import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { strayOf } from '../../etcd/cluster/voters.ts';
 import type { Member } from '../../etcd/types.ts';
-import { setAsideClusterCommand } from '../../platform/data-commands.ts';
-import { podWithPeerUrl, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
+import { setAsideClusterCommand } from '../../platform/shell-commands.ts';
+import { podWithPeerUrl, VOLUME_PATH } from '../../platform/sidecar.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { noteWith, type Step } from '../../step.ts';
 import { and, described, loop, prefixed } from '../../util/script.ts';

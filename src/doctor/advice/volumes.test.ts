@@ -3,7 +3,7 @@ import { lineOf } from '../../step.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import { podMember, sidecarPod } from '../../../test/support/kubernetes/sidecar-pods.ts';
 import type { Member } from '../../etcd/types.ts';
-import type { VolumeReport } from '../../platform/sidecar/volume.ts';
+import type { VolumeReport } from '../../platform/sidecar.ts';
 import { command } from '../../util/quote.ts';
 import { advise, nextSteps } from '../advice.ts';
 import { evaluateMembers } from '../members/evaluate.ts';

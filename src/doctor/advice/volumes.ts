@@ -3,7 +3,7 @@ import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Step } from '../../step.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
-import { volumeFile } from '../../platform/sidecar/volume.ts';
+import { volumeFile } from '../../platform/sidecar.ts';
 import { command } from '../../util/quote.ts';
 import { mayBeDown } from '../assessment/outage.ts';
 import type { Finding } from '../types.ts';

@@ -3,7 +3,7 @@ import { type FailedAttempts, readFailedAttempts } from '../../backup/failed-att
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { JobContext } from '../../context.ts';
 import { exists } from '../../platform/instances/files.ts';
-import { splitWords } from '../../platform/instances/unit-syntax.ts';
+import { splitWords } from '../../platform/instances/unit-files.ts';
 import { configVariableOf, listOwnTimers } from '../../platform/own-timers.ts';
 import { type Properties, showUnits } from '../../platform/start/tools.ts';
 import { formatAgo } from '../../util/units.ts';

@@ -10,7 +10,7 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { diskReader, findMemberDirectories, type MemberDirectories } from '../../maintenance/observe/disks.ts';
 import { findLocalMembers } from '../../maintenance/observe/local-members.ts';
 import { findDiskPaths } from '../../platform/record/observe.ts';
-import { sidecarPodOf } from '../../platform/sidecar/pod.ts';
+import { sidecarPodOf } from '../../platform/sidecar.ts';
 import { walRetentionOf } from '../../platform/wal-retention.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';

@@ -9,7 +9,7 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
-import { explainAbsentEtcd } from '../../platform/instances/without-etcd.ts';
+import { explainAbsentEtcd } from '../../platform/instances/distributions.ts';
 import { readOpenJournals } from '../../platform/attempts/journals.ts';
 import { listMaskedUnits } from '../../platform/start/unit.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';

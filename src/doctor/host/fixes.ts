@@ -1,7 +1,7 @@
 /** Builds the steps that several causes share. Pure. */
 import { majority } from '../../etcd/cluster/voters.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { logFilesOf } from '../../platform/service/log-files.ts';
+import { logFilesOf } from '../../platform/service/logs.ts';
 import { memberLocation, type Step } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { plural } from '../../util/plural.ts';

@@ -1,6 +1,6 @@
 /** Warns of settings that do no harm until etcd restarts. Pure. */
 import { isAbsolute } from 'node:path';
-import { describeCopies, moveCopiesStep } from '../../platform/instances/manifest-copies.ts';
+import { describeCopies, moveCopiesStep } from '../../platform/instances/pods.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { configFileOf, isSet, settingOf } from '../../platform/settings.ts';

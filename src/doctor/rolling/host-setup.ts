@@ -4,7 +4,7 @@ import { type DetectedPlatform, detectPlatform } from '../../platform/platform.t
 import { readOwnNamespace } from '../../platform/statefulset/hosts.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { type MemberHost, PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import { readRancherNode } from '../../platform/rancher-node.ts';
+import { readRancherNode } from '../../platform/instances/distributions.ts';
 import type { CheckContext } from '../types.ts';
 
 /**

@@ -7,8 +7,7 @@ import { type DataPaths, readWalIdentity } from '../../data-dir/data-dir.ts';
 import { type DiskRoom, readDiskRoom } from '../../data-dir/disk.ts';
 import type { Launch } from '../../platform/instances/types.ts';
 import { findDiskPaths } from '../../platform/record/observe.ts';
-import { sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar/pod.ts';
-import { fetchVolumes } from '../../platform/sidecar/volume.ts';
+import { fetchVolumes, sidecarPodOf, VOLUME_PATH } from '../../platform/sidecar.ts';
 import { isErrno } from '../../util/errno.ts';
 import { findLocalMembers, type LocalMembers } from './local-members.ts';
 

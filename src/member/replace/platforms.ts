@@ -1,10 +1,10 @@
 /** Replaces a member where the platform chooses its settings: on RKE2 and k3s, and in a StatefulSet. */
 import { hex } from '../../etcd/ids.ts';
-import { setAsideCommand } from '../../platform/data-commands.ts';
+import { setAsideCommand } from '../../platform/shell-commands.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
-import type { RancherNode } from '../../platform/rancher-node.ts';
+import type { RancherNode } from '../../platform/instances/distributions.ts';
 import type { Rancher } from '../../platform/rancher.ts';
-import { podWithPeerUrl, type SidecarPod } from '../../platform/sidecar/pod.ts';
+import { podWithPeerUrl, type SidecarPod } from '../../platform/sidecar.ts';
 import { kubectlFor } from '../../platform/statefulset/hosts.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import type { Step } from '../../step.ts';

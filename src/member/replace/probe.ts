@@ -20,7 +20,7 @@ import { tryEdits } from '../../platform/service/edits.ts';
 import { cannotSetError, membershipChanges } from '../../platform/service/settings-text.ts';
 import type { EtcdService } from '../../platform/service/types.ts';
 import { givenSettings } from '../../platform/settings.ts';
-import { initialClusterOfPods, type SidecarPod } from '../../platform/sidecar/pod.ts';
+import { initialClusterOfPods, type SidecarPod } from '../../platform/sidecar.ts';
 import { maximum } from '../../util/arrays.ts';
 import { command } from '../../util/quote.ts';
 import { findJoinObstacle } from '../join.ts';

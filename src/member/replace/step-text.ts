@@ -5,7 +5,7 @@ import { etcdctl } from '../../etcd/client/etcdctl.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { setAsideCommand, SHELL_STAMP } from '../../platform/data-commands.ts';
+import { setAsideCommand, SHELL_STAMP } from '../../platform/shell-commands.ts';
 import { joinRoleOf, nameOf, nextStep, subjectOf } from './next-step.ts';
 import type { ReplaceState, Step, StepKind } from './types.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { unknownLaunch } from '../../platform/instances/launch.ts';
-import { withChange } from '../../platform/service/edited-launch.ts';
+import { withChange } from '../../platform/service/edits.ts';
 import { unknown } from '../../platform/statefulset/unknown-values.ts';
 import { clientGates } from './gates.ts';
 

@@ -5,7 +5,7 @@ import { afterAll, expect, test } from 'vitest';
 import { createCa } from '../../../test/support/network/certificates.ts';
 import { unknownLaunch } from '../../platform/instances/launch.ts';
 import type { Launch } from '../../platform/instances/types.ts';
-import { withChange } from '../../platform/service/edited-launch.ts';
+import { withChange } from '../../platform/service/edits.ts';
 import { checkHandshake } from './next-start.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'warden-rehearsals-'));

@@ -1,24 +1,26 @@
-/**
- * Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing.
- *
- * After a `recover`, and then a `restore` whose member was never started:
- *
- *     etcd.before-restore-T1   the original data
- *     etcd.before-restore-T2   built by `recover`; etcd has run on it
- *     etcd                     built by `restore`; etcd has not run on it
- *
- * A rollback moves only data. Records and journals are therefore matched to data by its cluster ID, not by their names.
- */
-import { join } from 'node:path';
+/** Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing. */
+import { realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { type DataPaths, hasData, readWalIdentity, walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { readFileHead } from '../../data-dir/files.ts';
 import { type MoveReason, moveReasonOf } from '../../data-dir/moved-away.ts';
+import { resolveLinks } from '../../data-dir/paths.ts';
 import { listNames, locateAllSetAside, stampIn } from '../../data-dir/set-aside.ts';
 import { endsAsRestored } from '../../data-dir/wal.ts';
 import { hex } from '../../etcd/ids.ts';
+import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES } from '../../format/restore-record.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { type JournalHead, type OpenJournal, readJournalsOf } from './journals.ts';
-import { readRecords } from './records.ts';
+
+// § Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing.
+//
+// After a `recover`, and then a `restore` whose member was never started:
+//
+//     etcd.before-restore-T1   the original data
+//     etcd.before-restore-T2   built by `recover`; etcd has run on it
+//     etcd                     built by `restore`; etcd has not run on it
+//
+// A rollback moves only data. Records and journals are therefore matched to data by its cluster ID, not by their names.
 
 /** More than a restore writes to the WAL. */
 const RESTORED_WAL_BYTES = 65_536;
@@ -80,4 +82,41 @@ export async function isWalAsRestored(walDir: string): Promise<boolean> {
   const [only, ...later] = (await listNames(walDir)).filter((name) => /^[\da-f-]+\.wal$/.test(name));
   if (only === undefined || later.length > 0) return false;
   return readFileHead(join(walDir, only), RESTORED_WAL_BYTES).then(endsAsRestored, () => false);
+}
+
+// § Finds and reads the restore records of a data directory.
+
+export const RECORD_SUFFIX = '.restore.json';
+
+/** Includes the records that later restores have moved aside, and skips unreadable ones. Returns the oldest first. */
+export async function readRecords(dataDir: string): Promise<RestoreRecord[]> {
+  const real = await resolveLinks(dataDir);
+  const isRecord = (name: string): boolean => name.startsWith(`${basename(real)}.`) && name.includes(RECORD_SUFFIX);
+  const records: RestoreRecord[] = [];
+  for (const directory of [dirname(real), real]) {
+    for (const name of (await listNames(directory)).filter(isRecord)) {
+      const record = await readRecord(join(directory, name)).catch(() => undefined);
+      if (record !== undefined) records.push(record);
+    }
+  }
+  return records.toSorted((a, b) => Date.parse(a.time) - Date.parse(b.time));
+}
+
+async function readRecord(path: string): Promise<RestoreRecord> {
+  return decodeRestoreRecord(await readFileHead(path, RESTORE_RECORD_MAX_BYTES));
+}
+
+/**
+ * A restore resolves symlinks, and writes the record inside the data directory if the parent directory is read-only.
+ * Operators and plans know only the name of the data directory.
+ * @param path `NAME.restore.json` next to the data directory
+ * @returns the path of the record, or `path` if there is no record
+ */
+export async function findRecordFile(path: string): Promise<string> {
+  if (!path.endsWith(RECORD_SUFFIX)) return path;
+  const named = path.slice(0, -RECORD_SUFFIX.length);
+  const real = await realpath(named).catch(() => named);
+  for (const each of [path, `${real}${RECORD_SUFFIX}`, join(real, `${basename(real)}${RECORD_SUFFIX}`)])
+    if ((await stat(each).catch(() => undefined)) !== undefined) return each;
+  return path;
 }

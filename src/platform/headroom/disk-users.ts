@@ -11,7 +11,7 @@ import type { MeasuredDisk } from '../../disk/headroom.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { EtcdInstance } from '../instances/types.ts';
 import { findDiskPaths, observeInstances } from '../record/observe.ts';
-import { VOLUME_PATH } from '../sidecar/pod.ts';
+import { VOLUME_PATH } from '../sidecar.ts';
 import { succeeds } from '../../util/waiting.ts';
 import type { DiskUsers, Kubelet } from './size.ts';
 

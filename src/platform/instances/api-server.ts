@@ -1,15 +1,18 @@
-/** Determines whether the Kubernetes API server of this host uses a given etcd, and with which certificates. */
-import { basename, join } from 'node:path';
-import { givenSettings, type UsedSettings, settingOf } from '../settings.ts';
+/** Finds the Kubernetes API server of this host that uses a given etcd, and the files that the flags of both name. */
+import { basename, isAbsolute, join } from 'node:path';
 import { pushAll } from '../../util/arrays.ts';
+import { givenSettings, settingOf, type UsedSettings } from '../settings.ts';
 import { findInstancesBehindEndpoints } from './endpoints.ts';
 import { readText, viewThrough, WHOLE_HOST } from './files.ts';
 import { tlsFilesOf } from './launch.ts';
+import { listInstances } from './list.ts';
 import { commandOf, parsePod, readManifestFiles, viewOfContainer } from './pods.ts';
 import { listProcesses } from './processes.ts';
 import type { EtcdInstance, FileView } from './types.ts';
 import { listCandidateUnits } from './unit-files.ts';
 import { readUnitCommand } from './units.ts';
+
+// § Determines whether the Kubernetes API server of this host uses a given etcd, and with which certificates.
 
 /** The API server is a static pod of this host. */
 export interface LocalApiServer {
@@ -72,7 +75,7 @@ export async function listControlPlaneUnits(
 }
 
 /** Returns the API servers of this host that use this cluster, in static pods and in units of any name. */
-export async function listApiServers(cluster: LocalCluster, signal: AbortSignal, root = '/'): Promise<ApiServer[]> {
+async function listApiServers(cluster: LocalCluster, signal: AbortSignal, root = '/'): Promise<ApiServer[]> {
   const servers = await readApiServerPods(root);
   for (const unit of await listKubernetesUnits(root)) {
     const argv = await readComponentCommand(unit, signal, root);
@@ -158,4 +161,44 @@ function etcdServersOf(used: Pick<ApiServer, 'settings'>): string[] {
   // An override has the form GROUP/RESOURCE#URL;URL.
   const overrides = (settingOf(used, 'etcd-servers-overrides') ?? '').split(',').flatMap((each) => each.split('#')[1]?.split(';') ?? []);
   return [...(settingOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
+}
+
+// § Lists the files that the flags of a cluster's etcd and API server name on this host.
+
+export interface FlagFile {
+  readonly component: 'etcd' | 'kube-apiserver';
+  readonly flag: string;
+  /** The path on the host. It may not exist. */
+  readonly path: string;
+}
+
+/** Whether this flag of a control-plane component names a file that it reads. */
+export function isInputFlag(flag: string): boolean {
+  return /(?:file|config|-key|-certificate|-authority)$/.test(flag) && !flag.startsWith('log-');
+}
+
+/**
+ * Also finds those of a stopped unit or pod.
+ * @param endpoints the client URLs of the cluster
+ */
+export async function listFlagFiles(endpoints: readonly string[], signal: AbortSignal, root = '/'): Promise<FlagFile[]> {
+  // Only hosts and ports are compared.
+  const urls = endpoints.map((endpoint) => (endpoint.includes('://') ? endpoint : `https://${endpoint.trim()}`));
+  const instances = await listInstances(signal, root);
+  const own = [...(await findInstancesBehindEndpoints(instances, urls, root))];
+  const files: FlagFile[] = [];
+  for (const { effective } of own)
+    for (const [flag, path] of Object.entries(effective.tlsFiles ?? {})) files.push({ component: 'etcd', flag, path });
+  for (const { settings, view } of await listApiServers({ instances, own, urls }, signal, root))
+    for (const { name: flag, value } of settings.filter(({ name }) => isInputFlag(name))) {
+      const onHost = pathsIn(flag, value).flatMap((path) => view.toHost(path) ?? []);
+      for (const path of onHost) files.push({ component: 'kube-apiserver', flag, path });
+    }
+  return files;
+}
+
+/** `--tls-sni-cert-key` has the form CERTIFICATE,KEY:NAMES. */
+function pathsIn(flag: string, value: string): string[] {
+  const parts = flag === 'tls-sni-cert-key' ? value.split(/[,:]/) : [value];
+  return parts.filter((part) => isAbsolute(part));
 }

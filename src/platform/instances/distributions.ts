@@ -1,12 +1,14 @@
-/** Finds the etcd that RKE2, k3s, k0s or OpenShift manages. They generate its settings at every start. */
+/** Recognizes the nodes of RKE2, k3s, k0s and OpenShift: the etcd that they manage, their roles, and those that run no etcd. */
 import { join } from 'node:path';
 import { K3S, type Rancher, RKE2 } from '../rancher.ts';
 import { parseYaml } from '../settings.ts';
-import { exists, listNames, readText, viewThrough, WHOLE_HOST } from './files.ts';
+import { exists, isMissing, listNames, readText, viewThrough, WHOLE_HOST } from './files.ts';
 import { readLaunch } from './launch.ts';
 import type { HostProcess } from './processes.ts';
 import type { FoundDefinition, Launch } from './types.ts';
 import { readUnitFiles } from './unit-files.ts';
+
+// § Finds the etcd that RKE2, k3s, k0s or OpenShift manages. They generate its settings at every start.
 
 export async function listDistributions(processes: readonly HostProcess[], root: string): Promise<FoundDefinition[]> {
   const found = await Promise.all([
@@ -19,7 +21,7 @@ export async function listDistributions(processes: readonly HostProcess[], root:
 }
 
 /** Returns the command line of a server's unit, and its configuration files merged in the order in which it reads them. */
-export async function readRancherSettings(
+async function readRancherSettings(
   { unit, config }: Rancher,
   root: string,
 ): Promise<{ readonly args: readonly string[]; readonly options: Readonly<Record<string, unknown>>; readonly hasUnit: boolean }> {
@@ -42,7 +44,7 @@ interface RancherDatastore {
 }
 
 /** @param running the command line of the running server */
-export async function readRancherDatastore(rancher: Rancher, running: readonly string[], root: string): Promise<RancherDatastore> {
+async function readRancherDatastore(rancher: Rancher, running: readonly string[], root: string): Promise<RancherDatastore> {
   const { args, options, hasUnit } = await readRancherSettings(rancher, root);
   const argv = [...running, ...args].join(' ');
   const moved = / (?:--data-dir|-d)[= ](\/\S+)/.exec(argv)?.[1] ?? options['data-dir'];
@@ -99,4 +101,103 @@ function tlsArgs(dataDir: string, ca: string): string[] {
 
 function launchOf(args: readonly string[], root: string, gap?: string): Promise<Launch> {
   return readLaunch({ args, environment: new Map(), view: viewThrough([WHOLE_HOST], '/', root), gap });
+}
+
+// § Recognizes Kubernetes nodes that run no etcd by design. Where nothing listens on such a node, no quorum was lost.
+
+export interface EtcdAbsence {
+  /** Starts with "this host". */
+  readonly message: string;
+  readonly hint: string;
+}
+
+const ENABLED_UNITS = 'etc/systemd/system/multi-user.target.wants';
+const ONLY_ETCD = 'etcd-warden backs up only etcd';
+const OTHER_HOST = 'run etcd-warden on a host with etcd, or name its members with --endpoints';
+
+/** Call it only if this host has no etcd instance. Returns undefined unless the files of the host show the reason. */
+export async function explainAbsentEtcd(root = '/'): Promise<EtcdAbsence | undefined> {
+  const found = await Promise.all([
+    readRancherAbsence(K3S, root),
+    readRancherAbsence(RKE2, root),
+    readK0sAbsence(root),
+    readMicroK8s(root),
+    readKubeadmWorker(root),
+  ]);
+  return found.find((absence) => absence !== undefined);
+}
+
+async function readRancherAbsence(rancher: Rancher, root: string): Promise<EtcdAbsence | undefined> {
+  const { name, product } = rancher;
+  const { kind, server } = await readRancherDatastore(rancher, [], root);
+  switch (kind) {
+    case 'sqlite': {
+      const migrate = rancher === K3S ? ', or switch k3s to etcd with `cluster-init: true`' : '';
+      return absence(
+        `${product} keeps its data in SQLite`,
+        `back up ${server}/db and ${server}/token with another tool${migrate}; ${ONLY_ETCD}`,
+      );
+    }
+    case 'external':
+      return absence(
+        `${product} keeps its data in the database of \`datastore-endpoint\``,
+        `if that database is etcd, name its members with --endpoints; ${ONLY_ETCD}`,
+      );
+    case 'agent':
+      // A server that has lost its directory looks the same, but has no such unit enabled.
+      return (await exists(join(root, ENABLED_UNITS, `${name}-agent.service`)))
+        ? absence(`it is an agent of ${product}`, OTHER_HOST)
+        : undefined;
+    default:
+      return undefined;
+  }
+}
+
+async function readK0sAbsence(root: string): Promise<EtcdAbsence | undefined> {
+  if (!(await exists(join(root, 'var/lib/k0s/db/state.db')))) return undefined;
+  return absence('k0s keeps its data in SQLite', `use \`k0s backup\`; ${ONLY_ETCD}`);
+}
+
+/** Kine translates etcd's API for another database. */
+async function readMicroK8s(root: string): Promise<EtcdAbsence | undefined> {
+  const args = await readText(join(root, 'var/snap/microk8s/current/args/kube-apiserver'));
+  if (!/^--etcd-servers.*kine\.sock/m.test(args ?? '')) return undefined;
+  return absence('MicroK8s keeps its data in dqlite', `use \`microk8s dbctl backup\`; ${ONLY_ETCD}`);
+}
+
+/** A damaged control-plane node still has some of its own files. */
+async function readKubeadmWorker(root: string): Promise<EtcdAbsence | undefined> {
+  const inKubernetes = (name: string): string => join(root, 'etc/kubernetes', name);
+  const ofEveryNode = ['kubelet.conf', 'pki/ca.crt'].map(inKubernetes);
+  const ofControlPlane = ['admin.conf', 'scheduler.conf', 'pki/sa.key', 'pki/etcd', 'manifests/kube-apiserver.yaml'].map(inKubernetes);
+  const signs = await Promise.all([...ofEveryNode.map(exists), ...[...ofControlPlane, join(root, 'var/lib/etcd')].map(isMissing)]);
+  return signs.every(Boolean) ? absence('it is a Kubernetes worker node', OTHER_HOST) : undefined;
+}
+
+function absence(reason: string, hint: string): EtcdAbsence {
+  return { message: `this host has no etcd, because ${reason}`, hint };
+}
+
+// § Reads how an RKE2 or k3s server is managed, and which roles it has. Both decide how its cluster is restored.
+
+export interface RancherNode {
+  /** The file which shows that Rancher provisioned this node. Undefined for a standalone or imported cluster. */
+  readonly managedBy: string | undefined;
+  /** This server runs either etcd or an API server, so the cluster has servers of both kinds. */
+  readonly splitRoles: boolean;
+}
+
+const ROLE_SETTINGS = ['disable-apiserver', 'disable-etcd'];
+
+export async function readRancherNode(rancher: Rancher, root = '/'): Promise<RancherNode> {
+  // Rancher's system agent writes the first file, and is configured by the second.
+  const markers = [`${rancher.config}.d/50-rancher.yaml`, '/etc/rancher/agent/config.yaml'];
+  const found = await Promise.all(markers.map((path) => exists(join(root, path))));
+  const { args, options } = await readRancherSettings(rancher, root);
+  // Flags override the files. The k3s installer puts flags into the unit.
+  const isSet = (name: string): boolean => {
+    const flag = args.findLast((arg) => arg === `--${name}` || arg.startsWith(`--${name}=`));
+    return /^(?:true|yes|on|t|1)$/i.test(flag === undefined ? String(options[name]) : (flag.split('=')[1] ?? 'true'));
+  };
+  return { managedBy: markers[found.indexOf(true)], splitRoles: ROLE_SETTINGS.some(isSet) };
 }

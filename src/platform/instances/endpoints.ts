@@ -1,12 +1,15 @@
-/**
- * Determines which instances serve the endpoints of a cluster. Several can use the same port, in containers or on
- * different addresses.
- */
+/** Determines which instances serve the endpoints of a cluster. */
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
+import { withoutBrackets } from '../../util/net/host.ts';
+import { readOwnAddresses } from '../../util/own-addresses.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import type { EtcdInstance } from './types.ts';
+
+// § Determines which instances serve the endpoints of a cluster. Several can use the same port, in containers or on
+// different addresses.
 
 const DNS_LOOKUP_TIMEOUT_MS = 2_000;
 const WILDCARD_ADDRESSES: ReadonlySet<string> = new Set(['', '0.0.0.0', '[::]']);
@@ -83,7 +86,7 @@ async function readNetwork(pid: string, root: string): Promise<Network> {
   return { id: file?.ino, addresses: new Set(addresses.map(bracketedHostOf)) };
 }
 
-export async function resolveAddresses(host: string): Promise<readonly string[]> {
+async function resolveAddresses(host: string): Promise<readonly string[]> {
   if (/^\[|^[\d.]+$/.test(host)) return [host];
   if (host === 'localhost') return ['127.0.0.1', '[::1]'];
   const found = await raceTimeout(DNS_LOOKUP_TIMEOUT_MS, undefined, () => lookup(host, { all: true })).catch(() => undefined);
@@ -99,4 +102,23 @@ function bracketedHostOf(url: string): string {
 
 function portOf(url: string): string {
   return /:(\d+)\/?$/.exec(url.trim())?.[1] ?? '2379';
+}
+
+// § Compares client addresses that may be spelled differently, without connecting to them.
+
+/** Ignores the scheme, and resolves names. All addresses of this host count as one. */
+export async function haveSharedEndpoint(first: readonly string[], second: readonly string[]): Promise<boolean> {
+  if (first.some((address) => second.includes(address))) return true;
+  const resolveAll = async (addresses: readonly string[]): Promise<string[]> => (await Promise.all(addresses.map(resolveSpellings))).flat();
+  const [ours, theirs] = await Promise.all([resolveAll(first), resolveAll(second)]);
+  return ours.some((spelling) => theirs.includes(spelling));
+}
+
+async function resolveSpellings(address: string): Promise<string[]> {
+  const endpoint = tryParseEndpoint(address, false);
+  if ('problem' in endpoint) return [];
+  const resolved = await resolveAddresses(new URL(endpoint.url).hostname);
+  const hosts = [endpoint.host, ...resolved.map(withoutBrackets)];
+  const own = new Set([...readOwnAddresses(), '127.0.0.1', '::1', '0.0.0.0']);
+  return hosts.map((host) => `${own.has(host) ? 'localhost' : host} ${endpoint.port}`);
 }

@@ -1,16 +1,25 @@
-/** Finds the systemd units that start etcd, and the settings of their next start. */
-import { glob } from 'node:fs/promises';
-import { basename, dirname, isAbsolute, join, relative } from 'node:path';
+/** Finds the systemd units that start etcd, their binaries, and the settings of their next start. */
+import { glob, stat } from 'node:fs/promises';
+import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { readFileHead } from '../../data-dir/files.ts';
 import { configFileOf, type SettingsFile } from '../settings.ts';
+import { runTool } from '../start/tools.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
-import { isScript, locateBinary } from './binary.ts';
 import { assignmentOf, findEtcdCommand, isEtcdBinary } from './command-line.ts';
-import { isMissing, isUnreadable, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
+import { exists, isMissing, isUnreadable, readText, viewThrough, type Volume, WHOLE_HOST } from './files.ts';
 import { readLaunch } from './launch.ts';
-import { listLoadedInstances, showUnit } from './systemctl.ts';
-import type { EtcdCommand, FoundDefinition, Launch } from './types.ts';
-import { listCandidateUnits, readUnitFiles, type Service } from './unit-files.ts';
-import { expandVariables, parseEnvironmentFile, withoutComments } from './unit-syntax.ts';
+import type { Definition, EtcdCommand, FoundDefinition, Launch } from './types.ts';
+import {
+  expandVariables,
+  listCandidateUnits,
+  parseEnvironmentFile,
+  readUnitFiles,
+  type Service,
+  splitWords,
+  withoutComments,
+} from './unit-files.ts';
+
+// § Finds the systemd units that start etcd, and the settings of their next start.
 
 /** A unit with such a name counts as etcd even if a script starts it. */
 const ETCD_UNIT_NAME = /^etcd(?:[-_]?(?:member|server|main|events|\d+))?(?:@.+)?\.service$/;
@@ -175,4 +184,98 @@ function volumesOf({ wordsOf }: Service): Volume[] {
     return { source, target };
   });
   return [wordsOf('RootImage').length > 0 ? { target: '/', source: undefined } : { ...WHOLE_HOST, source: jail ?? '/' }, ...binds];
+}
+
+// § Asks systemd how it has loaded a unit. That can differ from the files until `systemctl daemon-reload`.
+
+export interface LoadedUnit {
+  /** Undefined if systemd has no such unit, or if it is masked. */
+  readonly service: Service | undefined;
+  readonly active: boolean | undefined;
+  /** The files have changed since systemd read them. */
+  readonly isStale: boolean;
+}
+
+const PROPERTIES =
+  'LoadState,ActiveState,NeedDaemonReload,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,RootDirectory,RootImage,BindPaths,StateDirectory,Type';
+
+/** @returns undefined if systemd does not run or does not respond */
+async function showUnit(unit: string, signal: AbortSignal): Promise<LoadedUnit | undefined> {
+  const { stdout: output } = await runTool(['systemctl', 'show', unit, '--no-pager', `--property=${PROPERTIES}`], signal);
+  const lines = output.split('\n');
+  const valuesOf = (name: string): string[] =>
+    lines.flatMap((line) => (line.startsWith(`${name}=`) ? line.slice(name.length + 1) || [] : []));
+  const [[loadState], [activeState]] = [valuesOf('LoadState'), valuesOf('ActiveState')];
+  // The arguments are joined with spaces, without quotes. The first is the process name, which can differ from the path.
+  const [, path, argv] = /^ExecStart=\{ (?:path=(.*?) ; )?argv\[\]=([^]*?) ; ignore_errors=/m.exec(output) ?? [];
+  // In a chroot, systemctl prints a notice and exits with 0.
+  if (loadState === undefined && argv === undefined) return undefined;
+  const [name = '', ...args] = argv?.split(' ') ?? [];
+  return {
+    active: activeState === undefined ? undefined : !['inactive', 'failed'].includes(activeState),
+    isStale: valuesOf('NeedDaemonReload')[0] === 'yes',
+    service: ['not-found', 'masked'].includes(loadState ?? '')
+      ? undefined
+      : {
+          argv: argv === undefined ? [] : [path ?? name, ...args],
+          expands: true,
+          environment: valuesOf('Environment').flatMap(splitWords),
+          environmentFiles: valuesOf('EnvironmentFiles').map((line) =>
+            line.replace(/^(.*) \(ignore_errors=(\w+)\)$/, (_, file: string, ignored) => (ignored === 'yes' ? `-${file}` : file)),
+          ),
+          wordsOf: (name) => (name === 'WorkingDirectory' ? valuesOf(name) : valuesOf(name).flatMap(splitWords)),
+        },
+  };
+}
+
+/** Lists the instances of a template that were started without being enabled. */
+async function listLoadedInstances(template: string, signal: AbortSignal): Promise<string[]> {
+  const { stdout: output } = await runTool(
+    ['systemctl', 'list-units', '--all', '--plain', '--no-legend', '--no-pager', template.replace('@', '@*')],
+    signal,
+  );
+  return output.match(/^\S+@\S+\.service\b/gm) ?? [];
+}
+
+// § Locates the etcd binary of a unit, and decides whether this process may run it.
+
+/** The PATH that systemd gives to a service. */
+const SERVICE_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+export async function findInServicePath(name: string, root = '/', searchPath = SERVICE_PATH): Promise<string | undefined> {
+  for (const directory of searchPath.split(':').filter((each) => isAbsolute(each)))
+    if (await exists(join(root, directory, name))) return join(directory, name);
+  return undefined;
+}
+
+export async function isScript(path: string): Promise<boolean> {
+  const head = await readFileHead(path, 2).catch(() => '');
+  return head.toString() === '#!';
+}
+
+/** Returns the absolute path of a binary that a shell or a wrapper starts. A script has none, because it may ignore its arguments. */
+async function locateBinary({ binary, environment, view }: EtcdCommand, root: string): Promise<string | undefined> {
+  if (binary === undefined) return undefined;
+  let path: string | undefined;
+  if (isAbsolute(binary)) path = view.toHost(binary);
+  else if (!binary.includes('/')) path = await findInServicePath(binary, root, environment.get('PATH'));
+  else if (view.cwd !== undefined) path = view.toHost(resolve(view.cwd, binary));
+  if (path === undefined || (await isScript(join(root, path)))) return undefined;
+  return path;
+}
+
+export interface UnitBinary {
+  readonly path: string;
+  /** False if another user may change it. The unit may run it with fewer permissions than this process has. */
+  readonly isTrusted: boolean;
+}
+
+/** @returns undefined unless a unit runs a known binary of this host */
+export async function readUnitBinary({ platform, next }: Definition, root = '/'): Promise<UnitBinary | undefined> {
+  const path = next?.binary;
+  if (platform !== 'systemd' || next?.image !== undefined || path === undefined || !isAbsolute(path)) return undefined;
+  const stats = await stat(join(root, path)).catch(() => undefined);
+  if (stats === undefined) return undefined;
+  const isWorldWritable = (stats.mode & 0o002) !== 0;
+  return { path, isTrusted: [0, process.getuid?.()].includes(stats.uid) && !isWorldWritable };
 }

@@ -6,9 +6,8 @@ import { removeDirectory, temporaryDirectory } from '../../../test/support/watch
 import { listInstances } from '../instances/list.ts';
 import type { Launch } from '../instances/types.ts';
 import { settingOf } from '../settings.ts';
-import { captureInstances } from './capture.ts';
+import { captureInstances, RECORD_FILE, renderRecord } from './record.ts';
 import { observeInstances } from './observe.ts';
-import { RECORD_FILE, renderRecord } from './record.ts';
 
 const RETENTION = 'auto-compaction-retention';
 const PRIVATE = ['NAME=m1', 'DATA_DIR=/data', 'WAL_DIR=/wal', 'AUTO_COMPACTION_RETENTION=168h', 'INITIAL_CLUSTER_TOKEN=hush'];

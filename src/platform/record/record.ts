@@ -1,13 +1,16 @@
-/**
- * The record of the local etcd: what root could read of its settings, for the service, which often cannot. Every user
- * may read the file, so it holds only the settings that are named here.
- */
+/** The record of the local etcd. */
 import { createHmac } from 'node:crypto';
+import { realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { walDirectoryOf } from '../../data-dir/data-dir.ts';
 import { integer, list, oneOf, optional, record, text } from '../../format/json-readers.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { readText } from '../instances/files.ts';
-import type { Setting } from '../settings.ts';
+import type { EtcdInstance, Launch } from '../instances/types.ts';
+import { configFileOf, type Setting, settingOf } from '../settings.ts';
+
+// § The record of the local etcd: what root could read of its settings, for the service, which often cannot. Every user
+// may read the file, so it holds only the settings that are named here.
 
 export const RECORD_FILE = '/etc/etcd-warden/local-etcd.json';
 export const RECORD_COMMAND = 'etcd-warden init --record';
@@ -35,7 +38,7 @@ export interface RecordedEtcd {
   readonly files: readonly RecordedFile[];
 }
 
-export interface RecordedDirectories {
+interface RecordedDirectories {
   readonly dataDir: string;
   readonly walDir?: string | undefined;
   /** The directories of the database and the WAL, with symbolic links resolved. */
@@ -43,7 +46,7 @@ export interface RecordedDirectories {
   readonly realWalDir: string;
 }
 
-export interface RecordedFile {
+interface RecordedFile {
   readonly path: string;
   readonly modifiedMs: number;
 }
@@ -82,4 +85,47 @@ export async function renderRecord(instances: readonly RecordedEtcd[], root = '/
 async function readHostId(root: string): Promise<string> {
   const machineId = (await readText(join(root, 'etc/machine-id'))) ?? '';
   return createHmac('sha256', 'etcd-warden').update(machineId.trim()).digest('hex');
+}
+
+// § Reads what the record should say about the etcd instances that run now.
+
+/** Leaves out instances whose settings this user cannot read completely. */
+export async function captureInstances(instances: readonly EtcdInstance[], root = '/'): Promise<RecordedEtcd[]> {
+  const captured: RecordedEtcd[] = [];
+  for (const { label, running, next, effective, files = [] } of instances) {
+    const { name, peerUrls, clientUrls, listenClientUrls, complete } = effective;
+    if (running === undefined || !complete || name === undefined) continue;
+    const stamps = await Promise.all(files.map(({ path }) => readStamp(join('/', path), root)));
+    captured.push({
+      label: next === undefined ? undefined : label,
+      name,
+      peerUrls,
+      clientUrls,
+      listenClientUrls,
+      directories: await readDirectories(effective),
+      settings: recordedSettingsOf(effective),
+      files: stamps.filter((stamp) => stamp !== undefined),
+    });
+  }
+  return captured;
+}
+
+export async function readStamp(path: string, root: string): Promise<RecordedFile | undefined> {
+  const stats = await stat(join(root, path)).catch(() => undefined);
+  return stats && { path, modifiedMs: Math.floor(stats.mtimeMs) };
+}
+
+/** Keeps only the value that etcd uses of each setting. */
+function recordedSettingsOf({ settings }: Launch): Setting[] {
+  return RECORDED_SETTINGS.flatMap((name) => {
+    const value = name === 'config-file' ? configFileOf(settings) : settingOf({ settings }, name);
+    return settings.find((setting) => setting.name === name && setting.value === value) ?? [];
+  });
+}
+
+async function readDirectories({ dataDir, walDir }: Launch): Promise<RecordedDirectories | undefined> {
+  if (dataDir === undefined) return undefined;
+  const resolveLinks = (path: string): Promise<string> => realpath(path).catch(() => path);
+  const realDatabaseDir = await resolveLinks(join(dataDir, 'member/snap'));
+  return { dataDir, walDir, realDatabaseDir, realWalDir: await resolveLinks(walDirectoryOf({ dataDir, walDir })) };
 }

@@ -1,6 +1,6 @@
 /** Stops and starts a Kubernetes control plane that runs as systemd units. */
 import { wait } from '../../util/waiting.ts';
-import { runHostCommand } from './run-command.ts';
+import { runHostCommand } from '../start/tools.ts';
 import { CONTROL_PLANE_GRACE_MS } from './static-pods.ts';
 import { isUnitStarted, readProperties, unitService } from './systemd.ts';
 

@@ -5,7 +5,7 @@ import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { readPodLaunches } from '../instances/pods.ts';
 import { givenSettings, settingOf } from '../settings.ts';
 import { membershipChanges, withConfigValue, withPodFlag } from './settings-text.ts';
-import { planUnitEdits } from './unit-edits.ts';
+import { planUnitEdits } from './systemd.ts';
 
 const ALONE = 'm1=https://10.0.0.1:2380';
 const CHANGES = [

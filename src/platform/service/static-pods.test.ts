@@ -6,9 +6,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { podOf } from '../../../test/support/fake-host.ts';
 import { readPodLaunches } from '../instances/pods.ts';
 import { heldPathOf } from '../static-pods.ts';
-import { differingFlagsOf } from './edited-launch.ts';
-import { applyEdits, tryEdits } from './edits.ts';
-import { readPodLog } from './pod-log.ts';
+import { applyEdits, differingFlagsOf, tryEdits } from './edits.ts';
+import { readPodLog } from './logs.ts';
 import { membershipChanges } from './settings-text.ts';
 import { findPodsObstacle, staticPodService } from './static-pods.ts';
 

@@ -1,8 +1,10 @@
 /** Runs the host's own tools, because only they know its users, ACLs and units. */
+import { WardenError } from '../../errors.ts';
 import { isRoot } from '../../util/links.ts';
 import { runBinary, type RunResult } from '../../util/run-binary.ts';
-import { architectureEnvironment } from './architecture.ts';
 import type { Account } from './types.ts';
+
+// § Runs the host's own tools, because only they know its users, ACLs and units.
 
 const TOOL_TIMEOUT_MS = 5_000;
 
@@ -44,4 +46,34 @@ export function startsAtBoot(unit: Properties): boolean {
   return (
     state === 'enabled' || (state !== 'enabled-runtime' && ['WantedBy', 'RequiredBy', 'BoundBy', 'TriggeredBy'].flatMap(unit).length > 0)
   );
+}
+
+// § etcd exits on an architecture that its release does not support, even for `--version`. For etcd 3.4, that includes arm64.
+
+/** Node's names that differ from Go's. */
+const GO_NAMES: Readonly<Record<string, string>> = { ia32: '386', ppc64: 'ppc64le' };
+
+/** Returns the environment variable that lets etcd run on this host. A release that does not need it ignores it. */
+export function architectureEnvironment(): NodeJS.ProcessEnv {
+  const own = process.arch === 'x64' ? undefined : (GO_NAMES[process.arch] ?? process.arch);
+  const value = process.env['ETCD_UNSUPPORTED_ARCH'] || own;
+  return value === undefined ? {} : { ETCD_UNSUPPORTED_ARCH: value };
+}
+
+// § Runs a tool of the service manager.
+
+const COMMAND_TIMEOUT_MS = 120_000;
+
+/** @param codes additional exit codes that count as success */
+export async function runHostCommand(
+  executable: string,
+  args: readonly string[],
+  signal: AbortSignal,
+  codes: readonly number[] = [],
+): Promise<string> {
+  const options = { signal, timeoutMs: COMMAND_TIMEOUT_MS, maxBuffer: 16 * 1024 * 1024 };
+  const { code, stdout, stderr, error } = await runBinary(executable, args, options);
+  if (error === undefined || (typeof code === 'number' && codes.includes(code))) return stdout;
+  const detail = stderr.trim().split('\n').slice(-3).join('; ') || error.message.split('\n')[0];
+  throw new WardenError('failed', `${[executable, ...args].join(' ')}: ${detail}`, { cause: error });
 }

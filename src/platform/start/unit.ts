@@ -2,8 +2,7 @@
 import { hostname } from 'node:os';
 import { basename, join } from 'node:path';
 import { isMissing } from '../instances/files.ts';
-import { readUnitFiles } from '../instances/unit-files.ts';
-import { conditionsIn, splitWords, withSpecifiers } from '../instances/unit-syntax.ts';
+import { conditionsIn, readUnitFiles, splitWords, withSpecifiers } from '../instances/unit-files.ts';
 import { unknownIn } from '../statefulset/unknown-values.ts';
 import { type Properties, runTool, showUnits, startsAtBoot } from './tools.ts';
 import type { UnitFacts } from './types.ts';

@@ -4,10 +4,10 @@ import { usageError } from '../../errors.ts';
 import { listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { ConfigMap, Container, KubernetesObject, PodSpec, StatefulSet } from '../../kubernetes/objects.ts';
 import { givenSettings, settingOf } from '../settings.ts';
-import { type Variables, variablesOf, withReferences } from './environment.ts';
-import { imageOf } from './image.ts';
-import { argumentsIn, etcdArgsInScript, isEtcd } from './script.ts';
+import { argumentsIn, etcdArgsInScript, isEtcd, type Variables, variablesOf, withReferences } from './script.ts';
 import { unknown, unknownIn } from './unknown-values.ts';
+
+// § Reads how a StatefulSet runs etcd: the settings and volumes of each pod.
 
 export interface EtcdStatefulSet {
   /** Undefined if the manifest has no namespace, as in manifests that Helm renders. */
@@ -168,4 +168,12 @@ export function requireSetting(pod: EtcdPod, flag: string, remedy: string): stri
   const gap = unknownIn(value);
   if (gap === undefined) return value;
   throw usageError(`cannot determine the ${flag} of ${pod.name} from the manifest: it depends on ${gap}`, remedy);
+}
+
+// § Parses container image references: `[REGISTRY[:PORT]/][PATH/]NAME[:TAG][@DIGEST]`.
+
+export function imageOf(reference: string): { readonly name: string; readonly tag: string } {
+  const [repository = ''] = reference.trim().split('@');
+  const [name = '', tag = ''] = repository.slice(repository.lastIndexOf('/') + 1).split(':');
+  return { name, tag };
 }

@@ -3,7 +3,7 @@ import { WardenError } from '../../errors.ts';
 import type { LocalService } from '../../member/replace/step-context.ts';
 import { startUnits, stopUnits } from '../../platform/service/control-plane-units.ts';
 import { applyEdits, tryEdits } from '../../platform/service/edits.ts';
-import { runHostCommand } from '../../platform/service/run-command.ts';
+import { runHostCommand } from '../../platform/start/tools.ts';
 import { membershipChanges, type SettingChange } from '../../platform/service/settings-text.ts';
 import { listenPeerUrlOf, startWatched, waitUntilServing } from '../../platform/service/start.ts';
 import { findPodsObstacle, startPods, staticPodService, stopControlPlane } from '../../platform/service/static-pods.ts';

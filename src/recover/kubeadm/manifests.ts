@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import { isPair, isScalar, isSeq, parseDocument, visit } from 'yaml';
 import { textOf } from '../../kubernetes/json.ts';
-import { isInputFlag } from '../../platform/instances/flag-files.ts';
+import { isInputFlag } from '../../platform/instances/api-server.ts';
 import { commandOf, parsePod, viewOfContainer } from '../../platform/instances/pods.ts';
 import { givenSettings } from '../../platform/settings.ts';
 

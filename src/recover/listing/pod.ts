@@ -2,8 +2,8 @@
 import { flagOptions } from '../../config/options/flags.ts';
 import { isObject, listOf, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
-import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../platform/sidecar/pod.ts';
-import { type Sizing, temporaryResourcesOf } from '../../platform/statefulset/resources.ts';
+import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../platform/sidecar.ts';
+import { type Sizing, temporaryResourcesOf } from '../../platform/statefulset/workload.ts';
 import { CHANGE_LOG_SPOOL_PATH, IDENTITY, JOB_LABEL } from '../../restore/plan/statefulset/job-manifest.ts';
 import { NODE } from '../../restore/plan/statefulset/jobs.ts';
 import type { WardenContainer } from '../../restore/plan/statefulset/types.ts';

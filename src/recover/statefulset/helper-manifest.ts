@@ -2,7 +2,7 @@
 import { isObject, listOf, objectsOf } from '../../kubernetes/json.ts';
 import type { NodeAffinity, ObjectMeta, PodSpec } from '../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
-import { type Sizing, temporaryResourcesOf } from '../../platform/statefulset/resources.ts';
+import { type Sizing, temporaryResourcesOf } from '../../platform/statefulset/workload.ts';
 import { jobOf } from '../../restore/plan/statefulset/job-manifest.ts';
 import { etcdAccessOf } from '../../restore/plan/statefulset/jobs.ts';
 import type { JobInput, PodMember } from '../../restore/plan/statefulset/types.ts';

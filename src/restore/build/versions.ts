@@ -1,7 +1,7 @@
 /** Finds the etcd binaries on this host, and chooses the etcd release that a data directory is built for. */
 import { refused, usageError } from '../../errors.ts';
 import { type Head, releaseOf } from '../../mvcc/head.ts';
-import { architectureEnvironment } from '../../platform/start/architecture.ts';
+import { architectureEnvironment } from '../../platform/start/tools.ts';
 import { runBinary } from '../../util/run-binary.ts';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 

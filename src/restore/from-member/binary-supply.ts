@@ -4,7 +4,7 @@ import { basename, isAbsolute, join } from 'node:path';
 import { asError, refused } from '../../errors.ts';
 import { type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { copyFromImage, type ImageFile } from '../../platform/container-images.ts';
-import { readUnitBinary } from '../../platform/instances/binary.ts';
+import { readUnitBinary } from '../../platform/instances/units.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { type EtcdBinary, findEtcd } from '../build/versions.ts';

@@ -3,7 +3,7 @@ import { basename, dirname } from 'node:path';
 import { type Command, noteWith } from '../../step.ts';
 import { PREFER_CONFIG, PREFER_STORES } from '../../config/load/default-file.ts';
 import type { NewMember } from '../../etcd/types.ts';
-import { setAsideCommand, swapCommand } from '../../platform/data-commands.ts';
+import { setAsideCommand, swapCommand } from '../../platform/shell-commands.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { BLOCKER } from '../build/directory/location.ts';

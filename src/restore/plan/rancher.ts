@@ -1,9 +1,8 @@
 /** Builds the steps of a restore on RKE2 and k3s. */
 import { basename } from 'node:path/posix';
-import { setAsideCommand } from '../../platform/data-commands.ts';
+import { setAsideCommand, startWithTimeout, waitForApiServer } from '../../platform/shell-commands.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import type { Rancher } from '../../platform/rancher.ts';
-import { startWithTimeout, waitForApiServer } from '../../platform/wait-commands.ts';
 import { noteWith } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { quote } from '../../util/quote.ts';

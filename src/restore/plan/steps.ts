@@ -1,7 +1,7 @@
 /** Builds the steps of a restore on the systemd, kubeadm and plain platforms. */
 import { dirname } from 'node:path/posix';
 import { CONTROL_PLANE, killPods, manifestPathOf, PODS_GONE, startApiServers, stopApiServers } from '../../platform/static-pods.ts';
-import { describeCopies, moveCopiesStep } from '../../platform/instances/manifest-copies.ts';
+import { describeCopies, moveCopiesStep } from '../../platform/instances/pods.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { WHERE_PHRASES } from '../../step.ts';
 import { plural } from '../../util/plural.ts';

@@ -4,7 +4,7 @@ import { factsOfKind } from '../../catalog/generations/facts.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import { readRecords } from '../../platform/attempts/records.ts';
+import { readRecords } from '../../platform/attempts/read.ts';
 import { compareBigints } from '../../util/values.ts';
 import { clusterIdOf } from '../build/identity.ts';
 import type { DataVersion } from '../disk-clusters.ts';

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { type Command, lineOf } from '../../../src/step.ts';
 import { indentedCommands } from '../../../src/cli/output/steps.ts';
 import { render } from '../../../src/cli/output/text.ts';
-import { swapCommand } from '../../../src/platform/data-commands.ts';
+import { swapCommand } from '../../../src/platform/shell-commands.ts';
 import { ssh } from '../../../src/restore/plan/shell.ts';
 import { command, quote } from '../../../src/util/quote.ts';
 import { and, described, loop, pipe, sequence, subshell } from '../../../src/util/script.ts';

@@ -1,6 +1,6 @@
 /** The members and the sidecar facts of a release in `sidecar` mode, for tests of pure code. */
 import type { Member } from '../../../src/etcd/types.ts';
-import type { SidecarPod } from '../../../src/platform/sidecar/pod.ts';
+import type { SidecarPod } from '../../../src/platform/sidecar.ts';
 import { type MemberOverrides, memberView } from '../etcd/membership.ts';
 
 /** The environment with which the chart keeps etcd from starting without data. */

@@ -6,7 +6,7 @@ import { currentOwner, findDataOwner, findWriteObstacle, mayChownTo, type Owner 
 import { isMovedAway } from '../../../data-dir/moved-away.ts';
 import { findStayingNames, type NeededPath } from '../../../data-dir/other-files.ts';
 import { asError, refused, usageError, WardenError } from '../../../errors.ts';
-import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
+import { RECORD_SUFFIX } from '../../../platform/attempts/read.ts';
 import { isOnNoVolume, isStandaloneContainer, rootContainerHint } from '../../../util/container.ts';
 import { isErrno } from '../../../util/errno.ts';
 import { readTrustedPath } from '../../../util/held-directory.ts';

@@ -20,7 +20,7 @@ import { crashPoint } from '../../../util/runtime/crash-points.ts';
 import { stampOf } from '../../../data-dir/moved-away.ts';
 import { changeOwner } from '../../../data-dir/files.ts';
 import { Renames } from '../../../data-dir/renames.ts';
-import { RECORD_SUFFIX } from '../../../platform/attempts/records.ts';
+import { RECORD_SUFFIX } from '../../../platform/attempts/read.ts';
 import { syncDirectory } from '../../../disk/directories.ts';
 import { copySelinuxLabel } from '../../../disk/selinux-label.ts';
 import { temporaryName } from '../../../disk/temporary-files.ts';

@@ -5,7 +5,7 @@ import { isObject, listOf, objectsOf, textOf } from '../../../kubernetes/json.ts
 import type { Job, SecurityContext, VolumeMount } from '../../../kubernetes/objects.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
 import { shortYamlOf } from '../../../kubernetes/yaml.ts';
-import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../../platform/sidecar/pod.ts';
+import { DATA_DIR_VARIABLE, INITIAL_CLUSTER_VARIABLE } from '../../../platform/sidecar.ts';
 import type { PodVolumeMount } from '../../../platform/statefulset/read.ts';
 import type { Command } from '../../../step.ts';
 import { described, enclosed, loop, or, pipe, sequence } from '../../../util/script.ts';

@@ -3,8 +3,7 @@ import { basename } from 'node:path/posix';
 import { isObject, listOf, objectsOf, textOf } from '../../../kubernetes/json.ts';
 import type { Container, CronJob, KubernetesObject, PodSpec, PodTemplateSpec, StatefulSet } from '../../../kubernetes/objects.ts';
 import { DEFAULT_FILE } from '../../../config/load/default-file.ts';
-import { imageOf } from '../../../platform/statefulset/image.ts';
-import type { EtcdStatefulSet } from '../../../platform/statefulset/read.ts';
+import { type EtcdStatefulSet, imageOf } from '../../../platform/statefulset/read.ts';
 import type { WardenContainer } from './types.ts';
 
 export function findWardenContainer(

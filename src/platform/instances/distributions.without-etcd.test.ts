@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { useFakeHost } from '../../../test/support/fake-host.ts';
-import { explainAbsentEtcd } from './without-etcd.ts';
+import { explainAbsentEtcd } from './distributions.ts';
 
 const host = useFakeHost();
 

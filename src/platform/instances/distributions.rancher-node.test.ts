@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readRancherNode } from './rancher-node.ts';
-import { K3S } from './rancher.ts';
+import { readRancherNode } from './distributions.ts';
+import { K3S } from '../rancher.ts';
 
 const CONFIG = '/etc/rancher/k3s/config.yaml';
 const UNIT = '/etc/systemd/system/k3s.service';

@@ -1,9 +1,8 @@
 import { expect, test } from 'vitest';
 import { parseAllDocuments } from 'yaml';
-import { sidecarPod, START_GUARD } from '../../../test/support/kubernetes/sidecar-pods.ts';
-import { sidecarManifest } from '../../../test/support/kubernetes/statefulsets.ts';
-import { detectSidecarPod, isClusterOfPod } from './pod.ts';
-import { parseVolumeReport } from './volume.ts';
+import { sidecarPod, START_GUARD } from '../../test/support/kubernetes/sidecar-pods.ts';
+import { sidecarManifest } from '../../test/support/kubernetes/statefulsets.ts';
+import { detectSidecarPod, isClusterOfPod, parseVolumeReport } from './sidecar.ts';
 
 function envOf(container: number): Record<string, string> {
   const set = parseAllDocuments(sidecarManifest()).find((document) => document.get('kind') === 'StatefulSet')!;

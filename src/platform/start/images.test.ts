@@ -2,7 +2,7 @@ import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
-import { findSandboxImage } from './sandbox-image.ts';
+import { findSandboxImage } from './images.ts';
 
 const host = useFakeHost();
 

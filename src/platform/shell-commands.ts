@@ -1,15 +1,15 @@
-/**
- * Builds the printed commands that move etcd's data. After a lost connection, an operator cannot know whether a command
- * has run. So each is safe to repeat, also after an interruption and on another host, and deletes no data.
- *
- * Each is one `sh -ec`: it stops at its first error, works after `sudo`, and does nothing if only a part of it is pasted.
- */
+/** Builds the printed commands that move etcd's data, and those that wait. */
 import { join } from 'node:path/posix';
-import type { Command } from '../step.ts';
 import { hex } from '../etcd/ids.ts';
 import { varintBytes } from '../mvcc/protobuf.ts';
-import { quote } from '../util/quote.ts';
+import type { Command } from '../step.ts';
+import { command, quote } from '../util/quote.ts';
 import { described, group, ifThen, loop, or, pipe, runBy } from '../util/script.ts';
+
+// § Builds the printed commands that move etcd's data. After a lost connection, an operator cannot know whether a command
+// has run. So each is safe to repeat, also after an interruption and on another host, and deletes no data.
+//
+// Each is one `sh -ec`: it stops at its first error, works after `sudo`, and does nothing if only a part of it is pasted.
 
 /** The time at which the command runs, in the form of `stampOf`. */
 export const SHELL_STAMP = '$(date -u +%Y%m%dT%H%M%SZ)';
@@ -111,4 +111,16 @@ function refuseIfLocked(database: string): Command {
 
 function script(purpose: string, statements: readonly Command[]): Command {
   return described(purpose, runBy('sh -ec', statements));
+}
+
+// § Builds printed commands that wait. Each has a deadline, and needs only a shell and coreutils.
+
+export function waitForApiServer(kubectl: string): Command {
+  const poll = loop(`until ${kubectl} get --raw /readyz --request-timeout=5s`, ['sleep 1']);
+  return described('Wait up to five minutes for the API server.', runBy('timeout 300 sh -c', [poll]));
+}
+
+/** The units of RKE2 and k3s have no start timeout, so systemctl could wait forever. The job continues in systemd. */
+export function startWithTimeout(verb: 'start' | 'restart', unit: string): string {
+  return command('timeout', '15m', 'systemctl', verb, unit);
 }

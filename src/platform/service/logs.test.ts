@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { unitOf, useFakeHost } from '../../../test/support/fake-host.ts';
 import { listInstances } from '../instances/list.ts';
-import { logFilesOf, withLogFiles } from './log-files.ts';
+import { logFilesOf, withLogFiles } from './logs.ts';
 
 const { signal } = new AbortController();
 const host = useFakeHost();

@@ -7,7 +7,7 @@ import { attemptFiles } from '../../test/support/restore/attempt-files.ts';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { command } from '../util/quote.ts';
 import { withBlocks, withLines } from '../../test/support/command-forms.ts';
-import { setAsideClusterCommand, setAsideCommand, swapCommand } from './data-commands.ts';
+import { setAsideClusterCommand, setAsideCommand, swapCommand } from './shell-commands.ts';
 
 let root: string;
 beforeEach(() => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { useFakeHost } from '../../test/support/fake-host.ts';
-import { readKeysCredential, withKeysAdvice } from './encryption-credential.ts';
+import { readKeysCredential, withKeysAdvice } from './encryption-config.ts';
 
 const host = useFakeHost();
 

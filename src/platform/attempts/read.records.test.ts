@@ -2,7 +2,7 @@ import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { findRecordFile } from './records.ts';
+import { findRecordFile } from './read.ts';
 
 test('finds the restore record behind a symlink and inside the data directory', async () => {
   const directory = temporaryDirectory('record-file');
