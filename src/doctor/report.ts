@@ -1,4 +1,6 @@
-import { FINDINGS } from '../telemetry/findings/findings.ts';
+/** Orders the findings of a doctor run, and formats them as JSON. */
+import { stepJson } from '../step.ts';
+import { FINDINGS, findingTextOf } from '../telemetry/findings/findings.ts';
 import { maximum } from '../util/arrays.ts';
 import type { CheckName, CheckReport, Finding, Verdict } from './types.ts';
 
@@ -31,4 +33,21 @@ export function reportOf(
   const verdicts = findings.map(verdictOf);
   const sorted = findings.toSorted((a, b) => RANK.indexOf(verdictOf(b)) - RANK.indexOf(verdictOf(a)));
   return { check, verdict: worst([...verdicts, gaps.length > 0 ? 'unknown' : 'ok']), measured, findings: sorted, gaps };
+}
+
+/** Formats a finding for `doctor --json` and the API, as described in docs/reference/json.md. Unknown values are `null`. */
+export function findingJson(finding: Finding): Record<string, unknown> {
+  const { code, subject, measured, evidence = [], remedy, steps = [] } = finding;
+  const { verdict, title, why, act } = findingTextOf(finding);
+  return {
+    code,
+    verdict,
+    title,
+    subject: subject ?? null,
+    measured,
+    why,
+    evidence,
+    remedy: remedy ?? act,
+    steps: steps.map(stepJson),
+  };
 }

@@ -9,7 +9,7 @@ import { selectFiles } from '../backup/files/selection.ts';
 import { readFailure } from '../config/load/file-access.ts';
 import type { ClusterConfig, Receiver } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { readMemberDisks } from '../doctor/disks/gather.ts';
+import { readMemberDisks } from '../doctor/disks.ts';
 import { errorDetails, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';

@@ -1,6 +1,5 @@
 /** Formats a doctor run: the worst problem first, and one line for each check that passed. */
-import { findingJson } from '../../doctor/json.ts';
-import { verdictOf, worst } from '../../doctor/report.ts';
+import { findingJson, verdictOf, worst } from '../../doctor/report.ts';
 import type { CheckReport, DoctorRun, Finding, Verdict } from '../../doctor/types.ts';
 import { stepJson } from '../../step.ts';
 import { findingTextOf } from '../../telemetry/findings/findings.ts';

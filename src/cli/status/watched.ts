@@ -13,7 +13,7 @@ import { drillStateFile } from '../../daemon/cluster/state-files.ts';
 import type { DrillFacts } from '../../doctor/backups/facts.ts';
 import { assessCluster } from '../../doctor/assessment/assess.ts';
 import { listedFactsOf } from '../../doctor/assessment/backups.ts';
-import { findingJson } from '../../doctor/json.ts';
+import { findingJson } from '../../doctor/report.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { usageError, WardenError } from '../../errors.ts';
 import { command } from '../../util/quote.ts';

@@ -1,7 +1,7 @@
 /** Probes an etcd cluster at least once a minute, for metrics, readiness, the API and maintenance. */
 import type { ClusterConfig } from '../../config/types.ts';
 import type { FailedProbe } from '../../doctor/assessment/facts.ts';
-import { missingVotersOf } from '../../doctor/members/dead-voters.ts';
+import { missingVotersOf } from '../../doctor/members/presence.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { probeFailureOf } from '../../etcd/error-causes.ts';
 import { isRejection, isUnknown } from '../../etcd/cluster/voters.ts';

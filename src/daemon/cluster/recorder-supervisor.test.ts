@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { clusterConfig, fakeContext, NEVER, settle } from '../../../test/support/daemon-fakes.ts';
 import type { RecordingReport } from '../../changes/recorder/recording-report.ts';
 import { WardenError } from '../../errors.ts';
-import { evaluateGaps, evaluateLag } from '../../doctor/assessment/change-log.ts';
+import { evaluateGaps, evaluateLag } from '../../doctor/assessment/backups.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 
 const START_MS = Date.UTC(2026, 10, 22);

@@ -1,6 +1,5 @@
 /** Builds the JSON responses of the API (docs/reference/api.md). Times are RFC 3339, and unknown values are `null`. */
-import { findingJson } from '../../doctor/json.ts';
-import { worst } from '../../doctor/report.ts';
+import { findingJson, worst } from '../../doctor/report.ts';
 import type { DoctorRun } from '../../doctor/types.ts';
 import { hex } from '../../etcd/ids.ts';
 import { absentOf, knownQuorum } from '../../etcd/cluster/cluster-view.ts';

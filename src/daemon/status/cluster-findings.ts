@@ -3,8 +3,7 @@ import { assessCluster, type Assessment } from '../../doctor/assessment/assess.t
 import type { MonitoringFacts } from '../../doctor/assessment/facts.ts';
 import { maintenanceFindings } from '../../doctor/assessment/monitored.ts';
 import { evaluateAttempts } from '../../doctor/backups/evaluate.ts';
-import { evaluateDeadVoters } from '../../doctor/members/dead-voters.ts';
-import { allEndpointsDead } from '../../doctor/members/presence.ts';
+import { allEndpointsDead, evaluateDeadVoters } from '../../doctor/members/presence.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { backupFactsOf } from '../cluster/backup-facts.ts';

@@ -6,7 +6,7 @@ import { uncheckedOf } from '../../backup/advisory.ts';
 import type { Config } from '../../config/types.ts';
 import { isLeftToDoctor } from '../../doctor/assessment/monitored.ts';
 import { uncheckedCodesOf } from '../../doctor/assessment/unchecked.ts';
-import { DEAD_VOTER_CODES, missingVotersOf } from '../../doctor/members/dead-voters.ts';
+import { DEAD_VOTER_CODES, missingVotersOf } from '../../doctor/members/presence.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { AbsentProblem } from '../../notify/types.ts';

@@ -5,8 +5,7 @@ import { memberLocation, type Step } from '../../step.ts';
 import type { Dispute, Party, RivalVoter } from '../../backup/succession/types.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { namesOf } from '../members/dispute.ts';
-import { restoreSteps } from './recover.ts';
-import { startOrRestart } from './start.ts';
+import { restoreSteps, startOrRestart } from './recover.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
 export const disputeSteps: Adviser = ({ dispute }, facts) => {

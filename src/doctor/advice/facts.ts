@@ -14,7 +14,7 @@ import { detectMemberPlatform } from '../rolling/host-setup.ts';
 import { listChangeLog } from '../stored-backups.ts';
 import type { Finding, CheckContext } from '../types.ts';
 import type { AdviceFacts } from './types.ts';
-import { readDockerFacts } from './docker.ts';
+import { readDockerFacts } from './members.ts';
 
 /** The search for the newest data reads up to two WAL files of 64 MB each. */
 const NEWEST_DATA_TIMEOUT_MS = 20_000;

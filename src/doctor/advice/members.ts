@@ -1,21 +1,26 @@
 /** Advice for members that are missing, foreign or not part of the quorum. */
+import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isUnknown, majority, strayOf, votersOf } from '../../etcd/cluster/voters.ts';
+import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { argumentOf, labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { evaluateMemberData } from '../../etcd/hashkv/data-verdict.ts';
 import { gatesFor } from '../../member/gates.ts';
 import { refusedBy } from '../../member/rules.ts';
-import { isUnknown, majority, strayOf, votersOf } from '../../etcd/cluster/voters.ts';
+import { hasDocker, withDockerFacts } from '../../platform/instances/docker-facts.ts';
+import { listInstances } from '../../platform/instances/list.ts';
+import { isGeneric } from '../../platform/instances/match.ts';
+import type { EtcdInstance } from '../../platform/instances/types.ts';
 import type { Step } from '../../step.ts';
-import { plural } from '../../util/plural.ts';
-import { restoreSteps } from './recover.ts';
-import { replaceSteps } from './replace.ts';
-import { logCommand, startCommands, startStep } from './start.ts';
-import { locationOf } from '../rolling/command-builders.ts';
-import { compareNames } from '../../util/values.ts';
-import { type Adviser, type AdviceFacts, withoutLock } from './types.ts';
+import { COMPOSE_TUTORIAL } from '../../util/container.ts';
 import { memberText } from '../../util/names.ts';
-import { reachContainerSteps } from './docker.ts';
+import { plural } from '../../util/plural.ts';
+import { compareNames } from '../../util/values.ts';
+import { locationOf } from '../rolling/command-builders.ts';
+import { logCommand, restoreSteps, startCommands, startStep } from './recover.ts';
+import { replaceSteps } from './replace.ts';
+import { type AdviceFacts, type Adviser, type DockerFacts, withoutLock } from './types.ts';
+
+// § Advice for members that are missing, foreign or not part of the quorum.
 
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
@@ -239,3 +244,49 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
     ...(isAllowed('remove') ? [remove] : []),
   ];
 };
+
+// § Advice for an etcd under Docker, which the host may not reach, and which `recover` does not support.
+
+const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your credentials. Yours is then down: start it, or restore it (docs/guides/recovery.md; under Compose, ${COMPOSE_TUTORIAL})`;
+
+/**
+ * Call this only if no member responds.
+ * @param root replaces `/` in tests
+ * @returns undefined unless this is a Docker host, and the endpoints may mean one of its containers
+ */
+export async function readDockerFacts(endpoints: readonly string[], signal: AbortSignal, root = '/'): Promise<DockerFacts | undefined> {
+  if (!(await hasDocker(root))) return undefined;
+  const instances = await withDockerFacts(await listInstances(signal, root), undefined, signal, root);
+  const isDefault = endpoints.every((url) => isGeneric(url) && url.endsWith(':2379'));
+  const meant = instances.filter(({ effective }) => isDefault || effective.clientUrls.some((url) => endpoints.includes(url)));
+  // With TLS, this is rather a kubeadm node that has Docker installed, and has lost etcd's manifest.
+  const mayBeRemoved = isDefault && !endpoints.some((url) => url.startsWith('https:'));
+  const mayMeanContainer = (mayBeRemoved || meant.length > 0) && meant.every(({ platform }) => platform === 'docker');
+  if (!mayMeanContainer) return undefined;
+  const unreached = meant.filter(
+    ({ pid, container }) => pid !== undefined && container !== undefined && !endpoints.includes(container.endpoint ?? ''),
+  );
+  return { unreached, areAllRunning: unreached.length > 0 && unreached.length === meant.length };
+}
+
+export function reachContainerSteps(facts: AdviceFacts): Step[] {
+  const projects = Map.groupBy(facts.docker?.unreached ?? [], ({ container, unit }) => container?.project ?? unit);
+  return [...projects.values()].map((members) => reachContainerStep(members, facts));
+}
+
+function reachContainerStep(members: readonly EtcdInstance[], { endpoints, warden }: AdviceFacts): Step {
+  const addresses = members.flatMap(({ container }) => container?.endpoint ?? []);
+  const isPublished = members.every(({ container }) => container?.published !== undefined);
+  const obstacle =
+    addresses.length === 0
+      ? 'no listener of that etcd is known outside its container: check its --listen-client-urls'
+      : "a container's IP can change, so do not save it";
+  const howToReach = `${obstacle}. Publish the client port on 127.0.0.1, or run etcd-warden in etcd's network: ${COMPOSE_TUTORIAL}`;
+  return {
+    title: `connect to ${members.map(({ label }) => label).join(', ')}`,
+    why: `etcd is running there, but this host does not reach it at ${endpoints.join(', ')}`,
+    commands: addresses.length === 0 ? [] : [warden('status', '--endpoints', addresses.join(','))],
+    notes: isPublished ? [NEIGHBOR_NOTE] : [NEIGHBOR_NOTE, howToReach],
+    decision: true,
+  };
+}

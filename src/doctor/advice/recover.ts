@@ -1,15 +1,19 @@
-/** Advice for a cluster that only a restore can bring back. */
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+/** Advice for bringing etcd back: starting a member, or restoring a cluster that nothing else can save. */
+import { labelOf, mayBeHung } from '../../etcd/cluster/cluster-view.ts';
 import { majority, votersOf } from '../../etcd/cluster/voters.ts';
-import { mayRecover } from '../../platform/platform.ts';
+import type { Member } from '../../etcd/types.ts';
+import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
+import { mayRecover, type MemberSetup, setupFor } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { describeSource, isSurvivor } from '../../restore/candidates/rank.ts';
 import { lineOf, type Step } from '../../step.ts';
+import { COMPOSE_TUTORIAL, isStandaloneContainer } from '../../util/container.ts';
+import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
-import type { Adviser, AdviceFacts } from './types.ts';
-import { memberText } from '../../util/names.ts';
-import { COMPOSE_TUTORIAL, isStandaloneContainer } from '../../util/container.ts';
+import type { AdviceFacts, Adviser } from './types.ts';
+
+// § Advice for a cluster that only a restore can bring back.
 
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
 const ANSWER = 'the restore plan; the command changes nothing';
@@ -168,4 +172,48 @@ export function goBackCommandOf(source: readonly string[], { host, warden }: Adv
   }
   if (mayRecover(host)) return { where: 'the host of one member', commands: [warden('recover', ...source)], answer };
   return { commands: [warden('restore', ...source, '--plan')], answer: ANSWER };
+}
+
+// § Advice for starting or restarting etcd on a member.
+
+export function startOrRestart(label: string, setup: MemberSetup | undefined, mayHang: boolean): Pick<Step, 'title' | 'commands'> {
+  if (!mayHang) return { title: `start member ${label}`, commands: startCommands(setup) };
+  return { title: `restart member ${label} if its host is up and no defragmentation is blocking it`, commands: restartCommands(setup) };
+}
+
+export function startStep(member: Member, { host, warden }: Pick<AdviceFacts, 'host' | 'warden'>): Step {
+  const label = labelOf(member);
+  const setup = host && setupFor(host, member.name);
+  const { title, commands } = startOrRestart(label, setup, mayBeHung(member.error));
+  const log = logCommand(setup);
+  return {
+    title,
+    why: `${label} does not respond: ${member.error?.message ?? 'the reason is unknown'}`,
+    where: locationOf(member),
+    commands,
+    notes: [
+      log === undefined
+        ? 'the member keeps its data. If it does not stay up, check its log: `etcd-warden doctor --log FILE`'
+        : `the member keeps its data. If it does not stay up, check its log\n${log} | ${warden('doctor', '--log', '-')}`,
+    ],
+    // Only the user knows how this etcd is started.
+    ...(commands.length === 0 ? { decision: true } : {}),
+  };
+}
+
+/** A unit is usually called etcd, but a container of that name may be another project's. */
+function isKnown(setup: MemberSetup | undefined): setup is MemberSetup {
+  return setup !== undefined && (setup.platform !== 'docker' || setup.unit !== undefined);
+}
+
+export function startCommands(platform: MemberSetup | undefined): readonly string[] {
+  return !isKnown(platform) ? [] : PLATFORM_TABLE[platform.platform].revive(platform.unit ?? 'etcd');
+}
+
+function restartCommands(platform: MemberSetup | undefined): readonly string[] {
+  return !isKnown(platform) ? [] : PLATFORM_TABLE[platform.platform].restart(platform.unit ?? 'etcd');
+}
+
+export function logCommand(platform: MemberSetup | undefined): string | undefined {
+  return platform && PLATFORM_TABLE[platform.platform].log(platform.unit ?? 'etcd');
 }

@@ -8,8 +8,7 @@ import { command } from '../../util/quote.ts';
 import { mayBeDown } from '../assessment/outage.ts';
 import type { Finding } from '../types.ts';
 import { restoreSteps } from './recover.ts';
-import { inSidecar, KUBECTL_HOST, podOf, podReplacement } from './pods.ts';
-import { replaceSteps } from './replace.ts';
+import { inSidecar, KUBECTL_HOST, podOf, podReplacement, replaceSteps } from './replace.ts';
 import { type AdviceFacts, withoutLock } from './types.ts';
 
 const NO_UPGRADE =

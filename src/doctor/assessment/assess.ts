@@ -1,22 +1,27 @@
-/**
- * The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications
- * only select from its result. It uses no clock, disk or network.
- */
+/** The one assessment of a cluster. */
 import type { SuccessionState } from '../../backup/succession/types.ts';
+import type { ClusterView } from '../../etcd/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
 import { isCertificateFault } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { command } from '../../util/quote.ts';
 import type { BackupFacts } from '../backups/facts.ts';
 import type { HostReport } from '../host/examine.ts';
 import { deferToCauses, withHost } from '../host/symptoms.ts';
+import { evaluateMembers } from '../members/evaluate.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import { deferToSuccession } from '../members/succession.ts';
+import { evaluateQuota, warningFinding } from '../quota/evaluate.ts';
+import type { QuotaFacts } from '../quota/types.ts';
 import type { CheckContext, CheckReport, Finding } from '../types.ts';
+import { probedAlarm } from './alarms.ts';
 import { assessBackups } from './backups.ts';
 import type { ClusterFacts } from './facts.ts';
 import { monitoredFindings, withDoctorRun } from './monitored.ts';
 import { isOutage } from './outage.ts';
-import { probedFindings, urgentQuotaFindings } from './probed.ts';
+
+// § The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications
+// only select from its result. It uses no clock, disk or network.
 
 export interface Assessment {
   /** Causes on this host and rival clusters come first. Any other cause precedes its symptoms. */
@@ -95,4 +100,23 @@ interface Explanations extends Pick<ClusterFacts, 'view'> {
 function explainFindings(findings: readonly Finding[], { view, state, causes }: Explanations): Finding[] {
   const deferred = deferToCauses(findings, causes);
   return view === undefined ? deferred : deferToSuccession(deferred, view, state);
+}
+
+// § Assesses the members and their quota from a single probe.
+
+/** @param view must include the results of linearizable reads */
+function probedFindings(view: ClusterView | undefined): Finding[] {
+  return view === undefined ? [] : [...evaluateMembers(view), ...probedAlarm('NOSPACE', view)];
+}
+
+/** Reports what will raise the next NOSPACE alarm, or keep it from being cleared. `doctor` adds the less urgent findings. */
+function urgentQuotaFindings(quota: QuotaFacts | undefined): Finding[] {
+  if (quota === undefined) return [];
+  const urgent = evaluateQuota(quota)
+    .filter(({ code }) => ['quota-near', 'defrag-lacks-space', 'defrag-paused'].includes(code))
+    .map(({ before = [], change: _change, after: _after, ...finding }) => ({
+      ...finding,
+      steps: before.map(({ title, args }) => ({ title, commands: [command('etcd-warden', ...args)] })),
+    }));
+  return [...urgent, ...(quota.warnings ?? []).map(warningFinding)];
 }

@@ -1,17 +1,22 @@
-/**
- * Assesses the backups from one host. A directory store may be a different disk on each host, and then only the host
- * that takes the backups fills its own.
- */
+/** Assesses the backups and the change log from one host. */
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
+import type { RecoveryWindowJson } from '../../changes/recovery-window.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
+import type { Step } from '../../step.ts';
+import { completeCommand, type FlagsFor, withCommands } from '../../suggest/complete.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { pushAll, unshiftAll } from '../../util/arrays.ts';
+import { count } from '../../util/plural.ts';
+import { command } from '../../util/quote.ts';
+import { formatDurationShort } from '../../util/units.ts';
 import { evaluateBackups } from '../backups/evaluate.ts';
 import type { BackupFacts } from '../backups/facts.ts';
-import { forWatchedCluster } from '../backups/watched-cluster.ts';
 import type { Finding } from '../types.ts';
-import { pushAll, unshiftAll } from '../../util/arrays.ts';
-import { evaluateGaps } from './change-log.ts';
-import type { HostBackupFacts } from './facts.ts';
+import type { HostBackupFacts, RecordingFacts } from './facts.ts';
+
+// § Assesses the backups from one host. A directory store may be a different disk on each host, and then only the host
+// that takes the backups fills its own.
 
 /** Returns the facts that one inventory provides. */
 export function listedFactsOf(inventory: BackupInventory): Omit<BackupFacts, 'drills'> {
@@ -86,5 +91,63 @@ function pointingToActiveHost(finding: Finding, daemon: string, { inventory, idl
       'Run `etcd-warden status` on the host of the active daemon.',
       'If the backups are only there, add a store that all hosts can read.',
     ),
+  };
+}
+
+// § Assesses the change log: whether it reaches the stores, and whether it has gaps.
+
+/** The lag that is tolerated on top of `changes.every`. */
+const LAG_TOLERANCE_MS = 5 * 60_000;
+
+export function evaluateLag(recording: RecordingFacts | undefined, nowMs: number): Finding[] {
+  if (recording === undefined) return [];
+  const { everyMs, sinceMs, report } = recording;
+  if (report?.refusal !== undefined) return [{ code: 'changes-behind', measured: `recording has failed: ${report.refusal}` }];
+  const storedMs = report?.storedMs ?? sinceMs;
+  // After a start, the recorder gets the same amount of time to catch up.
+  if (nowMs - Math.max(storedMs, sinceMs) <= 2 * everyMs + LAG_TOLERANCE_MS) return [];
+  const lag = `changes of the last ${formatDurationShort(nowMs - storedMs)} have not reached any store`;
+  const why = report?.problem ?? (report?.need === undefined ? undefined : 'they are waiting for a full backup');
+  return [{ code: 'changes-behind', measured: why === undefined ? lag : `${lag}: ${why}` }];
+}
+
+export function evaluateGaps(window: RecoveryWindowJson | undefined, keepMs: number | undefined, nowMs: number): Finding[] {
+  if (window === undefined || keepMs === undefined) return [];
+  // A restore of the cluster also leaves a gap, but the operator knows about that one.
+  const gaps = window.gaps.filter(({ before, reason }) => reason !== 'other-history' && Date.parse(before.time) >= nowMs - keepMs);
+  const last = gaps.at(-1);
+  if (last === undefined) return [];
+  const more = gaps.length > 1 ? `, or in ${count(gaps.length - 1, 'earlier gap')}` : '';
+  return [
+    { code: 'changes-gap', measured: `point-in-time recovery is not possible between ${last.after.time} and ${last.before.time}${more}` },
+  ];
+}
+
+/**
+ * Replaces the advice of a finding, because this host cannot back up a cluster that it only watches.
+ * @param file the configuration file that defines the stores
+ */
+export function forWatchedCluster(finding: Finding, cluster: string, file: string | undefined): Finding {
+  const isMissingBackup = finding.code === 'too-old' || finding.code === 'no-backup';
+  const advised = isMissingBackup ? withDismissal(finding, cluster) : finding;
+  if (file === undefined || file === DEFAULT_FILE || advised.steps === undefined) return advised;
+  // The commands name the cluster already.
+  const flagsFor: FlagsFor = (args) => (args.includes('--config') ? [] : ['--config', file]);
+  const complete = (step: Step): Step => (step.where === undefined ? withCommands(step, (line) => completeCommand(line, flagsFor)) : step);
+  return { ...advised, steps: advised.steps.map(complete) };
+}
+
+function withDismissal(finding: Finding, cluster: string): Finding {
+  return {
+    ...finding,
+    remedy: 'Check the daemon, cron job or CronJob that backs up this cluster. If the cluster was decommissioned, dismiss it.',
+    steps: [
+      { title: 'find out why its backups stopped', where: 'the host that takes the backups', commands: [] },
+      {
+        title: 'if the cluster was decommissioned, dismiss it',
+        decision: true,
+        commands: [command('etcd-warden', 'dismiss', cluster)],
+      },
+    ],
   };
 }

@@ -2,7 +2,7 @@
 import { knownQuorum } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { codesNeeding } from '../../telemetry/findings/findings.ts';
-import { missingVotersOf } from '../members/dead-voters.ts';
+import { missingVotersOf } from '../members/presence.ts';
 
 const ETCD_CODES = codesNeeding('any-member', 'quorum', 'every-voter');
 const QUORUM_CODES = codesNeeding('quorum', 'every-voter');

@@ -1,17 +1,19 @@
 /** Queries what a bucket does with deleted backups. This file loads the S3 client, so import it only when there is a bucket. */
 import { GetBucketVersioningCommand, GetObjectLockConfigurationCommand } from '@aws-sdk/client-s3';
 import type { BucketConfig } from '../../config/types.ts';
-import { asError } from '../../errors.ts';
-import { openBucket, type Bucket } from '../../store/s3/bucket.ts';
+import { asError, WardenError } from '../../errors.ts';
 import { CallFault } from '../../store/calls.ts';
+import { type Bucket, openBucket } from '../../store/s3/bucket.ts';
 import type { Attempt } from '../../store/s3/calls.ts';
-import { fetchFateOfOldVersions } from '../../store/s3/google/settings.ts';
-import { lifecycleRequest } from '../../store/s3/lifecycle.ts';
+import { SETTINGS_PERMISSION } from '../../store/s3/google/hints.ts';
+import { fetchFateOfOldVersions, fetchSettings } from '../../store/s3/google/settings.ts';
 import { removesOldVersions } from '../../store/s3/lifecycle-rule.ts';
+import { lifecycleRequest } from '../../store/s3/lifecycle.ts';
 import { hasInvalidBody } from '../../store/s3/query-setting.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { fetchGoogleBucketFacts } from './google-bucket.ts';
 import type { BucketFacts } from './old-versions.ts';
+
+// § Queries what a bucket does with deleted backups. This file loads the S3 client, so import it only when there is a bucket.
 
 /** `none` means that there is no such configuration, and `unsupported` that the server does not implement the request. */
 type QueryResult<T> = T | 'none' | 'unsupported' | 'denied' | { readonly failed: string };
@@ -105,4 +107,18 @@ async function query<T extends object>(bucket: Bucket, attempt: Attempt<T>, sign
     const isRejected = fault !== 'transient' && status !== undefined;
     return isRejected || hasInvalidBody(error.cause) ? 'unsupported' : { failed: message };
   }
+}
+
+// § Queries what a bucket at Google does with deleted backups. This file loads the S3 client.
+
+async function fetchGoogleBucketFacts(bucket: Bucket, signal: AbortSignal): Promise<BucketFacts> {
+  const settings = await fetchSettings(bucket, signal);
+  if (settings === 'denied') {
+    const gap = `${bucket.location}: etcd-warden is not permitted to read the settings of the bucket; allow ${SETTINGS_PERMISSION}`;
+    return { versions: 'unknown', lock: 'unknown', gaps: [gap] };
+  }
+  const { versions, protection } = settings;
+  if (protection instanceof WardenError) return { versions, lock: 'unknown', gaps: [protection.message] };
+  const { retentionMs, hasDefaultHold } = protection;
+  return { versions, lock: retentionMs > 0 || hasDefaultHold ? 'on' : 'off', hasDefaultHold, gaps: [] };
 }

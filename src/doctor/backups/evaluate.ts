@@ -1,17 +1,21 @@
 /** Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page. */
+import type { InventoryBackup } from '../../backup/inventory/inventory.ts';
 import { MAX_UNPROVED_MS } from '../../backup/inventory/limits.ts';
+import type { Shortfall } from '../../backup/shortcomings.ts';
+import { timeOfId } from '../../format/ids.ts';
+import { describeFaults } from '../../kubernetes/encryption/needed-keys.ts';
+import type { Step } from '../../step.ts';
+import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
 import { minimum, pushAll } from '../../util/arrays.ts';
 import { count, plural } from '../../util/plural.ts';
+import { command as shellCommand, command, optionalFlag } from '../../util/quote.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { command as shellCommand, optionalFlag } from '../../util/quote.ts';
-import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
+import { failedDrill, overdueMs } from '../../verify/drill-summary.ts';
 import type { Finding } from '../types.ts';
-import { evaluateDrills } from './drills.ts';
-import { failureText, type BackupFacts, type StoresInventory } from './facts.ts';
-import { evaluateEncryptionKeys } from './encryption-keys.ts';
-import { evaluateLosses } from './losses.ts';
+import { type BackupFacts, type DrillFacts, failureText, type StoresInventory } from './facts.ts';
 import { evaluateRejections } from './rejections.ts';
-import { evaluateShortfall } from './shortfall.ts';
+
+// § Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page.
 
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
@@ -36,7 +40,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       code: 'verification-failed',
       subject: store,
       measured: `the newest backup on ${store}, ${id}, is damaged: ${reason}`,
-      steps: [{ title: 'locate the first damaged part', commands: [command('verify', id, facts)] }],
+      steps: [{ title: 'locate the first damaged part', commands: [backupCommand('verify', id, facts)] }],
     });
   pushAll(findings, evaluateDrills(facts.drills, nowMs));
   if (disagreement !== undefined) findings.push(disagreementFinding(disagreement));
@@ -45,7 +49,7 @@ export function evaluateBackups(facts: BackupFacts, nowMs: number): Finding[] {
       code: 'newest-suspect',
       subject: newest.id,
       measured: `the newest backup ${newest.id} is suspect: ${newest.suspect}`,
-      steps: [{ title: 'keep this backup', commands: [command('hold', newest.id, facts)] }],
+      steps: [{ title: 'keep this backup', commands: [backupCommand('hold', newest.id, facts)] }],
     });
   if (newest !== undefined) pushAll(findings, evaluateEncryptionKeys(newest, inventory?.readable, facts.cluster));
   if (newest?.filesGap !== undefined)
@@ -230,7 +234,7 @@ function evaluateProof(facts: BackupFacts, nowMs: number): Finding[] {
     {
       code: 'backup-unproved',
       measured: `${last}; ${newest.id} has no proof yet${why}`,
-      steps: [{ title: 'show the reason', commands: [command('show', newest.id, facts)] }],
+      steps: [{ title: 'show the reason', commands: [backupCommand('show', newest.id, facts)] }],
     },
   ];
 }
@@ -253,6 +257,131 @@ export function evaluateAttempts({
   return [{ code: 'backup-failed', measured: `${attempts} failed: ${failureText(lastError)}` }];
 }
 
-function command(name: string, id: string, { cluster }: BackupFacts): string {
+function backupCommand(name: string, id: string, { cluster }: BackupFacts): string {
   return shellCommand('etcd-warden', name, id, ...optionalFlag('--cluster', cluster));
+}
+
+/** A failed drill counts even without a schedule, but only a schedule can make drills overdue. */
+function evaluateDrills({ enabled, maxAgeMs, stores }: DrillFacts, nowMs: number): Finding[] {
+  return stores.flatMap((entry): Finding[] => {
+    const { store, last, sound: lastSuccess } = entry;
+    const failed = failedDrill(entry);
+    if (failed !== undefined) {
+      const measured = `a restore from ${store} would not reproduce the data of ${failed.id ?? 'its newest backup'}: ${failed.reason ?? 'no reason was recorded'}`;
+      return [{ code: 'drill-failed', subject: store, measured }];
+    }
+    const ageMs = enabled ? overdueMs(entry, maxAgeMs, nowMs) : undefined;
+    if (ageMs === undefined) return [];
+    const age = lastSuccess === undefined ? 'no drill has succeeded yet' : `the last successful drill is ${formatDurationShort(ageMs)} old`;
+    const why = last?.outcome === 'inconclusive' ? `; the last drill could not run: ${last.reason ?? 'no reason was recorded'}` : '';
+    return [
+      { code: 'drill-overdue', subject: store, measured: `store ${store}: ${age}, the limit is ${formatDurationShort(maxAgeMs)}${why}` },
+    ];
+  });
+}
+
+// § Evaluates whether a restored API server could decrypt the newest backup. The keys were tested when the backup was taken.
+
+type WithNeeds = Pick<InventoryBackup, 'id' | 'kubernetes'>;
+
+/**
+ * @param readable the ID of the last backup whose stored files have all the encryption keys that its data needed
+ * @param cluster the cluster name for suggested commands
+ */
+export function evaluateEncryptionKeys(
+  { id, kubernetes }: WithNeeds,
+  readable: string | undefined,
+  cluster: string | undefined,
+): Finding[] {
+  if (kubernetes === undefined) return [];
+  const { configuration, untried, files = [] } = kubernetes;
+  const clusterFlags = optionalFlag('--cluster', cluster);
+  const [first, ...others] = describeFaults(kubernetes);
+  const retest: Step = { title: 'test the encryption keys again', commands: [command('etcd-warden', 'backup', ...clusterFlags)] };
+  const older: Step[] =
+    readable === undefined || readable === id
+      ? []
+      : [
+          {
+            title: `get the files of ${readable}, whose encryption configuration could decrypt everything`,
+            commands: [command('etcd-warden', 'export', readable, '--files', './host-files', ...clusterFlags)],
+          },
+        ];
+  const restore: Step = {
+    title: `put the missing keys back into ${configuration?.path ?? 'the encryption configuration'}`,
+    where: 'every API server host',
+    commands: [],
+    notes: ['the first key in the list encrypts new objects, so add the old keys below it. Then restart the API server'],
+    decision: true,
+  };
+  return [
+    ...(first === undefined
+      ? []
+      : [
+          {
+            code: 'encryption-key-missing' as const,
+            measured: `${first} (backup ${id})`,
+            evidence: others,
+            steps: [...older, restore, retest],
+          },
+        ]),
+    ...(untried === undefined
+      ? []
+      : [{ code: 'encryption-keys-untried' as const, measured: `the encryption keys were not tested on backup ${id}: ${untried}` }]),
+    ...files
+      .filter(({ outcome }) => outcome === 'other')
+      .map(({ path, what }) => ({
+        code: 'files-of-other-cluster' as const,
+        subject: path,
+        measured:
+          what === 'ca'
+            ? `${path} is stored with backup ${id}, but the cluster has a different CA`
+            : `${path} is stored with backup ${id}, but a different key signed the tokens in the cluster`,
+      })),
+  ];
+}
+
+// § Reports what the stores have lost. Pure.
+
+function evaluateLosses(inventory: StoresInventory | undefined): Finding[] {
+  if (inventory === undefined) return [];
+  const { damagedNewest, changeLogBreak, losses = [], verification } = inventory;
+  const findings: Finding[] = [];
+  // A verification reads only the copies that have the right size.
+  if (damagedNewest !== undefined && !verification.failed.some(({ id }) => id === damagedNewest)) {
+    const measured = `no store has intact data of the newest backup, ${damagedNewest}`;
+    findings.push({ code: 'verification-failed', subject: damagedNewest, measured });
+  }
+  if (changeLogBreak !== undefined) {
+    const { restorable, stored } = changeLogBreak;
+    const measured = `changes were stored up to revision ${stored.revision}, but a missing or damaged segment ends recovery at revision ${restorable}`;
+    findings.push({ code: 'changes-broken', measured });
+  }
+  for (const [store, own] of Map.groupBy(losses, (loss) => loss.store)) {
+    const texts = own.map(({ message, foundMs }) => `${message} (found at ${new Date(foundMs).toISOString().slice(0, 19)}Z)`);
+    findings.push({ code: 'backups-lost', subject: store, measured: texts.join('; ') });
+  }
+  return findings;
+}
+
+// § Reports that the newest backup is stored, but falls short of its configuration. Pure.
+
+const UNTRUSTED = 'it has no signature from a key in signing.trusted, so restores ignore it';
+
+/** Any newer backup without a shortfall ends the finding, from any host. */
+function evaluateShortfall({ newest, lastShortfall, inventory }: BackupFacts, nowMs: number): Finding[] {
+  // The listing leaves out a backup without a trusted signature. One that is dated in the future would hide all others.
+  const untrusted = inventory?.unsigned?.findLast((id) => (timeOfId(id) ?? Infinity) <= nowMs);
+  // The daemon's own result comes first, because it also has what failed after the manifest was written.
+  const candidates: (Shortfall | undefined)[] = [
+    lastShortfall,
+    newest && { id: newest.id, reasons: newest.shortfalls?.map(({ message }) => message) ?? [] },
+    untrusted === undefined ? undefined : { id: untrusted, reasons: [UNTRUSTED] },
+  ];
+  const known = candidates.filter((each) => each !== undefined);
+  const last = known.find(({ id }) => known.every((other) => other.id <= id));
+  if (last === undefined || last.reasons.length === 0) return [];
+  return [
+    { code: 'backup-failed', isShortfall: true, measured: `backup ${last.id} is stored, but falls short: ${last.reasons.join('; ')}` },
+  ];
 }

@@ -1,22 +1,32 @@
 /** Gathers the facts about the backups for `status` and `doctor`, from the same inventory that the daemon takes. */
 import { hostname } from 'node:os';
+import { type FailedAttempts, readFailedAttempts } from '../../backup/failed-attempts.ts';
 import type { LastListing } from '../../backup/inventory/last-listing.ts';
 import type { Listing } from '../../backup/inventory/losses.ts';
 import { type ReviewedListing, reviewListing } from '../../backup/inventory/take-inventory.ts';
-import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
 import { restoredMismatchOf } from '../../catalog/generations/restored.ts';
+import { observedClusterOf } from '../../changes/observed-cluster.ts';
+import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { describeHolder, type Holder, isOnHost, wouldStopBackups } from '../../etcd/coordination/leased-key.ts';
 import { unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
+import { exists } from '../../platform/instances/files.ts';
+import { splitWords } from '../../platform/instances/unit-files.ts';
+import { configVariableOf, listOwnTimers } from '../../platform/own-timers.ts';
+import { type Properties, showUnits } from '../../platform/start/tools.ts';
+import { formatAgo } from '../../util/units.ts';
 import { listedFactsOf } from '../assessment/backups.ts';
 import type { BackupTaker, HostBackupFacts } from '../assessment/facts.ts';
 import type { WorkReport } from '../holders.ts';
+import type { Finding } from '../types.ts';
 import { recheckEphemeralStores } from './ephemeral-stores.ts';
-import { findServiceFailures } from './service-failures.ts';
+import { failureText } from './facts.ts';
+
+// § Gathers the facts about the backups for `status` and `doctor`, from the same inventory that the daemon takes.
 
 export interface BackupSources extends Listing {
   readonly cluster: ClusterConfig;
@@ -65,4 +75,71 @@ function idleDaemonOf(elected: Holder | undefined, { backup }: ClusterConfig): H
 function backupTakerOf(elected: Holder | undefined): BackupTaker {
   if (elected === undefined) return { kind: 'unknown' };
   return isOnHost(elected, hostname()) ? { kind: 'this-host' } : { kind: 'other-host', daemon: describeHolder(elected) };
+}
+
+// § Tells `status` and `doctor` that the scheduled backups of this host fail, or that their unit cannot run.
+
+type KnownBackups = Pick<HostBackupFacts, 'newestComplete' | 'takenBy' | 'maxAgeMs'> & Pick<WorkReport, 'lastServedMs'>;
+
+const SHIPPED_UNITS = ['etcd-warden.service', 'etcd-warden-once.service'];
+const INVALID_CONFIG_STATUS = 2;
+/** From here on, an exit status means that the binary did not run, or was killed. */
+const FIRST_START_FAILURE_STATUS = 126;
+
+async function findServiceFailures(cluster: string, backups: KnownBackups, { config, now, signal }: JobContext): Promise<Finding[]> {
+  const attempts = await readFailedAttempts(config.stateDir, cluster);
+  const units = await showServices(config.file, signal);
+  return [...evaluateFailedAttempts(attempts, backups, now().getTime()), ...units.flatMap(evaluateUnit)];
+}
+
+/** Returns the services that work with this configuration file. */
+async function showServices(file: string | undefined, signal: AbortSignal): Promise<Properties[]> {
+  if (file === undefined || !(await exists('/run/systemd/system'))) return [];
+  const ofOwnTimers = (await listOwnTimers()).flatMap(({ service, configFile }) => (configFile === file ? service : []));
+  const units = await showUnits([...SHIPPED_UNITS, ...ofOwnTimers], signal);
+  return units.filter((unit) => ofOwnTimers.includes(unit('Id')[0] ?? '') || configFileOf(unit) === file);
+}
+
+/** A newer backup alone does not end the finding, because root may have taken it. */
+export function evaluateFailedAttempts(attempts: FailedAttempts | undefined, backups: KnownBackups, nowMs: number): Finding[] {
+  if (attempts === undefined) return [];
+  const { count, atMs, isService = false } = attempts;
+  const { takenBy, lastServedMs } = backups;
+  // The active daemon may back up to a directory that this host does not see.
+  const isServedSince = lastServedMs !== undefined && lastServedMs > atMs;
+  if (takenBy.kind === 'other-host' && isServedSince) return [];
+
+  const hasNewerBackup = backups.newestComplete !== undefined && backups.newestComplete.timeMs > atMs;
+  const hasStoppedTrying = takenBy.kind === 'other-host' || nowMs - atMs > backups.maxAgeMs;
+  if (hasNewerBackup && (hasStoppedTrying || !isService)) return [];
+
+  const which = count > 1 ? `the last ${count} backup attempts` : 'the last backup attempt';
+  const who = isService ? "this host's service" : '`etcd-warden run` on this host';
+  const successor = takenBy.kind === 'other-host' ? `; the active daemon is now ${takenBy.daemon}` : '';
+  const measured = `${which} of ${who} failed (${formatAgo(nowMs - atMs)}): ${failureText(attempts)}${successor}`;
+  const remedy = "Fix the reported cause, which may exist only in the service's sandbox. Its next backup clears this finding.";
+  return [{ code: 'backup-failed', measured, ...(isService && { remedy }) }];
+}
+
+/** Reports the failures that a unit cannot record itself. */
+function evaluateUnit(unit: Properties): Finding[] {
+  const [name = ''] = unit('Id');
+  const [result] = unit('Result');
+  const status = Number(unit('ExecMainStatus')[0]);
+  const isFailing = unit('ActiveState')[0] === 'failed' || unit('SubState')[0] === 'auto-restart';
+  const hasEndedItself = result === 'exit-code' && status !== INVALID_CONFIG_STATUS && status < FIRST_START_FAILURE_STATUS;
+  const isFinishedRun = unit('Type')[0] === 'oneshot' && hasEndedItself;
+  if (!isFailing || isFinishedRun) return [];
+  return [
+    {
+      code: 'backup-failed',
+      subject: name,
+      measured: `${name}, which takes the backups, has failed (${result}, status ${status}): see \`journalctl -u ${name}\``,
+      remedy: 'Fix the cause in the journal, then start the unit again.',
+    },
+  ];
+}
+
+function configFileOf(unit: Properties): string {
+  return configVariableOf(unit('Environment').flatMap(splitWords)) ?? DEFAULT_FILE;
 }

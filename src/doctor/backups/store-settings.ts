@@ -1,15 +1,18 @@
 /** Inspects the stores themselves: what buckets do with deleted backups, and which disk holds each local store. */
 import { findHiddenBackups, type HiddenReport } from '../../catalog/hidden-backups.ts';
-import type { StoreConfig } from '../../config/types.ts';
+import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { hex } from '../../etcd/ids.ts';
+import type { WantedCluster } from '../../platform/instances/match.ts';
+import { findDataDirOnSameDevice } from '../../platform/shared-device.ts';
 import { withStores } from '../../store/stores.ts';
-import type { Finding, CheckContext } from '../types.ts';
 import { pushAll } from '../../util/arrays.ts';
-import { hiddenBackupsFinding } from './hidden-backups.ts';
-import { evaluateDefaultHold, evaluateVersioning, type BucketFacts } from './old-versions.ts';
-import { findSharedDevices } from './shared-devices.ts';
+import type { CheckContext, Finding } from '../types.ts';
 import { findEphemeralStores } from './ephemeral-stores.ts';
+import { hiddenBackupsFinding } from './hidden-backups.ts';
+import { type BucketFacts, evaluateDefaultHold, evaluateVersioning } from './old-versions.ts';
+
+// § Inspects the stores themselves: what buckets do with deleted backups, and which disk holds each local store.
 
 export interface StoreSettings {
   readonly findings: readonly Finding[];
@@ -63,4 +66,24 @@ async function searchStore(name: string, cluster: string | undefined, { config, 
     signal.throwIfAborted();
     return { hidden: [], unchecked: [] };
   });
+}
+
+/**
+ * Finds local stores that share a disk with etcd on this host. A rate-limited backup there is harmless if another store
+ * has a copy elsewhere.
+ */
+async function findSharedDevices(
+  { backup: { maxRate }, dataDir }: Pick<ClusterConfig, 'backup' | 'dataDir'>,
+  stores: readonly StoreConfig[],
+  wanted: WantedCluster,
+): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const store of stores) {
+    if (store.type !== 'local') continue;
+    const shared = await findDataDirOnSameDevice(store.path, dataDir, wanted);
+    if (shared === undefined) continue;
+    const measured = `store ${store.name} (${store.path}) is on the same disk as ${shared}, the etcd data directory`;
+    findings.push({ code: 'shared-device', subject: store.name, measured });
+  }
+  return maxRate > 0 && findings.length < stores.length ? [] : findings;
 }

@@ -1,37 +1,44 @@
-/**
- * Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The
- * daemon assesses its backups itself (daemon/status/cluster-findings.ts).
- */
+/** Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. */
 import { hostname } from 'node:os';
-import { readFailedCopies } from '../../backup/failed-copies.ts';
+import { type FailedCopies, readFailedCopies } from '../../backup/failed-copies.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import { readLastListing } from '../../backup/inventory/last-listing.ts';
-import type { Catalog } from '../../catalog/types.ts';
-import type { StoreConfig } from '../../config/types.ts';
-import { formatAgo, formatDurationShort } from '../../util/units.ts';
-import type { JobContext } from '../../context.ts';
-import { asError } from '../../errors.ts';
-import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
-import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
-import type { Store } from '../../store/types.ts';
-import { type DueCopyFacts, evaluateDueCopies, withDueCopies, withoutRunningUploads } from '../backups/due-copies.ts';
-import { failureText, type BackupFacts } from '../backups/facts.ts';
-import { assessBackups } from '../assessment/backups.ts';
-import { gatherBackupFacts } from '../backups/gather.ts';
-import { findWritesLeftBehind } from '../backups/left-behind.ts';
-import { readHolders } from '../holders.ts';
-import type { BucketFacts } from '../backups/old-versions.ts';
-import { checkRootRole } from '../backups/root-role.ts';
-import { inspectStoreSettings } from '../backups/store-settings.ts';
-import { testWrite, type WriteTestResult } from '../backups/writable.ts';
-import { reportOf } from '../report.ts';
-import type { OpenedBackups } from '../stored-backups.ts';
-import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
+import { pendingCopiesFor } from '../../backup/transfer/missing.ts';
 import { withSuccessions } from '../../catalog/assemble.ts';
+import { hasCompleteCopy, isIntendedFor } from '../../catalog/copies.ts';
+import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
+import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
 import { identifyOwnerForReport } from '../../changes/probe-owner.ts';
+import type { RetentionConfig, StoreConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { withDiskTimeout } from '../../disk/disk-timeout.ts';
+import { asError, errorDetails } from '../../errors.ts';
+import { redactUser } from '../../etcd/client/etcdctl.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
+import { describeNeeds } from '../../kubernetes/encryption/needed-keys.ts';
+import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
+import { STEPS, testStores } from '../../store/connection-test.ts';
+import { findMixedOwners } from '../../store/local/owners.ts';
+import type { Store } from '../../store/types.ts';
+import { command, optionalFlag } from '../../util/quote.ts';
+import { abortAfter } from '../../util/timeouts.ts';
+import { formatAgo, formatDurationShort } from '../../util/units.ts';
+import { assessBackups } from '../assessment/backups.ts';
+import { type BackupFacts, failureText } from '../backups/facts.ts';
+import { gatherBackupFacts } from '../backups/gather.ts';
+import { findWritesLeftBehind } from '../backups/left-behind.ts';
+import type { BucketFacts } from '../backups/old-versions.ts';
+import { inspectStoreSettings } from '../backups/store-settings.ts';
 import { findUnmanagedData } from '../backups/unmanaged.ts';
+import { readHolders } from '../holders.ts';
+import { reportOf } from '../report.ts';
+import type { OpenedBackups } from '../stored-backups.ts';
+import type { CheckContext, CheckReport, DoctorCheck, Finding } from '../types.ts';
+
+// § Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The
+// daemon assesses its backups itself (daemon/status/cluster-findings.ts).
 
 export const backups: DoctorCheck = {
   name: 'backups',
@@ -162,4 +169,144 @@ function ageText({ newestComplete, counted = 'complete', maxAgeMs, drills, inven
     provedMs === undefined ? 'none proved' : `proved ${ago(provedMs)}`,
     drilledMs === undefined ? 'no drill' : `drill ${ago(drilledMs)}`,
   ].join(', ');
+}
+
+// § Writes a small object to each store and deletes it. Only a manual `doctor` run does this.
+
+/** A store's retries can take minutes, but an operator is waiting for the result. */
+const WRITE_TEST_TIMEOUT_MS = 30_000;
+
+interface WriteTestResult {
+  readonly finding?: Finding;
+  /** A note for the summary line, which is always shown. */
+  readonly note?: string;
+  /** What could not be measured. */
+  readonly gap?: string;
+}
+
+/**
+ * @param nextBytes the expected size of the next backup, for which a local store must have space
+ * @throws only when the context's signal aborts
+ */
+async function testWrite(store: Store, nextBytes: number, context: Pick<JobContext, 'signal' | 'progress'>): Promise<WriteTestResult> {
+  const { name } = store;
+  const refused = (measured: string): WriteTestResult => ({
+    finding: { code: 'store-refuses', subject: name, measured: `store ${name}: ${measured}` },
+  });
+  const signal = abortAfter(WRITE_TEST_TIMEOUT_MS, context.signal);
+  try {
+    await store.check(nextBytes, { signal });
+    const [tried] = await testStores([store], { signal, progress: context.progress }, STEPS);
+    const { done = [], error } = tried ?? {};
+    const findMixed = (): Promise<string | undefined> => withDiskTimeout(store.location, () => findMixedOwners(store.location), { signal });
+    const mixed = error === undefined && store.kind === 'local' ? await findMixed() : undefined;
+    if (mixed !== undefined) return refused(mixed);
+    const lost = store.remarks?.find(({ code }) => code === 'backups-lost');
+    if (error === undefined) return lost === undefined ? {} : { finding: { code: 'backups-lost', subject: name, measured: lost.message } };
+    // Some users grant no delete permission, and prune from a different host.
+    if (done.includes('read') && done.includes('list'))
+      return { note: `${name} does not permit etcd-warden to delete, so a small test object remains there` };
+    return refused(failureText(error));
+  } catch (thrown) {
+    context.signal.throwIfAborted();
+    if (signal.aborted) return refused(`a small object could not be written and read back within ${WRITE_TEST_TIMEOUT_MS / 1000} s`);
+    return refused(failureText(errorDetails(asError(thrown))));
+  }
+}
+
+// § Finds the stores that lack the newest backup, for a manual `doctor`. Its write test passes for root even if the service
+// cannot write, and the daemon reports a store only after `backup.maxAge`. Pure.
+
+interface DueCopyFacts extends Pick<BackupFacts, 'cluster' | 'newest' | 'inventory'> {
+  readonly catalog: Catalog;
+  readonly policy: RetentionConfig;
+  /** `backup.timeout`: no backup is written for longer. */
+  readonly timeoutMs: number;
+  readonly host: string;
+  /** Without a configuration file, each command invents the names of its stores, so a manifest may mean others by them. */
+  readonly areNamesConfigured: boolean;
+  readonly failedCopies: FailedCopies | undefined;
+}
+
+export function evaluateDueCopies(facts: DueCopyFacts, nowMs: number): Finding[] {
+  const { catalog, inventory, policy } = facts;
+  const newest = catalog.backups.find(({ id }) => id === facts.newest?.id);
+  if (newest === undefined || inventory === undefined) return [];
+  const failures = failuresOf(newest, facts);
+  const previous = catalog.backups.find(({ id }) => id === newest.manifest.parent);
+  const listed = inventory.stores.filter(({ error }) => error === undefined);
+
+  return listed.flatMap(({ store }) => {
+    const isDue = lacksCopy(newest, store) && pendingCopiesFor(catalog, store, policy).includes(newest);
+    if (!isDue) return [];
+    const failure = failures.find((each) => each.store === store);
+    if (failure !== undefined) return findingOf(store, `${newest.id}: ${failure.message}`, facts);
+
+    // The remaining rules have no evidence but the name in the manifest.
+    if (!facts.areNamesConfigured) return [];
+    // Each host may have its own directory under this name, and fills it with its next run.
+    const mayBeOtherDirectory = inventory.directories?.includes(store) === true && newest.manifest.host !== facts.host;
+    if (mayBeOtherDirectory) return [];
+    const lacksPrevious = previous !== undefined && lacksCopy(previous, store) && !isRetiredOn(catalog, store, previous.id);
+    if (lacksPrevious) return findingOf(store, `${newest.id}, and the one before it`, facts);
+    return mayStillBeWritten(newest, facts, nowMs) ? [] : findingOf(store, newest.id, facts);
+  });
+}
+
+/**
+ * A store without a recent backup, such as a new one, counts as far behind while its upload still runs. Only the host
+ * that took the backup knows whether that upload has failed.
+ */
+export function withoutRunningUploads(assessed: readonly Finding[], facts: DueCopyFacts, nowMs: number): readonly Finding[] {
+  const newest = facts.catalog.backups.find(({ id }) => id === facts.newest?.id);
+  if (newest?.manifest.host !== facts.host || !mayStillBeWritten(newest, facts, nowMs)) return assessed;
+  const failed = new Set(failuresOf(newest, facts).map(({ store }) => store));
+  const waiting = facts.inventory?.stores.filter(({ store, missing }) => missing === 1 && lacksCopy(newest, store) && !failed.has(store));
+  const isWaiting = ({ subject }: Finding): boolean => waiting?.some(({ store }) => store === subject) === true;
+  return assessed.filter((finding) => finding.code !== 'copies-missing' || !isWaiting(finding));
+}
+
+/** A store that is far behind has a finding already. It gets the cause, and the remedy that also tests the service. */
+export function withDueCopies(assessed: readonly Finding[], dueCopies: readonly Finding[]): Finding[] {
+  const isSame = (a: Finding, b: Finding): boolean => a.code === b.code && a.subject === b.subject;
+  const merged = assessed.map((finding) => {
+    const due = dueCopies.find((each) => isSame(each, finding));
+    return due === undefined ? finding : { ...due, measured: `${finding.measured}; ${due.measured}` };
+  });
+  return [...merged, ...dueCopies.filter((due) => !assessed.some((finding) => isSame(finding, due)))];
+}
+
+function failuresOf({ id }: Backup, { failedCopies }: DueCopyFacts): FailedCopies['stores'] {
+  return failedCopies?.id === id ? failedCopies.stores : [];
+}
+
+function mayStillBeWritten({ timeMs }: Backup, { timeoutMs }: DueCopyFacts, nowMs: number): boolean {
+  return nowMs - timeMs <= timeoutMs;
+}
+
+/** A damaged copy and a missing base backup have their own findings. */
+function lacksCopy(backup: Backup, store: string): boolean {
+  return isIntendedFor(backup, store) && !hasCompleteCopy(backup, store);
+}
+
+function findingOf(store: string, what: string, { cluster }: DueCopyFacts): Finding {
+  const copy = command('etcd-warden', 'copy', '--missing', ...optionalFlag('--cluster', cluster));
+  return {
+    code: 'copies-missing',
+    subject: store,
+    measured: `store ${store} lacks the newest backup ${what}`,
+    remedy: `Test the store with \`etcd-warden config check --connect\`, and read its warnings: the service may lack access that you have. After the fix, run \`${copy}\`.`,
+  };
+}
+
+// § Checks that the etcd user may take snapshots. A probe does not show that, because it needs no role.
+
+async function checkRootRole({ view, access, context }: CheckContext): Promise<Finding[]> {
+  const endpoint = view.members.find(({ readMs }) => readMs !== undefined)?.endpoint;
+  if (endpoint === undefined) return [];
+  // The members check reports a member that fails for another reason.
+  const hasRole = await withMember(access, endpoint, (client) => client.hasRootRole(context.signal)).catch(() => undefined);
+  if (hasRole !== false) return [];
+  const user = redactUser(access.user) ?? 'of the client certificate';
+  return [{ code: 'root-role-missing', measured: `user ${user} lacks the root role, which a snapshot needs` }];
 }

@@ -7,13 +7,22 @@ import type { JobContext } from '../../context.ts';
 import { minimum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { gatherCertificates, type PortCertificates } from '../certificates/gather.ts';
+import {
+  autoTlsPortsOf,
+  autoTlsText,
+  cacheCertificates,
+  cachedCertificates,
+  gatherCertificates,
+  type LocalCertificates,
+  plainPortsText,
+  type PortCertificates,
+  portsOf,
+  readLocalCertificates,
+  usedCertificatesOf,
+  withFiles,
+} from '../certificates/gather.ts';
 import { expiriesOf, evaluateCertificates, timeText } from '../certificates/evaluate.ts';
-import { portsOf } from '../certificates/ports.ts';
-import { cachedCertificates, cacheCertificates } from '../certificates/cache.ts';
-import { type LocalCertificates, readLocalCertificates, usedCertificatesOf, withFiles } from '../certificates/files.ts';
 import type { ObservedCertificate } from '../certificates/types.ts';
-import { autoTlsPortsOf, autoTlsText, plainPortsText } from '../certificates/unchecked.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, CheckReport } from '../types.ts';

@@ -1,20 +1,20 @@
-/**
- * Checks whether leadership is stable. If it is not, determines which member is at fault, and whether its disk, its CPU
- * or the network is too slow.
- */
-import { memberText } from '../../util/names.ts';
-import { formatDurationShort } from '../../util/units.ts';
+/** Checks whether leadership is stable. If it is not, determines which member is at fault, and why. */
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
-import { sampleFailuresOf } from '../metrics-sample.ts';
-import { readCurrentTimings } from '../leadership/current-timings.ts';
+import { settingOf } from '../../platform/settings.ts';
+import { memberText } from '../../util/names.ts';
+import { formatDurationShort } from '../../util/units.ts';
+import { evaluateLeadership, type LeadershipEvaluation, type SamplePair, uncheckedByMetrics } from '../leadership/evaluate.ts';
 import type { ElectionCount } from '../leadership/leader-changes.ts';
-import { evaluateLeadership, type LeadershipEvaluation, type SamplePair } from '../leadership/evaluate.ts';
-import { planLeadershipSteps } from '../leadership/steps.ts';
-import { uncheckedByMetrics } from '../leadership/unchecked.ts';
+import { DEFAULT_RAFT_TIMINGS, planLeadershipSteps, type Timings } from '../leadership/steps.ts';
+import { sampleFailuresOf } from '../metrics-sample.ts';
 import { reportOf } from '../report.ts';
-import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
+import type { CheckContext, DoctorCheck, Finding } from '../types.ts';
+import { readUsedSettings } from '../used-settings.ts';
+
+// § Checks whether leadership is stable. If it is not, determines which member is at fault, and whether its disk, its CPU
+// or the network is too slow.
 
 const NO_LEADER = 'no leader';
 
@@ -86,4 +86,21 @@ function gapsOf(view: ClusterView, readings: readonly SamplePair[]): string[] {
     return [`the metrics of ${memberText(labelOf(member))} cannot be read: ${reasons.get(id) ?? 'no response'}`];
   });
   return gaps.length > 0 || readings.length > 0 ? gaps : ['no member exposes its metrics'];
+}
+
+// § Reads the heartbeat interval and election timeout of members that run on this host.
+
+/** @returns undefined if no member runs on this host, or its settings cannot be read */
+export async function readCurrentTimings(
+  view: Pick<ClusterView, 'clusterId' | 'members'>,
+  signal: AbortSignal,
+  root?: string,
+): Promise<Timings | undefined> {
+  const used = [...(await readUsedSettings(view, signal, root)).values()].find(({ complete, isRecorded }) => complete || isRecorded);
+  return (
+    used && {
+      heartbeatMs: Number(settingOf(used, 'heartbeat-interval') || DEFAULT_RAFT_TIMINGS.heartbeatMs),
+      electionMs: Number(settingOf(used, 'election-timeout') || DEFAULT_RAFT_TIMINGS.electionMs),
+    }
+  );
 }

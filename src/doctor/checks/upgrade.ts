@@ -5,11 +5,10 @@
 import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, CheckReport, Finding, CheckContext } from '../types.ts';
-import { downgradeSuffix } from '../upgrade/downgrade.ts';
+import { downgradeSuffix, mustUpdateFirst, parseTarget, recommendedRelease, releaseOf } from '../upgrade/releases.ts';
 import { checkUpgrade } from '../upgrade/preflight.ts';
 import { evaluateRunningReleases, nameAndId, versionsText } from '../upgrade/evaluate-members.ts';
-import { type BackupLists, compareNewestBackup } from '../upgrade/newest-backup.ts';
-import { mustUpdateFirst, parseTarget, releaseOf, recommendedRelease } from '../upgrade/releases.ts';
+import { type BackupLists, compareNewestBackup } from '../upgrade/membership.ts';
 
 export const upgrade: DoctorCheck = {
   name: 'upgrade',

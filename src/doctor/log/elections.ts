@@ -1,5 +1,8 @@
-/** The leader elections in a log, and their causes. */
+/** The leader elections in a log, their causes, and the names of their members. */
 import { maximum, minimum } from '../../util/arrays.ts';
+import { formatDurationShort } from '../../util/units.ts';
+
+// § The leader elections in a log, and their causes.
 
 /** What the log shows around the time of an election. Some of it is logged after the election. */
 export interface Signs {
@@ -51,7 +54,7 @@ export const CAUSES = [
   'unclear',
   'unseen',
 ] as const;
-export type ElectionCause = (typeof CAUSES)[number];
+type ElectionCause = (typeof CAUSES)[number];
 
 /** Elections with these causes are intentional. */
 const PLANNED: readonly ElectionCause[] = ['handed-over', 'stopped'];
@@ -154,4 +157,80 @@ function longestOf(elections: readonly Election[]): Election[] {
 
 function count(counts: Map<string, number>, id: string): void {
   counts.set(id, (counts.get(id) ?? 0) + 1);
+}
+
+// § Describes the causes of leader elections.
+
+/** Explains why the old leader lost leadership, as far as the log proves it. */
+export function reasonOf(election: Election, names: Names): string {
+  const { signs, from, seenBy } = election;
+  const old = from === '' ? 'the leader' : names.label(from);
+  const { lateMs, syncMs } = signs;
+  const reasons: Readonly<Record<ElectionCause, string>> = {
+    'handed-over': `${old} transferred leadership on request`,
+    stopped: `${old} was stopped`,
+    restarted: `${old} exited without a stop signal, and was restarted`,
+    ended: `${old} closed its connections: its process or host went down`,
+    'slow-disk': `slow disk on ${old}: a WAL sync took ${formatDurationShort(syncMs ?? 0)}`,
+    standstill:
+      lateMs === undefined
+        ? `${old} noticed the new leader too late: it was paused, starved of CPU, or partitioned`
+        : `${old} stalled, heartbeats were ${formatDurationShort(lateMs)} late: paused, starved of CPU or a slow disk${lateMs > SLOW_SYNC_MS ? ', but no slow sync was logged' : ''}`,
+    'no-quorum': `${old} could not reach a majority`,
+    disturbed: `${names.label(signs.disturbedBy ?? '')} requested votes although ${old} was alive`,
+    silent: `${old} sent no heartbeats, but its connections stayed open: see its own log`,
+    unclear: `${names.label(election.to)} requested votes: ${old} had sent no heartbeats, or transferred leadership`,
+    unseen: `the election happened while ${names.label(seenBy)} was not running`,
+  };
+  const cause = electionCauseOf(election);
+  const both = syncMs !== undefined && (cause === 'silent' || cause === 'unclear');
+  return `${reasons[cause]}${both ? `. The disk of ${names.label(seenBy)} was slow too: a sync took ${formatDurationShort(syncMs)}` : ''}`;
+}
+
+/** Every etcd release logs WAL syncs that take longer than this. */
+const SLOW_SYNC_MS = 1000;
+
+// § Maps hex member IDs to names. Logs show names only when a member starts or joins, so names are resolved at the end.
+
+/** A file with more members is not the log of a real cluster. */
+const MAX_MEMBERS = 1000;
+
+export class Names {
+  readonly #names = new Map<string, string>();
+  readonly #urls = new Map<string, readonly string[]>();
+  readonly #byUrl = new Map<string, string>();
+
+  learn(id: string, name: string, urls: readonly string[] = []): void {
+    if (id === '' || this.#urls.size > MAX_MEMBERS || this.#names.size > MAX_MEMBERS) return;
+    if (name !== '') this.#names.set(id, name);
+    if (urls.length > 0) this.#urls.set(id, urls);
+  }
+
+  /** @param text as in --initial-cluster: `m1=http://a:2380,m2=http://b:2380` */
+  learnCluster(text: string): void {
+    for (const pair of text.split(',').slice(0, MAX_MEMBERS)) {
+      const [, name, url] = /^\s*([^=]+)=(\w+:\/\/\S+)$/.exec(pair) ?? [];
+      if (name !== undefined && url !== undefined && this.#byUrl.size < MAX_MEMBERS) this.#byUrl.set(url, name);
+    }
+  }
+
+  /** Returns undefined if the log does not show the name. */
+  nameOf(id: string): string | undefined {
+    return (
+      this.#names.get(id) ??
+      this.#urls
+        .get(id)
+        ?.map((url) => this.#byUrl.get(url))
+        .find((name) => name !== undefined)
+    );
+  }
+
+  /** Returns the display name: the member name, or else the ID. */
+  label(id: string): string {
+    return this.nameOf(id) ?? id;
+  }
+
+  urlsOf(id: string): readonly string[] {
+    return this.#urls.get(id) ?? [];
+  }
 }

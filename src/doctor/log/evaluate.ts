@@ -7,14 +7,12 @@ import { command, quote } from '../../util/quote.ts';
 import type { Step } from '../../step.ts';
 import { MANUAL_REASON } from '../advice/recover.ts';
 import type { Finding } from '../types.ts';
-import { electionCauseOf, type Election, type ElectionSummary, isPlanned } from './elections.ts';
+import { type Election, electionCauseOf, type ElectionSummary, isPlanned, type Names, reasonOf } from './elections.ts';
 import { type Exit, isWait } from '../../etcd/log/exits.ts';
 import type { FaultCode } from '../../etcd/log/faults.ts';
 import { describePeerTls, type PeerTlsError, START_REMEDIES } from '../../etcd/log/diagnosis.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { LogHistory } from './history.ts';
-import type { Names } from './names.ts';
-import { reasonOf } from './election-reasons.ts';
 
 /** Matches the etcdHighNumberOfLeaderChanges alert in etcd's own rules. */
 const ELECTION_THRESHOLD = { elections: 4, withinMs: 15 * 60_000 };

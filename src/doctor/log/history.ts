@@ -1,9 +1,10 @@
 /** The history in one member's log: its successive leaders, and the signs of trouble before each change. */
-import type { Election, Elections, Signs } from './elections.ts';
+import { PeerTls } from '../../etcd/log/diagnosis.ts';
 import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts';
 import { Exits } from '../../etcd/log/exits.ts';
-import { PeerTls } from '../../etcd/log/diagnosis.ts';
-import { isStalledRequest } from './slow-requests.ts';
+import type { Election, Elections, Signs } from './elections.ts';
+
+// § The history in one member's log: its successive leaders, and the signs of trouble before each change.
 
 /** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */
 const SIGN_WINDOW_BEFORE_MS = 15_000;
@@ -319,4 +320,17 @@ function longest(one: Signs, other: Signs): Signs {
     if (ms > 0) merged[name] = ms;
   }
   return merged;
+}
+
+// § etcd logs every request that exceeds `--warning-apply-duration`, by default 100 ms. Only those of a second or more are stalls.
+
+const STALL_MS = 1_000;
+
+export function isStalledRequest(event: LogEvent): boolean {
+  return event.kind === 'slow-request' && event.ms >= STALL_MS;
+}
+
+/** A line that was cut before the duration is neither this nor a stall. */
+export function isSubsecondRequest(event: LogEvent): boolean {
+  return event.kind === 'slow-request' && event.ms > 0 && event.ms < STALL_MS;
 }

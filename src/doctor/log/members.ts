@@ -3,12 +3,10 @@
  * interleaved. raft's lines name their member, and so do many others. Any other line belongs to the member that logged
  * last, as long as the logs are not interleaved.
  */
-import type { Elections } from './elections.ts';
+import type { Elections, Names } from './elections.ts';
 import type { LogEvent } from '../../etcd/log/events.ts';
 import type { LoggedEvent } from '../../etcd/log/reader.ts';
-import { LogHistory } from './history.ts';
-import type { Names } from './names.ts';
-import { isSubsecondRequest } from './slow-requests.ts';
+import { isSubsecondRequest, LogHistory } from './history.ts';
 
 /** A file with more members is not the log of a real cluster. */
 const MAX_MEMBERS = 200;

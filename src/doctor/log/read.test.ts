@@ -3,9 +3,8 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { electionCauseOf } from './elections.ts';
+import { electionCauseOf, reasonOf } from './elections.ts';
 import { type LogReport, readLog } from './read.ts';
-import { reasonOf } from './election-reasons.ts';
 import type { WardenError } from '../../errors.ts';
 
 const SAMPLES = join(import.meta.dirname, '../../../test/fixtures/etcd-logs');

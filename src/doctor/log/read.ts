@@ -1,22 +1,19 @@
 /** Reads an etcd log for leader elections and fatal errors. */
 import type { Readable } from 'node:stream';
-import { interruption } from '../../etcd/client/call-errors.ts';
 import { usageError } from '../../errors.ts';
+import { interruption } from '../../etcd/client/call-errors.ts';
+import { EventReader, type LoggedEvent } from '../../etcd/log/reader.ts';
 import { count } from '../../util/plural.ts';
 import { reportOf } from '../report.ts';
 import type { Finding, Verdict } from '../types.ts';
-import { openLog } from './decode.ts';
-import { Elections, type ElectionSummary } from './elections.ts';
-import { EventReader } from '../../etcd/log/reader.ts';
-import { textFormat } from './formats.ts';
+import { openLog, textFormat } from './decode.ts';
+import { Elections, type ElectionSummary, Names } from './elections.ts';
 import { findingsOf } from './evaluate.ts';
-import type { LogHistory } from './history.ts';
+import { isStalledRequest, isSubsecondRequest, type LogHistory } from './history.ts';
 import { Members } from './members.ts';
-import { Names } from './names.ts';
-import { inOrder } from './order.ts';
-import { rejoinLines } from './rejoin.ts';
 import { LineScanner } from './scan.ts';
-import { isStalledRequest, isSubsecondRequest } from './slow-requests.ts';
+
+// § Reads an etcd log for leader elections and fatal errors.
 
 export interface LogReport {
   readonly verdict: Verdict;
@@ -146,4 +143,118 @@ function gapsOf(members: Members, damage: string | undefined): string[] {
       `the file mixes the logs of several members, and ${count(members.unassigned, 'line does not name its', 'lines do not name their')} member: read each member's log separately`,
     );
   return gaps;
+}
+
+// § Restores the order of events. `journalctl -r` and log viewers show the newest line first, `cat etcd.log*` starts with
+// the newest file, and exports may have no order at all.
+
+/** Within one log, times can go back by this much: etcd 3.4 logs some lines in whole seconds. */
+const JITTER_MS = 2_000;
+/** More breaks than this share mean that the lines are shuffled, not that files were concatenated. */
+const MAX_BREAK_SHARE = 0.15;
+
+/** Also gives events without a time that of the event before them: a crashing process prints none. */
+function inOrder(logged: readonly LoggedEvent[]): readonly LoggedEvent[] {
+  const isReversed = directionOf(logged) < 0;
+  let lastMs: number | undefined;
+  const events = (isReversed ? logged.toReversed() : logged).map((each) => {
+    lastMs = each.timeMs ?? lastMs;
+    return each.timeMs === lastMs ? each : { ...each, timeMs: lastMs };
+  });
+  const runs: LoggedEvent[][] = [];
+  for (const each of events) {
+    const run = runs.at(-1);
+    if (run === undefined || timeOf(each) < timeOf(run.at(-1)!) - JITTER_MS) runs.push([each]);
+    else run.push(each);
+  }
+  if (runs.length <= 1) return events;
+  // Many lines do not name their member, so the logs of several members must stay in one piece each.
+  const keepsRuns = runs.length <= Math.max(3, events.length * MAX_BREAK_SHARE) && hasSeveralMembers(events);
+  return keepsRuns ? runs.sort((a, b) => timeOf(a[0]!) - timeOf(b[0]!)).flat() : sortEvents(runs);
+}
+
+function timeOf({ timeMs }: LoggedEvent): number {
+  return timeMs ?? 0;
+}
+
+/** Negative if the time goes back more often than forward. Without times, the raft terms tell. */
+function directionOf(events: readonly LoggedEvent[]): number {
+  const trend = (values: readonly number[]): number =>
+    values.reduce((sum, value, at) => sum + Math.sign(value - (values[at - 1] ?? value)), 0);
+  const times = events.flatMap(({ timeMs }) => timeMs ?? []);
+  return trend(times) || trend(events.flatMap(({ event }) => (event.kind === 'leader' ? [event.term] : [])));
+}
+
+function hasSeveralMembers(events: readonly LoggedEvent[]): boolean {
+  const seen = new Map<string, string>();
+  const differs = (key: string, value: string | undefined): boolean => {
+    if (value === undefined) return false;
+    if (!seen.has(key)) seen.set(key, value);
+    return seen.get(key) !== value;
+  };
+  return events.some(
+    ({ event, origin }) =>
+      differs(`id ${origin}`, event.self) || differs(`name ${origin}`, event.kind === 'settings' ? event.name : undefined),
+  );
+}
+
+/** Files can overlap, so an event that an earlier run has too is dropped. */
+function sortEvents(runs: readonly (readonly LoggedEvent[])[]): LoggedEvent[] {
+  const seen = new Set<string>();
+  const events = runs.flatMap((run) => {
+    const keys = run.map((each) => JSON.stringify(each));
+    const fresh = run.filter((_, at) => !seen.has(keys[at]!));
+    for (const key of keys) seen.add(key);
+    return fresh;
+  });
+  // Within one tick of the clock, a leader is lost before the next one is elected.
+  const rankOf = ({ event }: LoggedEvent): number => (event.kind === 'leader' ? 2 * event.term - (event.to === '' ? 1 : 0) : 0);
+  events.sort((a, b) => timeOf(a) - timeOf(b));
+  const leaders = events.filter(({ event }) => event.kind === 'leader').sort((a, b) => timeOf(a) - timeOf(b) || rankOf(a) - rankOf(b));
+  let next = 0;
+  return events.map((each) => (each.event.kind === 'leader' ? leaders[next++]! : each));
+}
+
+/** Rejoins JSON log entries that a pretty-printer, such as `jq .`, has spread over several lines. */
+const SAMPLE_LENGTH = 64 * 1024;
+const MAX_LINE_LENGTH = 64 * 1024;
+
+/** Passes other text through unchanged, at full speed. */
+async function* rejoinLines(text: AsyncIterable<string>): AsyncGenerator<string, void, undefined> {
+  const chunks = text[Symbol.asyncIterator]();
+  let sample = '';
+  while (sample.length < SAMPLE_LENGTH) {
+    const next = await chunks.next();
+    if (next.done === true) break;
+    sample += next.value;
+  }
+  async function* all(): AsyncGenerator<string, void, undefined> {
+    yield sample;
+    yield* { [Symbol.asyncIterator]: () => chunks };
+  }
+  const indent = entryIndentOf(sample.slice(0, SAMPLE_LENGTH));
+  yield* indent === undefined ? all() : join(all(), indent);
+}
+
+/** Returns what precedes the braces of each entry, which are indented in an array. Undefined unless the log is pretty-printed. */
+function entryIndentOf(sample: string): string | undefined {
+  const hasMessageField = /^ +"(?:msg|log|line|MESSAGE|message|textPayload)":/m.test(sample);
+  return hasMessageField ? /^( *)\{\r?\n +"/m.exec(sample)?.[1] : undefined;
+}
+
+async function* join(text: AsyncIterable<string>, indent: string): AsyncGenerator<string, void, undefined> {
+  let rest = '';
+  let isFirst = true;
+  const joined = (line: string): string => {
+    const continuesEntry = line.startsWith(`${indent} `) || line.startsWith(`${indent}}`);
+    const separator = isFirst || continuesEntry ? '' : '\n';
+    isFirst = false;
+    return separator + line;
+  };
+  for await (const chunk of text) {
+    const lines = (rest + chunk).split(/\r?\n/);
+    rest = lines.pop()!.slice(0, MAX_LINE_LENGTH);
+    yield lines.map(joined).join('');
+  }
+  if (rest !== '') yield joined(rest);
 }

@@ -1,13 +1,16 @@
-/** Detects members that are missing, superfluous or foreign. Pure. */
-import { hex } from '../../etcd/ids.ts';
-import { isUnknown, majority, MAX_LAG, strayOf, unknownText, votersOf } from '../../etcd/cluster/voters.ts';
+/** Detects members that are missing, dead, superfluous or foreign. Pure. */
 import { knownQuorum, labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isUnknown, majority, MAX_LAG, strayOf, unknownText, votersOf } from '../../etcd/cluster/voters.ts';
+import { hex } from '../../etcd/ids.ts';
 import type { ClusterView, Member, Stray } from '../../etcd/types.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
-import { count, plural } from '../../util/plural.ts';
-import type { Finding } from '../types.ts';
-import { CHANGE_GRACE_MS, type Condition, RESTART_GRACE_MS, type MembersObservation } from './types.ts';
 import { memberText } from '../../util/names.ts';
+import { count, plural } from '../../util/plural.ts';
+import { MINUTE_MS } from '../../util/units.ts';
+import type { Finding } from '../types.ts';
+import { CHANGE_GRACE_MS, type Condition, type MembersObservation, RESTART_GRACE_MS } from './types.ts';
+
+// § Detects members that are missing, superfluous or foreign. Pure.
 
 /** Reports failed voters. Without quorum only that is reported, because other findings would distract. */
 export function absences({ view }: MembersObservation): Condition[] {
@@ -87,7 +90,7 @@ export function isExcluded({ reachable, learner, error, status }: Member): boole
   return reachable && !learner && (error !== undefined || status?.leader === 0n);
 }
 
-export function isPresent(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
+function isPresent(member: Member, view: Pick<ClusterView, 'strays'>): boolean {
   return member.reachable ? member.error === undefined : isUnknown(member, view);
 }
 
@@ -229,4 +232,26 @@ function foreignText({ endpoint, clusterId, advertisedBy }: Stray, view: Pick<Cl
   return clusterId === view.clusterId
     ? `a different etcd with the same cluster ID responds at ${whose}`
     : `a member of cluster ${hex(clusterId)}, not of ${hex(view.clusterId)}, responds at ${whose}`;
+}
+
+// § Tells a dead voter from one that restarts, from the daemon's probes. Pure.
+
+/** Longer than a slow reboot. With the minute between probes and that of `notify.after`, operators hear after 15 to 17 minutes. */
+export const DEAD_VOTER_MS: number = 14 * MINUTE_MS;
+
+export const DEAD_VOTER_CODES: ReadonlySet<string> = new Set<Finding['code']>(['member-down', 'no-spare-member']);
+
+/** Returns the voters that are down or cut off from their peers. */
+export function missingVotersOf(view: ClusterView): Member[] {
+  return votersOf(view).filter((member) => !isPresent(member, view) || isExcluded(member));
+}
+
+/** @param absenceMs the longest time for which one voter has been missing without a break */
+export function evaluateDeadVoters(view: ClusterView, absenceMs: number): Finding[] {
+  if (absenceMs < DEAD_VOTER_MS) return [];
+  // A probe without reads sets no error for a voter that has lost its leader.
+  const error = { code: 'no-quorum', message: 'it has no leader' } as const;
+  const members = view.members.map((member) => (isExcluded(member) ? { ...member, error: member.error ?? error } : member));
+  const findings = absences({ view: { ...view, members }, samples: new Map() }).map(({ finding }) => finding);
+  return findings.filter(({ code }) => DEAD_VOTER_CODES.has(code));
 }

@@ -4,7 +4,7 @@ import type { MemberState } from '../../maintenance/planner/types.ts';
 import { ETCD_ALERTS } from '../../../tools/monitoring/alerts-etcd.ts';
 import { MAINTENANCE_ALERTS } from '../../../tools/monitoring/alerts-maintenance.ts';
 import { isQuotaAssumed, evaluateQuota, LIMITS } from './evaluate.ts';
-import { raisedQuota } from './reclaimable-space.ts';
+import { raisedQuota } from './remedy.ts';
 import type { Contents, QuotaFacts } from './types.ts';
 
 const GIB = 1024 * MIB;

@@ -1,6 +1,4 @@
 /** Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance. */
-import { memberText } from '../../util/names.ts';
-import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { keepsFreePages } from '../../maintenance/planner/free-pages.ts';
 import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
 import { quotaText } from '../../maintenance/planner/limit-texts.ts';
@@ -15,13 +13,16 @@ import {
   sizesOf,
   staysAboveLoweredShare,
 } from '../../maintenance/planner/thresholds.ts';
-import type { MemberState } from '../../maintenance/planner/types.ts';
-import type { FindingCode } from '../../telemetry/findings/findings.ts';
-import { remedyOf } from './remedy.ts';
-import { hasNospaceAlarm, RECOMMENDED_QUOTA, reclaimableOf, type ReclaimableSpace } from './reclaimable-space.ts';
-import type { QuotaFacts, QuotaFinding } from './types.ts';
-import { diskFindings } from './disk.ts';
+import type { MemberState, QuotaWarning, Refusal, Rule } from '../../maintenance/planner/types.ts';
+import { type FindingCode, FINDINGS } from '../../telemetry/findings/findings.ts';
+import { memberText } from '../../util/names.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { alarmFinding } from '../assessment/alarms.ts';
+import type { Finding } from '../types.ts';
+import { hasNospaceAlarm, reclaimableOf, type ReclaimableSpace, RECOMMENDED_QUOTA, remedyOf } from './remedy.ts';
+import type { QuotaFacts, QuotaFinding } from './types.ts';
+
+// § Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance.
 
 /** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
 export const LIMITS = { near: ALMOST_FULL, soonMs: 3 * 86_400_000, full: 0.8, inUse: 0.9 } as const;
@@ -199,4 +200,25 @@ function largeQuota({ state: { members } }: QuotaFacts): QuotaFinding[] {
     ({ name, quota }) => `${memberText(name)} has ${quota.bytes === undefined ? 'no quota' : `a quota of ${formatBytes(quota.bytes)}`}`,
   );
   return [{ code: 'quota-large', measured: texts.join(', ') }];
+}
+
+export const DISK_CODES = {
+  'disk-space': 'defrag-lacks-space',
+  'disk-filled': 'defrag-paused',
+} as const satisfies Partial<Record<Rule, FindingCode>>;
+
+/** @param refusals those of a routine round */
+export function diskFindings(refusals: readonly Refusal[]): Omit<Finding, 'steps'>[] {
+  return Object.entries(DISK_CODES).flatMap(([diskRule, code]) =>
+    refusals
+      .filter(({ rule }) => rule === diskRule)
+      .map(({ member, message, hint }) => ({ code, subject: member, measured: message, remedy: hint })),
+  );
+}
+
+// § Turns the quota warnings of maintenance into findings.
+
+/** The advice is a step, because notifications and `status` show steps, but no remedies. */
+export function warningFinding({ code, measured, advice }: QuotaWarning): Finding {
+  return { code, measured, steps: [{ title: advice, why: FINDINGS[code].title, commands: [], decision: true }] };
 }

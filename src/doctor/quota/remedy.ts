@@ -1,12 +1,14 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
-import { maximum } from '../../util/arrays.ts';
-import { formatBytes } from '../../util/units.ts';
-import { isNearQuota, isRelievedByDefrag, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
+import { historyBytesOf } from '../../maintenance/planner/live-data.ts';
+import { argsOf, hasEffect, type ManualWork, RECOVERY, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
+import { freeBytes, isNearQuota, isRelievedByDefrag, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
-import { RECOVERY, type ManualWork, hasEffect, recoveryAdviceOf, argsOf } from '../../maintenance/planner/recovery-commands.ts';
-import { hasNospaceAlarm, raisedQuota, RECOMMENDED_QUOTA, type ReclaimableSpace } from './reclaimable-space.ts';
-import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';
+import { maximum } from '../../util/arrays.ts';
 import { memberText } from '../../util/names.ts';
+import { formatBytes } from '../../util/units.ts';
+import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';
+
+// § Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised.
 
 type Remedy = Pick<QuotaFinding, 'remedy' | 'before' | 'change' | 'unchanged' | 'after'>;
 
@@ -122,4 +124,59 @@ function reclaimSteps(member: MemberState, { free, history }: ReclaimableSpace, 
       ? step(rolling, `defragment: the file of ${name} shrinks by up to ${formatBytes(free + history)}`)
       : []),
   ];
+}
+
+// § Computes how much space a member can reclaim, and which quota would fit its data.
+
+/** MaxQuotaBytes in etcd's server/storage/quota.go, and "System limits" in its documentation. */
+export const RECOMMENDED_QUOTA = 8 * 1024 ** 3;
+const GIB = 1024 ** 3;
+
+export function hasNospaceAlarm({ alarms }: QuotaFacts['state']): boolean {
+  return alarms.some(({ type }) => type === 'NOSPACE');
+}
+
+export interface ReclaimableSpace {
+  /** The bytes that a defragmentation frees now. */
+  readonly free: number;
+  /** The bytes that a compaction frees for a subsequent defragmentation. Undefined if unknown. */
+  readonly history: number | undefined;
+  /** Whether the member is still near its quota after both, as far as the history is known. */
+  readonly full: boolean;
+}
+
+export function reclaimableOf(
+  member: MemberState,
+  facts: Pick<QuotaFacts, 'state' | 'contents' | 'compactor' | 'policy'>,
+): ReclaimableSpace {
+  const history = historyOf(member, facts);
+  return {
+    free: freeBytes(member),
+    history,
+    full: wouldFill(member.dbSizeInUse - (history ?? 0), sizesOf(member), safeLimitOf(facts.policy)),
+  };
+}
+
+/** A backup lacks what was written after it, so the live keys come first. */
+function historyOf(
+  { dbSizeInUse }: MemberState,
+  { contents, compactor, state: { live } }: Pick<QuotaFacts, 'state' | 'contents' | 'compactor'>,
+): number | undefined {
+  const measured = historyBytesOf(dbSizeInUse, live);
+  if (measured !== undefined) return measured;
+  // Kubernetes compacts every five minutes. Its history is assumed to be small, which is never shown as a measurement.
+  if (compactor === 'kubernetes') return 0;
+  return contents === undefined ? undefined : Math.min(contents.historyBytes, dbSizeInUse);
+}
+
+/**
+ * Returns a power of two that fits twice the data, but no more than etcd recommends. If that is too small, returns 1.5
+ * times the current size.
+ */
+export function raisedQuota(currentBytes: number, dataBytes: number, policy: QuotaFacts['policy']): number {
+  const { quotaShare } = safeLimitOf(policy);
+  const wanted = 2 ** Math.ceil(Math.log2(2 * Math.max(1, dataBytes, currentBytes / 2 + 1)));
+  if (wanted <= RECOMMENDED_QUOTA) return wanted;
+  if (currentBytes < RECOMMENDED_QUOTA && dataBytes < RECOMMENDED_QUOTA * quotaShare) return RECOMMENDED_QUOTA;
+  return Math.ceil((Math.max(currentBytes, dataBytes) * 1.5) / GIB) * GIB;
 }

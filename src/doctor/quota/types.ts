@@ -1,6 +1,6 @@
 import type { ClusterState, Plan, Policy, QuotaWarning } from '../../maintenance/planner/types.ts';
 import type { QuotaForecast } from '../../maintenance/status.ts';
-import type { Setting } from '../rolling.ts';
+import type { Setting } from '../rolling/rolling.ts';
 import type { Finding } from '../types.ts';
 
 /** What uses the space in the database, from the key index of a backup. It is plain JSON, which the daemon caches. */

@@ -1,17 +1,27 @@
 /** Evaluates whether the members are ready for an upgrade: their health, their versions and their stored member lists. */
+import type { V2Api } from '../../etcd/client/http-json.ts';
+import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
 import { bugsOf, bugText } from '../../etcd/known-bugs.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
-import { labelOf } from '../../etcd/cluster/cluster-view.ts';
+import type { UsedSettings } from '../../platform/settings.ts';
 import { maximum, minimum } from '../../util/arrays.ts';
-import { listText, plural } from '../../util/plural.ts';
-import type { Finding } from '../types.ts';
-import { downgradeMinorOf, downgradeSuffix } from './downgrade.ts';
-import type { NamedMember } from './membership.ts';
-import { mustUpdateFirst, panicsOnOldWal, releaseOf, recommendedRelease } from './releases.ts';
-import type { UpgradeFacts } from './types.ts';
-import { isUnknown, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
-import { compareNames } from '../../util/values.ts';
 import { memberText } from '../../util/names.ts';
+import { listText, plural } from '../../util/plural.ts';
+import { compareNames } from '../../util/values.ts';
+import type { Finding } from '../types.ts';
+import type { Differences, NamedMember } from './membership.ts';
+import {
+  downgradeMinorOf,
+  downgradeSuffix,
+  mustUpdateFirst,
+  panicsOnOldWal,
+  recommendedRelease,
+  releaseOf,
+  type Target,
+} from './releases.ts';
+
+// § Evaluates whether the members are ready for an upgrade: their health, their versions and their stored member lists.
 
 export function evaluateHealth({ members, quorum, alarms, strays }: ClusterView): Finding[] {
   const problems = [
@@ -169,4 +179,15 @@ export function versionsText({ members }: Pick<ClusterView, 'members'>): string 
 
 export function namesOf(members: readonly Pick<Member, 'id' | 'name'>[]): string {
   return listText(members.map(labelOf).toSorted(compareNames));
+}
+
+/** What `--upgrade` measured, as input for the evaluation. The maps are keyed by member ID. */
+export interface UpgradeFacts {
+  readonly view: ClusterView;
+  readonly target: Target;
+  /** Contains only the members whose database was read. */
+  readonly stored: ReadonlyMap<bigint, Differences>;
+  readonly settings: ReadonlyMap<bigint, UsedSettings>;
+  readonly v2: ReadonlyMap<bigint, V2Api>;
+  readonly auth: boolean;
 }

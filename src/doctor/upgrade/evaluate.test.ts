@@ -5,11 +5,17 @@ import { memberView, clusterViewOf, type MemberOverrides } from '../../../test/s
 import type { JobContext } from '../../context.ts';
 import { evaluateBackupLists } from '../checks/upgrade.ts';
 import type { Finding } from '../types.ts';
-import { evaluateHealth, evaluateReleases, evaluateRunningReleases, evaluateStoredMembership, versionsText } from './evaluate-members.ts';
+import {
+  evaluateHealth,
+  evaluateReleases,
+  evaluateRunningReleases,
+  evaluateStoredMembership,
+  type UpgradeFacts,
+  versionsText,
+} from './evaluate-members.ts';
 import { evaluateAuth, evaluateSettings, evaluateV2Api } from './evaluate-settings.ts';
 import { parseTarget } from './releases.ts';
-import { stagesOf, upgradeSteps } from './steps.ts';
-import type { UpgradeFacts } from './types.ts';
+import { stagesOf, upgradeSteps } from './preflight.ts';
 import type { Setting } from '../../platform/settings.ts';
 
 /** m1 is the leader. */

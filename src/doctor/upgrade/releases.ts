@@ -1,7 +1,11 @@
 /** The etcd releases that an upgrade goes through. All of them have major version 3, so a minor version is a plain number here. */
-import { ETCD_BUGS } from '../../etcd/known-bugs.ts';
 import { usageError } from '../../errors.ts';
+import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { ETCD_BUGS } from '../../etcd/known-bugs.ts';
+import type { ClusterView } from '../../etcd/types.ts';
 import { maximum } from '../../util/arrays.ts';
+
+// § The etcd releases that an upgrade goes through. All of them have major version 3, so a minor version is a plain number here.
 
 export interface Target {
   readonly minor: number;
@@ -81,4 +85,28 @@ export function recommendedRelease(minor: number): string {
   const fixes = ETCD_BUGS.flatMap(({ ranges }) => ranges.map(([, fixed]) => releaseOf(fixed)));
   const patches = fixes.flatMap((fixed) => (fixed?.minor === minor ? [fixed.patch] : []));
   return `3.${minor}.${maximum([0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, MIN_RECOMMENDED_PATCH[minor] ?? 0, ...patches])}`;
+}
+
+// § Tells a downgrade from an unfinished upgrade. Pure.
+
+const FIRST_MINOR_WITH_DOWNGRADE_STATUS = 6;
+
+/** Whether a member of this version reports an enabled downgrade. */
+export function reportsDowngrade(version: string): boolean {
+  return (releaseOf(version)?.minor ?? 0) >= FIRST_MINOR_WITH_DOWNGRADE_STATUS;
+}
+
+/** Returns the minor version that `etcdctl downgrade enable` has set, until the downgrade is finished or canceled. */
+export function downgradeMinorOf(view: ClusterView): number | undefined {
+  // A member that lags may have missed the start or the end of the downgrade.
+  const [latest] = statusesOf(view)
+    .filter(({ version }) => reportsDowngrade(version))
+    .toSorted((a, b) => Number(b.raftAppliedIndex - a.raftAppliedIndex));
+  return releaseOf(latest?.downgradeTarget ?? '')?.minor;
+}
+
+/** Returns a clause to append to the versions of the members. It is empty without a downgrade. */
+export function downgradeSuffix(view: ClusterView): string {
+  const minor = downgradeMinorOf(view);
+  return minor === undefined ? '' : `; a downgrade to etcd 3.${minor} is in progress`;
 }

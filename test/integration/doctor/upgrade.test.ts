@@ -10,7 +10,7 @@ import { runDoctor } from '../../../src/doctor/run-checks.ts';
 import { storedSource } from '../../../src/doctor/stored-backups.ts';
 import type { CheckReport, DoctorState } from '../../../src/doctor/types.ts';
 import type { UpgradeReport } from '../../../src/doctor/upgrade/preflight.ts';
-import { REMOVED_SETTINGS } from '../../../src/doctor/upgrade/removed-settings.ts';
+import { REMOVED_SETTINGS } from '../../../src/doctor/upgrade/evaluate-settings.ts';
 import { asError } from '../../../src/errors.ts';
 import { accessOf } from '../../../src/etcd/client/access.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';

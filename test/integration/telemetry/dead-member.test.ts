@@ -1,7 +1,7 @@
 // @programs prometheus
 /** Checks the times that docs/reference/alerts.md gives under "When a member dies". */
 import { expect, test } from 'vitest';
-import { DEAD_VOTER_MS } from '../../../src/doctor/members/dead-voters.ts';
+import { DEAD_VOTER_MS } from '../../../src/doctor/members/presence.ts';
 import { MINUTE_MS } from '../../../src/util/units.ts';
 import { expectAlerts, type Series } from '../../support/promtool.ts';
 
