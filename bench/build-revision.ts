@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 
 type Load = typeof import('../src/config/load/load.ts');
 type Stores = typeof import('../src/store/stores.ts');
-type Read = typeof import('../src/catalog/read.ts');
+type Read = typeof import('../src/catalog/load.ts');
 type Choose = typeof import('../src/restore/changes/recovery-point-choice.ts');
 type Gap = typeof import('../src/restore/changes/gap.ts');
 type Database = typeof import('../src/restore/changes/database.ts');

@@ -5,7 +5,7 @@
 import { createHeader, openHeader } from '../archive/age/age.ts';
 import { loadIdentities } from '../archive/age/identity.ts';
 import { canDecryptObject } from '../archive/open.ts';
-import { newestFor } from '../catalog/choice/selectors.ts';
+import { newestFor } from '../catalog/choice.ts';
 import { sourcesOf } from '../catalog/copies.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';

@@ -13,7 +13,7 @@ import { randomHistory, recordsOf, type Change } from '../../test/support/databa
 import { Disk } from '../../tools/soak/disk.ts';
 import { createArchiveWriter } from '../archive/archive-writer.ts';
 import { openObject } from '../archive/open.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
 import { WardenError } from '../errors.ts';

@@ -1,5 +1,5 @@
 /** Tests whether the stores accept the backups: plain ones, and those beyond a limit on requests such as nginx's default of 1 MiB. */
-import { readGate } from '../catalog/encryption/gate.ts';
+import { readGate } from '../catalog/encryption-gate.ts';
 import { readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, explained } from '../errors.ts';

@@ -28,8 +28,7 @@ import { signJson } from '../format/signed-json.ts';
 import type { Manifest } from '../format/types.ts';
 import { openLocalStore } from '../store/local/store.ts';
 import { fileCache } from './cache.ts';
-import { loadCatalog } from './load.ts';
-import { readCatalog } from './read.ts';
+import { loadCatalog, readCatalog } from './load.ts';
 
 const { signal } = new AbortController();
 const root = mkdtempSync(join(tmpdir(), 'catalog-cache-'));

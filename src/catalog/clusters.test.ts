@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seedBackup } from '../../test/support/backups/backups.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { listClustersInLockstep, listClusters } from './clusters.ts';
-import { readCatalog } from './read.ts';
+import { readCatalog } from './load.ts';
 
 const { signal } = new AbortController();
 

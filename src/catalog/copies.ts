@@ -1,4 +1,7 @@
-import type { Backup, Catalog, Copy } from './types.ts';
+/** The state of the copies of a backup: which are usable, and which a store may have expired or archived. Pure. */
+import { timeOfId } from '../format/ids.ts';
+import { command } from '../util/quote.ts';
+import type { Backup, Catalog, Copy, StoreExpiry } from './types.ts';
 
 /** Whether the store has both the manifest and the data of the backup. */
 export function hasCompleteCopy({ copies }: Backup, store: string): boolean {
@@ -40,4 +43,40 @@ export function missingCopy(store: string): Copy {
 export function isFaulty({ state, incompleteOn = [] }: Backup, unreachable: Catalog['unreachable']): boolean {
   const isUnknown = incompleteOn.length > 0 && incompleteOn.every((name) => unreachable.some(({ store }) => store === name));
   return state !== 'complete' && !isUnknown;
+}
+
+// § Tells which copies a store may have expired or archived. They are neither lost nor missing. Pure.
+
+/** The clock of the store may be ahead of ours. */
+const MAX_CLOCK_SKEW_MS = 15 * 60_000;
+const MAX_SKEW_SHARE = 0.02;
+
+export function expiryOn({ expiries }: Pick<Catalog, 'expiries'>, store: string): StoreExpiry | undefined {
+  return expiries?.find((expiry) => expiry.store === store);
+}
+
+export function hasExpired(createdMs: number, expireAfterMs: number | undefined, nowMs: number): boolean {
+  if (expireAfterMs === undefined) return false;
+  const skewMs = Math.min(MAX_CLOCK_SKEW_MS, expireAfterMs * MAX_SKEW_SHARE);
+  return nowMs - createdMs >= expireAfterMs - skewMs;
+}
+
+export function isArchivedOn({ archived }: Pick<Catalog, 'archived'>, store: string, id: string): boolean {
+  return archived?.get(store)?.has(id) === true;
+}
+
+/** Whether the backup is archived in this store, or old enough to expire there. */
+export function isRetiredOn(catalog: Catalog, store: string, id: string): boolean {
+  if (isArchivedOn(catalog, store, id)) return true;
+  const expiry = expiryOn(catalog, store);
+  return expiry !== undefined && hasExpired(timeOfId(id)!, expiry.backupsMs, expiry.listedMs);
+}
+
+export function shorter(a: number | undefined, b: number | undefined): number | undefined {
+  return a === undefined || b === undefined ? (a ?? b) : Math.min(a, b);
+}
+
+/** The hint for a copy whose content contradicts its manifest. */
+export function verifyHint(id: string): string {
+  return `verify the copies: \`${command('etcd-warden', 'verify', id)}\``;
 }

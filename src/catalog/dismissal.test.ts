@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { seedAcceptance, seedBackup } from '../../test/support/backups/backups.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { dismissalOf } from './dismissal.ts';
-import { readCatalog } from './read.ts';
+import { readCatalog } from './load.ts';
 
 const { signal } = new AbortController();
 

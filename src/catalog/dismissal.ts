@@ -1,7 +1,7 @@
 /** Determines whether an operator has declared the cluster permanently decommissioned. */
 import { timeOfId } from '../format/ids.ts';
 import { type FactOf, factsOfKind } from './generations/facts.ts';
-import { backupsFor } from './choice/selectors.ts';
+import { backupsFor } from './choice.ts';
 import type { Catalog } from './types.ts';
 
 /** Returns undefined if the cluster was never dismissed, or has written a backup since. */

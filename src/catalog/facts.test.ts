@@ -5,7 +5,7 @@ import { GENERATION_ONE, GENERATION_TWO, sampleRestore, seededBytes } from '../.
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { announceRestore, dateAfterStoredChecks, releaseBackup, writeGenerationFact, writeCheck, type FactContext } from './facts.ts';
 import { holdBackup } from './removal/hold.ts';
-import { readCatalog } from './read.ts';
+import { readCatalog } from './load.ts';
 
 const { signal } = new AbortController();
 const random = seededBytes(11);

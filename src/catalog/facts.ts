@@ -8,7 +8,7 @@ import type { Signer } from '../format/sshsig.ts';
 import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
 import { maximum } from '../util/arrays.ts';
-import { newestFor } from './choice/selectors.ts';
+import { newestFor } from './choice.ts';
 import type { Store } from '../store/types.ts';
 import { type NewFact, storedFieldsOf } from './generations/facts.ts';
 import type { Backup, Catalog } from './types.ts';

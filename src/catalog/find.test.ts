@@ -4,7 +4,7 @@ import { GENERATION_TWO } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { IMPORTED_GENERATION } from '../format/ids.ts';
 import { findBackup } from './find.ts';
-import { readCatalog } from './read.ts';
+import { readCatalog } from './load.ts';
 
 const { signal } = new AbortController();
 const store = memoryStore('local');

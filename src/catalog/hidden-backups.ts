@@ -12,6 +12,11 @@ import { clusterText } from '../util/names.ts';
 import { plural } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
+import type { Catalog } from './types.ts';
+
+// § Finds backups that were deleted or overwritten, and that a store still keeps as old versions. Retention hides only old
+// backups whose lock has expired. A hidden backup that is locked, or newer than every visible one, means an attack or a
+// mistake.
 
 export interface HiddenBackups {
   readonly store: string;
@@ -81,7 +86,7 @@ export async function findHiddenBackups(stores: readonly Store[], cluster: strin
 }
 
 /** Newest first. */
-export function sortHidden(hidden: readonly HiddenBackups[]): HiddenBackups[] {
+function sortHidden(hidden: readonly HiddenBackups[]): HiddenBackups[] {
   return hidden.toSorted((a, b) => b.ids[0]!.localeCompare(a.ids[0]!));
 }
 
@@ -129,4 +134,48 @@ export function hiddenText({ location, cluster, ids, isNewest }: HiddenBackups):
 /** Returns the commands that lead to a restore of the newest hidden backup. */
 export function recoveryCommands({ cluster, ids, undelete }: HiddenBackups): string[] {
   return [...undelete, command('etcd-warden', 'restore', ids[0]!, '--plan', '--cluster', cluster, '--include-deleted')];
+}
+
+// § Searches for hidden backups while the catalog is read. Each takes a round trip for every thousand objects.
+
+/** On a thin link, the two would time each other out. After this time the search stops, and is repeated after the catalog. */
+const MAX_OVERLAP_MS = 5_000;
+
+interface CatalogWithHidden<Listed> {
+  readonly catalog: Listed;
+  /** Those in the stores that the catalog could list. */
+  readonly hidden: readonly HiddenBackups[];
+}
+
+/** @throws the error of `reading` */
+export async function searchHiddenDuring<Listed extends Pick<Catalog, 'unreachable'>>(
+  reading: Promise<Listed>,
+  stores: readonly Store[],
+  cluster: string,
+  signal: AbortSignal,
+): Promise<CatalogWithHidden<Listed>> {
+  const stop = new AbortController();
+  const overlapping = AbortSignal.any([signal, stop.signal]);
+  const timer = setTimeout(() => stop.abort(), MAX_OVERLAP_MS);
+  const early = new Map(stores.map((store) => [store, searchEarly(store)]));
+
+  async function searchEarly(store: Store): Promise<HiddenReport | undefined> {
+    const report = await findHiddenBackups([store], cluster, overlapping).catch(() => undefined);
+    // A search that is stopped while it reads the locks returns only the newest backups.
+    return overlapping.aborted ? undefined : report;
+  }
+
+  async function finishSearch(store: Store): Promise<readonly HiddenBackups[]> {
+    const report = (await early.get(store)) ?? (await findHiddenBackups([store], cluster, signal));
+    return report.hidden;
+  }
+
+  try {
+    const catalog = await reading.finally(() => clearTimeout(timer));
+    const reachable = stores.filter(({ name }) => !catalog.unreachable.some(({ store }) => store === name));
+    const found = await Promise.all(reachable.map(finishSearch));
+    return { catalog, hidden: sortHidden(found.flat()) };
+  } finally {
+    stop.abort();
+  }
 }

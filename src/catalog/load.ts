@@ -1,21 +1,28 @@
+/** Loads the catalog of a cluster: which backups exist, where they are stored, and which of them are verified. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileCache, type CatalogCache } from './cache.ts';
-import { listClusters } from './clusters.ts';
-import { plainDataBanOf } from './encryption/plain-data.ts';
-import { readExpiries } from './lifecycle/read-expiries.ts';
-import { readCatalog, type ReadOptions } from './read.ts';
-import { settingsOf, trustForListingOf } from './signing/settings.ts';
-import { withPrunedCopies } from './store-retention.ts';
-import type { Catalog } from './types.ts';
 import { withStoreRetention } from '../config/load/build-retention.ts';
 import type { Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
-import { usageError, WardenError } from '../errors.ts';
+import { type ErrorCode, usageError, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
-import type { Store } from '../store/types.ts';
+import { queryStores } from '../store/grace-period.ts';
+import { withRecovery } from '../store/recovery.ts';
 import { targetStoresOf } from '../store/stores.ts';
-import { withRenamedStores } from './renamed-stores.ts';
+import type { ObjectInfo, Store } from '../store/types.ts';
+import { formatDurationShort } from '../util/units.ts';
+import { assembleCatalog } from './assemble.ts';
+import { type CatalogCache, fileCache } from './cache.ts';
+import { listClusters } from './clusters.ts';
+import { missingCopy } from './copies.ts';
+import { announcementsIn } from './generations/announcements.ts';
+import { decodeFact, factsOfKind } from './generations/facts.ts';
+import { readExpiries } from './lifecycle.ts';
+import { plainDataBanOf } from './plain-data.ts';
+import { withPrunedCopies } from './retention-view.ts';
+import { type ScanOptions, scanStore, type StoreScan } from './scan.ts';
+import { effectiveTrustOf, settingsOf, signedObjects, trustedScans, trustForListingOf } from './signing.ts';
+import type { Backup, Catalog, Trust } from './types.ts';
 
 /**
  * Returns the cluster that the user specified, or else the only cluster in the configuration or in the stores.
@@ -130,4 +137,133 @@ function requireReachableStore(stores: readonly Store[], { unreachable }: Pick<C
 export function catalogCache({ stateDir, storePrefix }: Pick<Config, 'stateDir' | 'storePrefix'>, minObjects = 0): CatalogCache {
   // No cluster name starts with an underscore.
   return fileCache(join(stateDir, 'cache', storePrefix === undefined ? '' : `_${storePrefix}`), minObjects);
+}
+
+// § Determines which backups exist, where they are stored, and which of them are verified.
+
+export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
+  readonly signal: AbortSignal;
+  /** By default, signatures are not checked. Use `readTrustedCatalog` in load.ts, which follows the configuration. */
+  readonly trust?: Trust | undefined;
+  /**
+   * How long to wait for the other stores after the first store has been read. A number counts from the last response,
+   * so a large store that keeps responding gets more time. A function receives the partial catalog. Slower stores are
+   * reported in `unreachable`: as `store-unavailable` after a number, because they have stopped responding, and
+   * otherwise as `store-slow`. The default is to wait for every store.
+   */
+  readonly timeoutMs?: number | ((soFar: Catalog) => number) | undefined;
+  /** Retries a store that has failed, for as long as no store has responded and another is still being read. */
+  readonly awaitsRecovery?: boolean | undefined;
+  /** The objects of the cluster, for stores that were just listed. */
+  readonly listed?: ReadonlyMap<Store, readonly ObjectInfo[]> | undefined;
+}
+
+/**
+ * A store that cannot be listed is reported in `unreachable`.
+ * @throws only when the signal aborts
+ */
+export async function readCatalog(
+  stores: readonly Store[],
+  cluster: string,
+  { signal, cache, reread, trust: given, timeoutMs = Infinity, awaitsRecovery = false, listed }: ReadOptions,
+): Promise<Catalog> {
+  const startedMs = performance.now();
+  let lastResponseMs = startedMs;
+  const onResponse = (): void => void (lastResponseMs = performance.now());
+
+  /** The order of `stores` decides whose manifest is shown. */
+  function assemble(results: ReadonlyMap<Store, StoreScan | Error>): Catalog {
+    const scans: StoreScan[] = [];
+    const unreachable: { store: string; error: Error }[] = [];
+    for (const store of stores) {
+      const result = results.get(store);
+      if (result instanceof Error) unreachable.push({ store: store.name, error: result });
+      else if (result !== undefined) scans.push(result);
+    }
+    const trust = effectiveTrustOf(given, scans);
+    if (trust === undefined) return assembleCatalog(cluster, scans, unreachable);
+    const signed = signedObjects(scans, cluster, trust);
+    const everyFact = scans.flatMap(({ acceptances }) => acceptances.map(decodeFact));
+    return {
+      ...assembleCatalog(cluster, trustedScans(scans, cluster, trust, signed), unreachable),
+      trust,
+      signedObjects: signed,
+      everyRestore: [...announcementsIn(everyFact), ...factsOfKind(everyFact, 'succession')],
+    };
+  }
+
+  const shared = stores.length > 1 ? new Map<string, object>() : undefined;
+  const scanning = { cache, reread, onResponse, shared, signatures: given !== undefined };
+  const scan = (store: Store, reading: AbortSignal): Promise<StoreScan> =>
+    scanStore(store, cluster, { ...scanning, signal: reading, listed: listed?.get(store) });
+  const results = await queryStores<StoreScan>(stores, signal, awaitsRecovery ? withRecovery(scan) : scan, (sinceMs, soFar) =>
+    typeof timeoutMs === 'number' ? Math.max(sinceMs, lastResponseMs) + timeoutMs : sinceMs + timeoutMs(assemble(soFar)),
+  );
+  const tookMs = performance.now() - startedMs;
+  const code = typeof timeoutMs === 'number' ? 'store-unavailable' : 'store-slow';
+  return assemble(new Map(stores.map((store) => [store, results.get(store) ?? lateStoreError(store, code, tookMs)])));
+}
+
+function lateStoreError(store: Store, code: ErrorCode, tookMs: number): WardenError {
+  const trouble = store.retryReason?.();
+  const why = trouble === undefined ? '' : `: ${trouble}`;
+  return new WardenError(
+    code,
+    `${store.name} could not be listed within ${formatDurationShort(tookMs)}, although another store could${why}`,
+    {
+      hint: 'this run continues without that store; `etcd-warden config check --connect` tests it',
+    },
+  );
+}
+
+// § A manifest names its stores, and never changes. This finds the stores that it means by names that no longer exist,
+// so that a renamed store cannot lose a copy unnoticed. Pure.
+//
+// For example, ten manifests name `disk` and `offsite`, and the configuration has `nas` and `offsite`. If `nas` holds
+// nine of these backups, it is the former `disk`, and lacks the tenth. If it holds none, it is a new store.
+
+export interface ConfiguredStores {
+  /** The names of all stores in the configuration file. */
+  readonly all: readonly string[];
+  /** The stores that get every new backup of the cluster. */
+  readonly targets: readonly string[];
+}
+
+export function withRenamedStores(catalog: Catalog, configured: ConfiguredStores): Catalog {
+  const series = Map.groupBy(catalog.backups, seriesOf);
+  const namedTogether = Array.from(series.values(), ([first]) => first!.manifest.stores);
+  const renamed = new Map(Array.from(series, ([key, backups]) => [key, renamedStoresOf(backups, namedTogether, configured)]));
+  return { ...catalog, backups: catalog.backups.map((backup) => withIntendedStores(backup, renamed.get(seriesOf(backup)) ?? [])) };
+}
+
+function seriesOf({ manifest }: Backup): string {
+  return manifest.stores.join();
+}
+
+/** @param backups their manifests name the same stores */
+function renamedStoresOf(
+  backups: readonly Backup[],
+  namedTogether: readonly (readonly string[])[],
+  { all, targets }: ConfiguredStores,
+): string[] {
+  const named = backups[0]!.manifest.stores;
+  const vanished = named.filter((name) => !all.includes(name));
+  const areDistinct = (one: string, other: string): boolean => namedTogether.some((names) => names.includes(one) && names.includes(other));
+  const holdsAny = (store: string): boolean => backups.some(({ copies }) => copies.some((copy) => copy.store === store));
+  const candidates = targets.filter((store) => vanished.some((name) => !areDistinct(name, store)) && holdsAny(store));
+  // Otherwise, one of them got its copies from `copy`, and was never meant to have the others.
+  return candidates.length <= vanished.length ? candidates : [];
+}
+
+function withIntendedStores(backup: Backup, renamedStores: readonly string[]): Backup {
+  if (renamedStores.length === 0) return backup;
+  const lacking = renamedStores.filter((store) => backup.copies.every((copy) => copy.store !== store));
+  if (lacking.length === 0 || backup.state === 'damaged') return { ...backup, renamedStores };
+  return {
+    ...backup,
+    renamedStores,
+    copies: [...backup.copies, ...lacking.map(missingCopy)],
+    state: 'partial',
+    incompleteOn: [...(backup.incompleteOn ?? []), ...lacking],
+  };
 }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import type { Manifest } from '../format/types.ts';
-import { readCatalog } from './read.ts';
+import { readCatalog } from './load.ts';
 
 const SUSPECT_REASON =
   'members disagree, so one of them is corrupt: m1 has other data than m3 at revisions 5 and 7; this file agrees with m3';

@@ -1,9 +1,7 @@
 /** Tells where the newest backup of `verify` or `status` is not the one that `restore --latest` takes. Pure. */
-import { newestFor } from './choice/selectors.ts';
-import { defectOf } from './eligible.ts';
+import { defectOf, newestFor } from './choice.ts';
 import { dataLossOf } from './generations/emptied.ts';
-import { acceptedAlternativeTo } from './generations/unaccepted.ts';
-import { discreditedAfter } from './signing/unsigned-marks.ts';
+import { acceptedAlternativeTo, discreditedAfter } from './latest-checks.ts';
 import type { Backup, Catalog } from './types.ts';
 
 export interface OtherRestoreChoice {

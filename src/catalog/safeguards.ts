@@ -2,10 +2,10 @@
 import { filesGapOf } from '../format/files-gap.ts';
 import { noQuorumWarningOf } from '../format/no-quorum.ts';
 import type { Manifest } from '../format/types.ts';
-import { backupsFor } from './choice/selectors.ts';
+import { backupsFor } from './choice.ts';
 import type { Backup, Catalog } from './types.ts';
 
-/** Only older manifests have the warning `encryption-stopped`: the gate in encryption/gate.ts refuses such a backup. */
+/** Only older manifests have the warning `encryption-stopped`: the gate in encryption-gate.ts refuses such a backup. */
 export const LAPSES = ['encryption-stopped', 'signing-stopped', 'host-files-stopped'] as const;
 
 export interface Lapse {

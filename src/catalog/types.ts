@@ -45,7 +45,7 @@ export interface Backup {
   readonly cluster: string;
   /** The generation that the backup belongs to. Manifests and JSON call it `lineage`. */
   readonly generationId: string;
-  /** The start time of the backup, by the clock of the host that took it. For imported backups, see upgrade.ts. */
+  /** The start time of the backup, by the clock of the host that took it. For imported backups, see assemble.ts. */
   readonly timeMs: number;
   /** It is unknown when this imported snapshot was taken, so `timeMs` is meaningless. */
   readonly undated?: boolean;
@@ -164,7 +164,7 @@ export interface StoreExpiry {
   readonly listedMs: number;
 }
 
-/** Why no store of a cluster gets plain data. See src/catalog/encryption/plain-data.ts. */
+/** Why no store of a cluster gets plain data. See src/catalog/plain-data.ts. */
 export type PlainDataBan =
   | { readonly reason: 'key' | 'empty-flag' }
   /** The newest backup of a store is encrypted, or its manifest says that it was stored plain by mistake. */

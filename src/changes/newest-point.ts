@@ -1,5 +1,5 @@
 /** Finds the newest data that the stores have of one history. Pure. */
-import { newestFor } from '../catalog/choice/selectors.ts';
+import { newestFor } from '../catalog/choice.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { coverage, type Segment } from './segments/segments.ts';
 

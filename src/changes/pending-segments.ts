@@ -1,6 +1,6 @@
 /** Finds the change log segments that a store lacks and another store has. Pure. */
-import { mayBeCopied } from '../catalog/encryption/plain-data.ts';
-import { expiryOn, hasExpired } from '../catalog/lifecycle/retired.ts';
+import { mayBeCopied } from '../catalog/plain-data.ts';
+import { expiryOn, hasExpired } from '../catalog/copies.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterChanges } from './cluster-changes.ts';
 import { obsoleteSegments } from './retention.ts';

@@ -5,7 +5,7 @@
 import { identifyOwner } from '../catalog/generations/identify.ts';
 import { currentGeneration, isAccepted } from '../catalog/generations/states.ts';
 import type { LiveCluster, ObservedCluster } from '../catalog/generations/types.ts';
-import { settingsOf } from '../catalog/signing/settings.ts';
+import { settingsOf } from '../catalog/signing.ts';
 import { differenceAt } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';

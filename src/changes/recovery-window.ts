@@ -2,7 +2,7 @@
  * The recovery window: the points in time that backups and the change log can restore, and the gaps between them. It is
  * computed from the names of stored objects, so every host that can list the stores gets the same result.
  */
-import { backupsFor } from '../catalog/choice/selectors.ts';
+import { backupsFor } from '../catalog/choice.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { maximum } from '../util/arrays.ts';
 import { compareBigints, partitionPoint } from '../util/values.ts';

@@ -2,7 +2,7 @@
  * Retention for the change log. A backup is kept as long as a point in the recovery window needs it, and segments are
  * removed when no such point does.
  */
-import { backupsFor, isRestorableFrom } from '../catalog/choice/selectors.ts';
+import { backupsFor, isRestorableFrom } from '../catalog/choice.ts';
 import { isIdentifiedAs } from '../catalog/generations/owner.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { type BaseBackup, neededBases } from '../retention/base-backups.ts';

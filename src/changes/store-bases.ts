@@ -2,10 +2,9 @@
  * Each store with the change log must be able to restore the recovery window alone. Its retention rules do not know
  * that, so this finds the base backups that it lacks. Pure.
  */
-import { backupsFor, newestFor } from '../catalog/choice/selectors.ts';
-import { isIntendedFor, missingCopy, sourcesOf } from '../catalog/copies.ts';
-import { mayBeCopied } from '../catalog/encryption/plain-data.ts';
-import { isRetiredOn } from '../catalog/lifecycle/retired.ts';
+import { backupsFor, newestFor } from '../catalog/choice.ts';
+import { isIntendedFor, isRetiredOn, missingCopy, sourcesOf } from '../catalog/copies.ts';
+import { mayBeCopied } from '../catalog/plain-data.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { basesToAdd, type BaseBackup } from '../retention/base-backups.ts';

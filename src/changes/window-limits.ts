@@ -1,5 +1,5 @@
 /** Names the parts of the recovery window that `restore --at` may refuse: on this host, or from one store alone. Pure. */
-import { backupsFor } from '../catalog/choice/selectors.ts';
+import { backupsFor } from '../catalog/choice.ts';
 import { sourcesOf } from '../catalog/copies.ts';
 import { unsignedBackups } from '../catalog/find.ts';
 import type { Backup, Catalog, Trust } from '../catalog/types.ts';

@@ -3,7 +3,7 @@ import { writeGenerationFact } from '../catalog/facts.ts';
 import { isAccepted } from '../catalog/generations/states.ts';
 import type { Generation } from '../catalog/generations/types.ts';
 import { unlistedText } from '../catalog/load.ts';
-import { signedFactContext } from '../catalog/signing/settings.ts';
+import { signedFactContext } from '../catalog/signing.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import {
   type AcceptancePlan,

@@ -1,6 +1,5 @@
 /** Tells an operator who looks for backups about deleted ones that a store still keeps. */
-import { findHiddenBackups, type HiddenBackups, hiddenText, recoveryCommands } from '../catalog/hidden-backups.ts';
-import { searchHiddenDuring } from '../catalog/hidden-search.ts';
+import { findHiddenBackups, type HiddenBackups, hiddenText, recoveryCommands, searchHiddenDuring } from '../catalog/hidden-backups.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import type { Store } from '../store/types.ts';

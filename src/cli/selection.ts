@@ -1,5 +1,5 @@
 /** Selects the clusters, stores and backups that a command uses. */
-import { settingsOf } from '../catalog/signing/settings.ts';
+import { settingsOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { hostFileNoteOf } from '../config/load/default-file.ts';
 import type { LoadedConfig } from '../config/load/load.ts';

@@ -1,5 +1,5 @@
 /** The doctor's results. They are plain JSON, because a daemon job returns them. */
-import type { EmptiedCluster } from '../catalog/generations/emptied-advice.ts';
+import type { EmptiedCluster } from '../catalog/generations/emptied.ts';
 import type { NewestPoint } from '../changes/newest-point.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

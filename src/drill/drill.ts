@@ -10,9 +10,9 @@ import { loadIdentities } from '../archive/age/identity.ts';
 import { openObject } from '../archive/open.ts';
 import { type FactOutcome, writeCheck } from '../catalog/facts.ts';
 import { findBackup } from '../catalog/find.ts';
-import { wasRemoved } from '../catalog/removal/removal-guard.ts';
+import { wasRemoved } from '../catalog/removal/remove.ts';
 import { loadCatalog } from '../catalog/load.ts';
-import { factContext } from '../catalog/signing/settings.ts';
+import { factContext } from '../catalog/signing.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
 import { clusterIdsOf } from '../catalog/generations/cluster-ids.ts';
 import type { ClusterConfig } from '../config/types.ts';
@@ -39,8 +39,8 @@ import { sourceOfBackup } from '../restore/build/snapshot-source.ts';
 import { chooseServer } from './scratch-etcd.ts';
 import { sweepDrills } from '../data-dir/drill-directory.ts';
 import { restoreAndVerify, type ScratchRestoreRequest } from './scratch-restore.ts';
-import { readStoreIdentity } from '../catalog/checks/store-identity.ts';
-import { newestFor } from '../catalog/choice/selectors.ts';
+import { readStoreIdentity } from '../catalog/store-identity.ts';
+import { newestFor } from '../catalog/choice.ts';
 import { contactAfter, recordCheckRun, type StoreContact } from '../runs/write.ts';
 
 export interface DrillRequest {

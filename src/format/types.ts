@@ -110,7 +110,7 @@ export interface Manifest {
     readonly replaced?: true;
   };
   readonly timings: { readonly streamMs: number; readonly totalMs: number };
-  /** A digest of the retention rules of the process that took the backup. See src/catalog/generations/forks.ts. */
+  /** A digest of the retention rules of the process that took the backup. See src/catalog/generations/continuity.ts. */
   readonly retention?: string;
   /** Names of the intended stores. */
   readonly stores: readonly string[];

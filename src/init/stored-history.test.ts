@@ -3,7 +3,7 @@ import { seedBackup } from '../../test/support/backups/backups.ts';
 import { clusterConfig } from '../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { rulesDigestOf } from '../backup/cleanup/rules-digest.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import { NO_RULES, RECOMMENDED } from '../retention/recommended.ts';
 import type { ClusterPolicy, KeepRules } from '../retention/types.ts';
 import { DAY_MS } from '../util/units.ts';

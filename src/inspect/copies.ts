@@ -5,7 +5,7 @@ import { asError, WardenError } from '../errors.ts';
 import { dataKey } from '../format/object-keys.ts';
 import { command } from '../util/quote.ts';
 import type { Store } from '../store/types.ts';
-import { verifyHint } from '../catalog/verify-hint.ts';
+import { verifyHint } from '../catalog/copies.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
 type CopyOptions = Pick<OpenSnapshotOptions, 'stores' | 'identities' | 'signal' | 'store' | 'note'> & Pick<OpenObjectOptions, 'endBytes'>;

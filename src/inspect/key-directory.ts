@@ -5,7 +5,7 @@ import { blame } from '../boltdb/errors.ts';
 import { WardenError } from '../errors.ts';
 import { readHead } from '../mvcc/head.ts';
 import { command } from '../util/quote.ts';
-import { verifyHint } from '../catalog/verify-hint.ts';
+import { verifyHint } from '../catalog/copies.ts';
 import { isIndexSigned, openKeyIndex } from './index/open.ts';
 import { scanDirectory } from './scan.ts';
 import { inspectScratch } from './scratch.ts';

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { keyOfData, seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { boltFile } from '../../test/support/database/bolt-file.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { foreignKind } from './file-type.ts';

@@ -1,7 +1,6 @@
 /** Opens the snapshot that the user names: a backup by ID, ID prefix, `latest` or time, or a snapshot file. */
 import { existsSync } from 'node:fs';
-import { findBackup } from '../catalog/find.ts';
-import { periodOf } from '../catalog/time.ts';
+import { findBackup, periodOf } from '../catalog/find.ts';
 import { usageError } from '../errors.ts';
 import { openCopies } from './copies.ts';
 import { openSnapshotFile } from './snapshot-file.ts';

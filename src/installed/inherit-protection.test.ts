@@ -4,7 +4,7 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { describe, expect, test } from 'vitest';
 import { trustedSigner, untrustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { systemError } from '../../test/support/system-error.ts';
-import { settingsOf } from '../catalog/signing/settings.ts';
+import { settingsOf } from '../catalog/signing.ts';
 import { isCommandName, requirementsOf } from '../config/command-traits.ts';
 import { PROTECTION_OPTIONS } from '../config/load/added-protection.ts';
 import { DEFAULT_FILE } from '../config/load/default-file.ts';

@@ -1,5 +1,5 @@
 /** Reads revision timestamps and proof results from the stored backups. */
-import { newestFor } from '../catalog/choice/selectors.ts';
+import { newestFor } from '../catalog/choice.ts';
 import { currentGeneration } from '../catalog/generations/states.ts';
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';

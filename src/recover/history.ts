@@ -4,7 +4,7 @@
  */
 import { withFile } from '../archive/file-access.ts';
 import { type Bucket, openBolt } from '../boltdb/bolt.ts';
-import { newestAcceptedBackup } from '../catalog/eligible.ts';
+import { newestAcceptedBackup } from '../catalog/choice.ts';
 import { compareFingerprints, saltOf } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { withMember } from '../etcd/client/member-client.ts';

@@ -1,6 +1,5 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
-import { newestFor } from '../catalog/choice/selectors.ts';
-import { isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../catalog/eligible.ts';
+import { isNewestAcceptedUnconfirmed, newestAcceptedBackup, newestFor } from '../catalog/choice.ts';
 import { chosenClusterIds } from '../catalog/generations/chosen-clusters.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';

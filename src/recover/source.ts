@@ -1,7 +1,7 @@
 /** Chooses the data of a recovery, and reads all of it once. Changes nothing. */
 import { join, resolve } from 'node:path';
-import { newestAcceptedBackup, acceptedBackups } from '../catalog/eligible.ts';
-import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
+import { newestAcceptedBackup, acceptedBackups } from '../catalog/choice.ts';
+import { requireSignedMarks } from '../catalog/latest-checks.ts';
 import { messageWithHint, type ErrorCode, refused, WardenError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';
 import { isWithin } from '../util/mounts.ts';

@@ -1,6 +1,6 @@
 /** Makes the new cluster known: in its own data, and in the stores. A store that is down never stops a recovery. */
 import { backUpTo } from '../backup/without-daemon.ts';
-import { openGate } from '../catalog/encryption/gate.ts';
+import { openGate } from '../catalog/encryption-gate.ts';
 import { successionsOf } from '../catalog/generations/successions.ts';
 import { asError, explained } from '../errors.ts';
 import { shortfallsOf } from '../format/backup-warnings.ts';

@@ -1,23 +1,24 @@
 /** Decides what `accept-cluster` accepts for a cluster that another tool has restored or rebuilt. Changes nothing. */
-import { newestFor } from '../catalog/choice/selectors.ts';
+import { newestFor } from '../catalog/choice.ts';
 import { nothingFound } from '../catalog/find.ts';
 import { acceptedDataOf, hasReplacedAcceptedData, isAnnounced } from '../catalog/generations/announcements.ts';
 import { foreignHistoryReason } from '../catalog/generations/continuity.ts';
-import { emptiedCommandsOf, howToGetDataBack } from '../catalog/generations/emptied-advice.ts';
 import {
   type DataLoss,
   dataLossOf,
   type DataSize,
   describeDataLoss,
   emptiedClusterOf,
+  emptiedCommandsOf,
   hasLostData,
+  howToGetDataBack,
 } from '../catalog/generations/emptied.ts';
 import type { NewFact } from '../catalog/generations/facts.ts';
 import { howToRecover } from '../catalog/generations/mismatch.ts';
 import { generationFor } from '../catalog/generations/owner.ts';
 import { isAccepted, isClone } from '../catalog/generations/states.ts';
 import type { Generation } from '../catalog/generations/types.ts';
-import { highestBackupId, unseenBackupsOf } from '../catalog/generations/unseen.ts';
+import { highestBackupId, unseenBackupsOf } from '../catalog/generations/before-first-backup.ts';
 import { fingerprintOf, saltOf } from '../catalog/history/fingerprints.ts';
 import { readTrustedCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';

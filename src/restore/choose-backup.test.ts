@@ -3,7 +3,7 @@ import { keyOfManifest, seedBackup, seedCheck } from '../../test/support/backups
 import { GENERATION_TWO, type ManifestFields } from '../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { trustedSigner } from '../../test/support/backups/signing-keys.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { IMPORTED_GENERATION } from '../format/ids.ts';

@@ -1,11 +1,8 @@
 /** Chooses the backup that a restore starts from, and explains the choice. Pure. */
-import { backupsFor, countsFor, newestFor } from '../catalog/choice/selectors.ts';
-import { acceptedAlternativeTo } from '../catalog/generations/unaccepted.ts';
+import { backupsFor, countsFor, defectOf, isEligible, newestFor } from '../catalog/choice.ts';
+import { acceptedAlternativeTo, requireSignedMarks } from '../catalog/latest-checks.ts';
 import { isComplete } from '../catalog/copies.ts';
-import { defectOf, isEligible } from '../catalog/eligible.ts';
-import { findBackup, latestMs, unsignedBackups, nothingFound } from '../catalog/find.ts';
-import { periodOf, type Period } from '../catalog/time.ts';
-import { requireSignedMarks } from '../catalog/signing/unsigned-marks.ts';
+import { findBackup, latestMs, nothingFound, type Period, periodOf, unsignedBackups } from '../catalog/find.ts';
 import { type Backup, type Catalog, isImported } from '../catalog/types.ts';
 import { firstRevision } from '../changes/recovery-window.ts';
 import { clusterText } from '../util/names.ts';

@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
 import { type Bucket, openBolt } from '../boltdb/bolt.ts';
-import { newestAcceptedBackup } from '../catalog/eligible.ts';
+import { newestAcceptedBackup } from '../catalog/choice.ts';
 import { clusterIdsOf } from '../catalog/generations/cluster-ids.ts';
 import { compareFingerprints, saltOf, takeFingerprints } from '../catalog/history/fingerprints.ts';
 import type { Catalog } from '../catalog/types.ts';

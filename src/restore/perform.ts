@@ -1,6 +1,6 @@
 /** Executes a prepared restore, and records it in the stores of its backup. */
 import { announceRestore } from '../catalog/facts.ts';
-import { factContext, settingsOf, trustOf } from '../catalog/signing/settings.ts';
+import { factContext, settingsOf, trustOf } from '../catalog/signing.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { hex } from '../etcd/ids.ts';

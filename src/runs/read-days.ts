@@ -1,6 +1,6 @@
 /** Counts the recorded runs of each day, for the status page. The counts of each object are cached, so it is read once. */
 import { join } from 'node:path';
-import { settingsOf, trustOf } from '../catalog/signing/settings.ts';
+import { settingsOf, trustOf } from '../catalog/signing.ts';
 import { storeIdOf } from '../config/store-locations.ts';
 import type { JobContext } from '../context.ts';
 import { stateFile } from '../disk/state-file.ts';

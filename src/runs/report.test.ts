@@ -3,7 +3,7 @@ import { seedBackup } from '../../test/support/backups/backups.ts';
 import { HOURLY, idAt, sampleRun } from '../../test/support/backups/runs.ts';
 import { seeded } from '../../test/support/random.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Catalog } from '../catalog/types.ts';
 import { WardenError } from '../errors.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';

@@ -1,7 +1,7 @@
 /** Builds the report of one cluster from its record and from the backups that exist. docs/reference/json.md describes the fields. */
 import { collectGarbage } from '../archive/free-memory.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../catalog/load.ts';
-import { settingsOf, trustOf } from '../catalog/signing/settings.ts';
+import { settingsOf, trustOf } from '../catalog/signing.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

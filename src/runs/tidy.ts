@@ -3,7 +3,7 @@
  * removes expired days. Several hosts may do this at once, because a batch is removed only if a bundle contains it.
  */
 import { randomBytes } from 'node:crypto';
-import { loadSignerIfReadable, settingsOf, trustOf } from '../catalog/signing/settings.ts';
+import { loadSignerIfReadable, settingsOf, trustOf } from '../catalog/signing.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { newSuffix } from '../format/ids.ts';

@@ -1,7 +1,7 @@
 /** Adds entries to the record. Each write is a new object, so hosts never overwrite each other, and nothing is deleted. */
 import { randomBytes } from 'node:crypto';
 import type { FactOutcome } from '../catalog/facts.ts';
-import { loadSignerIfReadable, settingsOf } from '../catalog/signing/settings.ts';
+import { loadSignerIfReadable, settingsOf } from '../catalog/signing.ts';
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { newId } from '../format/ids.ts';

@@ -1,5 +1,5 @@
 /** Summarizes the recorded restore drills of one store. */
-import { backupsFor } from '../catalog/choice/selectors.ts';
+import { backupsFor } from '../catalog/choice.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { StoredCheck, DrillStats } from '../format/types.ts';
 

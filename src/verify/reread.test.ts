@@ -6,7 +6,7 @@ import type { ManifestFields } from '../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { seeded } from '../../test/support/random.ts';
 import { encodedSnapshot, seedSnapshot, type EncodedSnapshot } from '../../test/support/database/encoded-snapshot.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Config } from '../config/types.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import { silentLogger } from '../telemetry/logger.ts';

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../test/support/backups/backups.ts';
 import { memoryStore } from '../../test/support/stores/memory-store.ts';
 import { ASSUMED_OWNER } from '../catalog/generations/owner.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Backup, Catalog, Copy } from '../catalog/types.ts';
 import { IMPORTED_GENERATION } from '../format/ids.ts';
 import { sampleManifest } from '../../test/support/backups/manifests.ts';

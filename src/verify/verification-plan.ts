@@ -2,7 +2,7 @@
  * Chooses the copies that the daemon re-verifies in one run: the newest copy on each store, and then the least recently
  * checked copies, as many as are needed to check every copy in time.
  */
-import { newestFor } from '../catalog/choice/selectors.ts';
+import { newestFor } from '../catalog/choice.ts';
 import { hasCompleteCopy } from '../catalog/copies.ts';
 import { parseKey } from '../format/object-keys.ts';
 import type { StoredCheck } from '../format/types.ts';

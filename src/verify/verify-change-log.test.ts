@@ -22,8 +22,8 @@ import type { Store, Versions } from '../store/types.ts';
 import { verifyChangeLog } from './verify-change-log.ts';
 import { verifySegment } from './verify-segment.ts';
 import { fixedGate } from '../../test/support/backups/fixed-gate.ts';
-import { openGate } from '../catalog/encryption/gate.ts';
-import { withoutBan } from '../catalog/encryption/plain-data.ts';
+import { openGate } from '../catalog/encryption-gate.ts';
+import { withoutBan } from '../catalog/plain-data.ts';
 
 let directory = '';
 beforeEach(() => (directory = mkdtempSync(join(tmpdir(), 'verify-changes-'))));

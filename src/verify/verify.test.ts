@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createArchiveWriter } from '../archive/archive-writer.ts';
-import { readCatalog } from '../catalog/read.ts';
+import { readCatalog } from '../catalog/load.ts';
 import type { Config } from '../config/types.ts';
 import type { Manifest } from '../format/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';

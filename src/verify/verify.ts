@@ -1,8 +1,8 @@
 /** Verifies stored backups, and records the results next to them. */
 import { CONTENT_ERROR_CODES } from '../boltdb/errors.ts';
 import { dateAfterStoredChecks, writeCheck } from '../catalog/facts.ts';
-import { wasRemoved } from '../catalog/removal/removal-guard.ts';
-import { factContext } from '../catalog/signing/settings.ts';
+import { wasRemoved } from '../catalog/removal/remove.ts';
+import { factContext } from '../catalog/signing.ts';
 import type { Backup } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, errorDetails, ERRORS, WardenError, type ErrorCode } from '../errors.ts';

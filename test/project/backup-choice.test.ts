@@ -50,7 +50,7 @@ test('outside catalog and retention, only display code searches backups by their
   const found = others.map(({ path, text }) => [path, choicesByMarks(text)] as const).filter(([, choices]) => choices.length > 0);
 
   const unlisted = found.filter(([path]) => !(path in DISPLAY));
-  expect(Object.fromEntries(unlisted), 'name a purpose to a function of src/catalog/choice/selectors.ts').toEqual({});
+  expect(Object.fromEntries(unlisted), 'name a purpose to a function of src/catalog/choice.ts').toEqual({});
   expect(found.map(([path]) => path).sort()).toEqual(Object.keys(DISPLAY).sort());
 });
 

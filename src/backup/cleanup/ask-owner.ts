@@ -5,7 +5,7 @@ import { isOwnerInDoubt, unidentifiedOwnerOf } from '../../catalog/generations/o
 import { currentGeneration } from '../../catalog/generations/states.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
 import { type Clearance, clearanceOf, emptyClearance } from '../../catalog/removal/clearance.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
+import { settingsOf } from '../../catalog/signing.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { identifyOwnerByProbe, probeConfigured, type ProbedCluster, type ProbeOutcome } from '../../changes/probe-owner.ts';
 import type { ClusterConfig } from '../../config/types.ts';

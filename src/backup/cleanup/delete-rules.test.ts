@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { WardenError } from '../../errors.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';

@@ -1,8 +1,7 @@
 /** Decides whether `delete` may remove a backup. Pure. */
 import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
 import { findBackup } from '../../catalog/find.ts';
-import { retentionView } from '../../catalog/retention-view.ts';
-import { wantedOn } from '../../catalog/store-retention.ts';
+import { retentionView, wantedOn } from '../../catalog/retention-view.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { type ClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
 import { neededBackups } from '../../changes/retention.ts';

@@ -9,7 +9,7 @@ import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { withOwner } from '../../catalog/generations/owner.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
 import { StoreFull } from '../../disk/store-full.ts';
 import { silentLogger } from '../../telemetry/logger.ts';

@@ -12,7 +12,7 @@ import { type Random, seeded } from '../../../test/support/random.ts';
 import { releaseBackup } from '../../catalog/facts.ts';
 import { earlierGenerationIds } from '../../catalog/generations/states.ts';
 import { holdBackup } from '../../catalog/removal/hold.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { sweepCluster } from '../../catalog/removal/sweep.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';

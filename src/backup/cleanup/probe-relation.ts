@@ -1,7 +1,7 @@
 /** Measures how the cluster at the endpoints relates to the backups. */
 import { withSuccessions } from '../../catalog/assemble.ts';
 import { findRelation, type Relation } from '../../catalog/generations/evidence.ts';
-import { findRunningOriginal } from '../../catalog/generations/original.ts';
+import { findRunningOriginal } from '../../catalog/generations/assignment.ts';
 import { currentGeneration } from '../../catalog/generations/states.ts';
 import { relativesOf } from '../../catalog/generations/successions.ts';
 import type { LiveCluster } from '../../catalog/generations/types.ts';

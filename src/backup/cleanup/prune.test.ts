@@ -3,7 +3,7 @@ import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts'
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { withNewBackup } from '../../catalog/assemble.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { pruneCluster, type PruneResult } from './prune.ts';
 

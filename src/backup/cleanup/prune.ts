@@ -1,10 +1,9 @@
 /** Removes the backups that no retention rule keeps, store by store, and then the change log segments that are no longer needed. */
-import { isRestorableFrom, newestFor } from '../../catalog/choice/selectors.ts';
+import { isRestorableFrom, newestFor } from '../../catalog/choice.ts';
 import type { CatalogCache } from '../../catalog/cache.ts';
 import type { Clearance } from '../../catalog/removal/clearance.ts';
-import { isPublished } from '../../catalog/removal/removal-guard.ts';
+import { type BackupRemovalRequest, isPublished, removeBackup } from '../../catalog/removal/remove.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
-import { type BackupRemovalRequest, removeBackup } from '../../catalog/removal/remove.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { type ClusterChanges, readClusterChanges, unlistedChanges } from '../../changes/cluster-changes.ts';
 import { obsoleteDamagedSegments, obsoleteSegments } from '../../changes/retention.ts';
@@ -29,8 +28,8 @@ import { keepsFiles, retentionInputOn } from './verdicts.ts';
 import { selectForReserve, storedBytesOf } from './waiting.ts';
 import { isDataUnclear } from '../../catalog/retention-view.ts';
 import { APPEND_ONLY_REASON, removalFailureText, requirePermission } from '../../store/append-only.ts';
-import { lifecycleConflictsOf } from '../../catalog/lifecycle/conflicts.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
+import { lifecycleConflictsOf } from '../../catalog/lifecycle.ts';
+import { settingsOf } from '../../catalog/signing.ts';
 
 export interface PruneLine extends RetentionVerdict {
   readonly store: string;

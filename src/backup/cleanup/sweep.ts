@@ -1,6 +1,6 @@
 /** Removes the leftovers of crashed runs once they are so old that their process cannot still be running. */
 import { catalogCache, readTrustedCatalog } from '../../catalog/load.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
+import { settingsOf } from '../../catalog/signing.ts';
 import { emptyClearance } from '../../catalog/removal/clearance.ts';
 import { sweepCluster } from '../../catalog/removal/sweep.ts';
 import type { Catalog } from '../../catalog/types.ts';

@@ -1,6 +1,6 @@
 /** Applies the retention rules of one store to the catalog. */
 import { isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
-import { mayBeCopied, withoutBan } from '../../catalog/encryption/plain-data.ts';
+import { mayBeCopied, withoutBan } from '../../catalog/plain-data.ts';
 import { retentionView } from '../../catalog/retention-view.ts';
 import { isEncrypted, lastOfTheirKind } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';

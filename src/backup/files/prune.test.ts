@@ -6,7 +6,7 @@ import { withoutEvidence } from '../../../test/support/backups/clearance.ts';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { clusterConfig, daemonConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { pruneFilesOnlyStores } from './prune.ts';

@@ -2,7 +2,7 @@
  * Removes files from stores that hold no backups. On the other stores, `removeBackup` removes them
  * with their backup.
  */
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import type { Clearance } from '../../catalog/removal/clearance.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';

@@ -1,5 +1,5 @@
 /** Determines whether the newest changes that were stored can still be restored. Pure. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { StoredChange } from '../../changes/recorder/recording-report.ts';

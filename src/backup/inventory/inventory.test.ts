@@ -3,7 +3,7 @@ import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts'
 import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { pendingCopiesFor } from '../transfer/missing.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { inventoryOf } from './inventory.ts';

@@ -1,5 +1,5 @@
 /** Finds the API server encryption keys that the kept backups need, and those that the API server has lost since. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import type { ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { limitsOf } from './limits.ts';
 
 async function limits(fields: ManifestFields, hasProofWindow?: boolean) {

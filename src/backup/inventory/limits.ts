@@ -1,5 +1,5 @@
 /** Finds what keeps intact backups from being a complete protection. Commands and the daemon report each limit as a finding. */
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import { hasLapse, isEncrypted, type Lapse, LAPSES } from '../../catalog/safeguards.ts';
 import { type Backup, isProved } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';

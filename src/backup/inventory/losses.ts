@@ -2,8 +2,7 @@
  * Compares a store with its previous listing, and finds what is gone or damaged although retention would keep it. The
  * stores have no trace of a deleted object, and a new backup would hide that the bucket was emptied. Pure.
  */
-import { sourcesOf } from '../../catalog/copies.ts';
-import { expiryOn, hasExpired, isArchivedOn, isRetiredOn, shorter } from '../../catalog/lifecycle/retired.ts';
+import { expiryOn, hasExpired, isArchivedOn, isRetiredOn, shorter, sourcesOf } from '../../catalog/copies.ts';
 import { retentionBackup } from '../../catalog/retention-view.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';

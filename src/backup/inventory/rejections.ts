@@ -1,5 +1,5 @@
 /** Finds since when a store has received none of the backups that were meant for it. Pure. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import type { Backup } from '../../catalog/types.ts';
 
 /** Each time is that of the last backup that may have reached the store, or else of the first that did not. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { timelineOf } from './timeline.ts';
 
 const signal = new AbortController().signal;

@@ -2,7 +2,7 @@
 import { type FactOutcome, writeGenerationFact } from '../../catalog/facts.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
-import { factContext } from '../../catalog/signing/settings.ts';
+import { factContext } from '../../catalog/signing.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';

@@ -2,9 +2,9 @@
  * Finds out from the stores whether a cluster that this host cannot reach still writes. Only growth that is observed
  * counts: a recent backup may be the last one of a dead cluster, and clocks can be wrong.
  */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
+import { settingsOf } from '../../catalog/signing.ts';
 import { withChangesStores } from '../../changes/cluster-changes.ts';
 import { listSegments } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';

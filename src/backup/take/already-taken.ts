@@ -1,5 +1,5 @@
 /** Avoids a second snapshot when another process has taken the requested backup. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';

@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
-import { isRestorableFrom } from '../../catalog/choice/selectors.ts';
+import { isRestorableFrom } from '../../catalog/choice.ts';
 import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 

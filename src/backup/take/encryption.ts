@@ -1,5 +1,5 @@
 /** Passes a backup through the gate: it gets its recipients, or is stored plain where that is allowed, or is refused. */
-import { openGate } from '../../catalog/encryption/gate.ts';
+import { openGate } from '../../catalog/encryption-gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { refused } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';

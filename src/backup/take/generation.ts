@@ -1,8 +1,7 @@
 /** Measures what src/catalog/generations needs to choose the generation of a backup, and to refuse a clone. */
 import { randomBytes } from 'node:crypto';
-import { assignGeneration } from '../../catalog/generations/assignment.ts';
-import { isOriginalOfFork } from '../../catalog/generations/forks.ts';
-import { type BackupSource, type ObservedMember, refuseClone } from '../../catalog/generations/original.ts';
+import { assignGeneration, type BackupSource, type ObservedMember, refuseClone } from '../../catalog/generations/assignment.ts';
+import { isOriginalOfFork } from '../../catalog/generations/continuity.ts';
 import { withOwner, withSurvivorAsOwner, withTentativeOwner } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';

@@ -1,7 +1,7 @@
 /** Loads the signing key, and warns if a backup has less protection than earlier ones or than its configuration suggests. */
 import { unshiftAll } from '../../util/arrays.ts';
 import { lapsesOf } from '../../catalog/safeguards.ts';
-import { loadSigner } from '../../catalog/signing/settings.ts';
+import { loadSigner } from '../../catalog/signing.ts';
 import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import { asError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';

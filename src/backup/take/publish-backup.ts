@@ -1,7 +1,7 @@
 /** Builds the manifest of a checked snapshot, and makes the backup visible in the stores. */
 import { hostname } from 'node:os';
 import { randomBytes } from 'node:crypto';
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import { isFaulty } from '../../catalog/copies.ts';
 import type { NewFact } from '../../catalog/generations/facts.ts';
 import { factsOfBackup } from '../../catalog/generations/assignment.ts';

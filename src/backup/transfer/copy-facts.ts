@@ -3,7 +3,7 @@
  * did. They keep their keys and bytes, and so their order and signatures. The result of a verification or a drill is
  * about one copy, and stays in its store.
  */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import type { Backup, Catalog, SharedCheck } from '../../catalog/types.ts';
 import { asError, errorDetails } from '../../errors.ts';
 import { ACCEPTANCE_MAX_BYTES } from '../../format/facts.ts';

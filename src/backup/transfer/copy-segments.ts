@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { createSpool, type Spool } from '../../archive/spool.ts';
-import type { Gate } from '../../catalog/encryption/gate.ts';
+import type { Gate } from '../../catalog/encryption-gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../../changes/pending-segments.ts';

@@ -1,8 +1,7 @@
 /** Says what a requested copy leaves behind, and what may not belong in its destination. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
-import { possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
+import { backupsFor } from '../../catalog/choice.ts';
+import { isArchivedOn, isRetiredOn, possibleSourcesOf, sourcesOf } from '../../catalog/copies.ts';
 import { isAccepted } from '../../catalog/generations/states.ts';
-import { isArchivedOn, isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';

@@ -1,7 +1,7 @@
 /** Keeps an encrypted snapshot encrypted when it is imported without recipients. */
 import { isAge, MAX_HEADER_LENGTH } from '../../archive/age/age.ts';
 import { withFile } from '../../archive/file-access.ts';
-import { deriveRecipients, findIdentitiesOfHeader } from '../../catalog/encryption/identities.ts';
+import { deriveRecipients, findIdentitiesOfHeader } from '../../catalog/encryption-gate.ts';
 
 /**
  * Returns the recipients of the identities that decrypt the file, so that no other identity gains access. An age header

@@ -1,7 +1,6 @@
 /** Determines when a snapshot was taken, from the name of the file or its directory, or from its modification time. */
 import { basename, dirname, resolve } from 'node:path';
-import { isSameCopy } from '../../catalog/history/import-times.ts';
-import { SKEW_MS, parseTimeInName } from '../../catalog/history/snapshot-names.ts';
+import { isSameCopy, parseTimeInName, SKEW_MS } from '../../catalog/history/import-times.ts';
 import { usageError } from '../../errors.ts';
 
 export interface DatedFile {

@@ -1,10 +1,9 @@
 /** Finds the backups that a store lacks. */
-import { hasCompleteCopy, isIntendedFor, sourcesOf } from '../../catalog/copies.ts';
-import { mayBeCopied } from '../../catalog/encryption/plain-data.ts';
+import { hasCompleteCopy, isIntendedFor, isRetiredOn, sourcesOf } from '../../catalog/copies.ts';
+import { mayBeCopied } from '../../catalog/plain-data.ts';
 import { idOfManifest } from '../../catalog/find.ts';
-import { isRetiredOn } from '../../catalog/lifecycle/retired.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
-import { wantedOn } from '../../catalog/store-retention.ts';
+import { wantedOn } from '../../catalog/retention-view.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { RetentionConfig } from '../../config/types.ts';
 import { lacksFiles } from '../files/copy.ts';

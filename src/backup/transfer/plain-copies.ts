@@ -1,5 +1,5 @@
 /** Keeps plain backups and change log segments from being copied for a cluster that encrypts, and says what stays behind. */
-import { withoutBan } from '../../catalog/encryption/plain-data.ts';
+import { withoutBan } from '../../catalog/plain-data.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';

@@ -1,12 +1,12 @@
 /** Runs the copy that an operator has asked for: of one backup, or of all that the destinations lack. */
-import { type Gate, openGate } from '../../catalog/encryption/gate.ts';
-import { mayBeCopied, withoutBan } from '../../catalog/encryption/plain-data.ts';
+import { type Gate, openGate } from '../../catalog/encryption-gate.ts';
+import { mayBeCopied, withoutBan } from '../../catalog/plain-data.ts';
 import { findAcceptedBackup } from '../../catalog/find.ts';
 import { loadCatalog, unlistedText } from '../../catalog/load.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readChangesAndBases } from '../../changes/cluster-changes.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
+import { settingsOf } from '../../catalog/signing.ts';
 import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import type { JobContext } from '../../context.ts';
 import { errorDetails, refused } from '../../errors.ts';

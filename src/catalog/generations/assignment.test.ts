@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
 import { announceRestore } from '../facts.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import type { Catalog } from '../types.ts';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { catalogOf } from '../../../test/support/backups/generations.ts';

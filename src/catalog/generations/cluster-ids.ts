@@ -1,6 +1,6 @@
 /** Tells other commands which clusters the generations stand for: their IDs and their sizes. */
 import { graphOf } from '../../format/succession-graph.ts';
-import { newestFor } from '../choice/selectors.ts';
+import { newestFor } from '../choice.ts';
 import type { Catalog } from '../types.ts';
 import { announcementsIn, isAnnounced, isRestore } from './announcements.ts';
 import { generationFor } from './owner.ts';

@@ -5,7 +5,7 @@ import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
 import { findBackup } from '../find.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import { requireLatestWithData } from './emptied.ts';
 import { mismatchOf } from './mismatch.ts';
 import { pendingRestoredDataOf } from './restored-data.ts';

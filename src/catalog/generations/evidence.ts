@@ -2,11 +2,10 @@
  * Decides whose retention rules a process has. Two kinds of evidence can show that the backups have another owner: the
  * cluster at the endpoints that the user gave, and a refusal on this host. Without either, the stores alone decide.
  */
-import { newestFor } from '../choice/selectors.ts';
+import { newestFor } from '../choice.ts';
 import type { Catalog } from '../types.ts';
 import { isAnnounced } from './announcements.ts';
-import { newGenerationReason } from './continuity.ts';
-import { isOriginalOfFork } from './forks.ts';
+import { isOriginalOfFork, newGenerationReason } from './continuity.ts';
 import { isIdentifiedAs } from './owner.ts';
 import { generationOfRefused, isInForce, type Refusal } from './refusal.ts';
 import { currentGeneration } from './states.ts';

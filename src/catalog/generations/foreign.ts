@@ -1,10 +1,9 @@
 /** Finds the *foreign* backups: those that the owner's rules must not remove. Read the example in generations.ts first. */
 import { HOUR_MS } from '../../util/units.ts';
 import type { Backup, Catalog } from '../types.ts';
-import { promotionsOf } from './clones.ts';
-import { backupsBeforeForks } from './forks.ts';
+import { currentGeneration, earlierActiveGenerations, isClone, promotionsOf } from './states.ts';
+import { backupsBeforeForks } from './continuity.ts';
 import { isGuest } from './owner.ts';
-import { currentGeneration, earlierActiveGenerations, isClone } from './states.ts';
 import type { Generation } from './types.ts';
 
 /** A cluster without a backup for this long has stopped, even on a monthly schedule. */

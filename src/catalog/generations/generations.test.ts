@@ -7,7 +7,7 @@ import { type MemoryStore, memoryStore } from '../../../test/support/stores/memo
 import { retentionVerdictsOn } from '../../backup/cleanup/verdicts.ts';
 import { unknownBecause } from '../../format/history-comparison.ts';
 import { findBackup } from '../find.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { assignGeneration, factsOfBackup } from './assignment.ts';
 import { storedFieldsOf } from './facts.ts';

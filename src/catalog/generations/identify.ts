@@ -1,11 +1,10 @@
 /** Finds out which generation a running cluster continues, if several clusters may write to its name. */
 import { isUncontradicted, SAME_HISTORY } from '../../format/history-comparison.ts';
 import type { Manifest } from '../../format/types.ts';
-import { newestFor } from '../choice/selectors.ts';
+import { newestFor } from '../choice.ts';
 import type { Catalog } from '../types.ts';
 import { isAnnounced } from './announcements.ts';
-import { newGenerationReason } from './continuity.ts';
-import { mayBeTakenByCopy } from './forks.ts';
+import { mayBeTakenByCopy, newGenerationReason } from './continuity.ts';
 import { withOwner } from './owner.ts';
 import { currentGeneration, earlierActiveGenerations, isClone } from './states.ts';
 import type { Generation, LiveCluster, ObservedCluster } from './types.ts';

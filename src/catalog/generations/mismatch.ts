@@ -1,13 +1,21 @@
 /** Explains why the backups of the running cluster do not count as those of the accepted one, and what to do. */
-import { newestAcceptedBackup } from '../eligible.ts';
 import { capitalize } from '../../util/capitalize.ts';
-import { command } from '../../util/quote.ts';
-import type { Backup, Catalog } from '../types.ts';
-import { type EmptiedCluster, howToResolveEmptied } from './emptied-advice.ts';
-import { type DataLoss, dataLossOf, describeDataLoss, emptiedClusterOf, isEmptyAfterData } from './emptied.ts';
-import { describeHosts, hostTextOf } from './hosts.ts';
-import type { Generation } from './types.ts';
 import { clusterText } from '../../util/names.ts';
+import { command } from '../../util/quote.ts';
+import { newestAcceptedBackup } from '../choice.ts';
+import type { Backup, Catalog } from '../types.ts';
+import {
+  type DataLoss,
+  dataLossOf,
+  describeDataLoss,
+  type EmptiedCluster,
+  emptiedClusterOf,
+  howToResolveEmptied,
+  isEmptyAfterData,
+} from './emptied.ts';
+import type { Generation } from './types.ts';
+
+// § Explains why the backups of the running cluster do not count as those of the accepted one, and what to do.
 
 export interface Mismatch {
   readonly kind: 'clone' | 'emptied' | 'restored' | 'unaccepted';
@@ -88,4 +96,25 @@ export function howToRecover(backupId: string): string {
   const restore = command('restore', backupId, '--data-dir', 'DATA_DIR', '--replace');
   // Only the first command gets the flags of this run: a workstation lacks the configuration file of a pod.
   return `run \`${recover}\` on an etcd host, or for pods \`${recover} --statefulset NAMESPACE/NAME\`. Under Docker, use \`${restore}\` instead (docs/tutorials/compose.md)`;
+}
+
+// § Two histories with one cluster ID come from a rollback or from a copied VM, and the stores cannot show which history is
+// the real one. An operator can, from the hosts that took the backups.
+
+/** The newest backup of each of this many hosts is named. Pods have a new name for each run. */
+const MAX_HOSTS = 3;
+
+/** Returns, for example, `host db1 took ID1; host db2 took ID2`: the newest backup of each host in each generation. */
+export function describeHosts({ backups }: Pick<Catalog, 'backups'>, clusterId: string): string {
+  const withThisId = backups.filter(({ manifest }) => manifest.clusterId === clusterId);
+  const newestFirst = Map.groupBy(withThisId.toReversed(), (backup) => `${backup.generationId} ${hostTextOf(backup)}`);
+  const named = Array.from(newestFirst.values(), (group) => group[0]!).slice(0, MAX_HOSTS);
+  return named
+    .toReversed()
+    .map((backup) => `${hostTextOf(backup)} took ${backup.id}`)
+    .join('; ');
+}
+
+function hostTextOf({ host }: Backup): string {
+  return host === undefined ? 'an unrecorded host' : `host ${host}`;
 }

@@ -1,6 +1,6 @@
 /** Decides whose catalog it is. A listing assumes the current generation; identify.ts can measure it instead. */
 import { graphOf } from '../../format/succession-graph.ts';
-import { backupsFor } from '../choice/selectors.ts';
+import { backupsFor } from '../choice.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { isAnnounced, isRestore } from './announcements.ts';
 import { currentGeneration, isAccepted, isClone } from './states.ts';

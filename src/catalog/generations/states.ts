@@ -1,38 +1,56 @@
 /**
  * Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. Three words lead to
  * them, and each answers its own question about a generation:
- *
  * - *confirmed*: is it known to be the right cluster? Yes, if it is the first generation, or if an operator, a restore or
- *   a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
- *   recovery does not confirm a generation that started without its data.
+ * a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
+ * recovery does not confirm a generation that started without its data.
  * - *accepted*: is it part of the cluster's history? Yes, if it is confirmed or started before one that is, unless it is a
- *   clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
+ * clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
  * - *decided*: has it replaced the earlier generations? Yes, if it is confirmed by something other than a restore. All
- *   earlier ones have then ended. A restore is not enough, because its source may still be running.
- *
+ * earlier ones have then ended. A restore is not enough, because its source may still be running.
  * An example, which states.test.ts replays. Each event starts a generation. The columns A to D show the states after it.
- *
- *   event                               the new generation is          A        B            C        D
- *   A takes the first backup            confirmed, accepted, decided   active
- *   B appears without an explanation    none of them                   active   unaccepted
- *   `restore` creates C                 confirmed, accepted            active   ended        active            (1)
- *   D is built, an operator accepts it  confirmed, accepted, decided   ended    ended        ended    active   (2)
- *
+ * event                               the new generation is          A        B            C        D
+ * A takes the first backup            confirmed, accepted, decided   active
+ * B appears without an explanation    none of them                   active   unaccepted
+ * `restore` creates C                 confirmed, accepted            active   ended        active            (1)
+ * D is built, an operator accepts it  confirmed, accepted, decided   ended    ended        ended    active   (2)
  * (1) B is now accepted, because it started before C. But nothing has confirmed B, so it has ended. A stays active: C may
- *     be a clone that runs beside it, so C's rules must not remove A's backups yet (foreign.ts).
+ * be a clone that runs beside it, so C's rules must not remove A's backups yet (foreign.ts).
  * (2) The operator says that D replaces the others, so their backups are D's past, which its rules prune.
  */
-import { MAX_EARLIER_GENERATIONS } from '../../format/manifest.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
+import { MAX_EARLIER_GENERATIONS } from '../../format/manifest.ts';
 import { graphOf, type SuccessionGraph } from '../../format/succession-graph.ts';
 import { type HistorySpan, historySpansOf, isCertainlyBefore } from '../history/order.ts';
 import { type Backup, type Catalog, isImported } from '../types.ts';
 import { announcedStartOf, announcementsIn, firstBackupsOf, isRestore } from './announcements.ts';
-import { cloneIdsOf, withPromotedLast } from './clones.ts';
 import { factsOfKind, type GenerationFact } from './facts.ts';
 import { generationsWithLostRestore } from './restored-data.ts';
 import { successionsOf } from './successions.ts';
 import type { Generation, GenerationState } from './types.ts';
+
+// § Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. Three words lead to
+// them, and each answers its own question about a generation:
+//
+// - *confirmed*: is it known to be the right cluster? Yes, if it is the first generation, or if an operator, a restore or
+//   a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
+//   recovery does not confirm a generation that started without its data.
+// - *accepted*: is it part of the cluster's history? Yes, if it is confirmed or started before one that is, unless it is a
+//   clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
+// - *decided*: has it replaced the earlier generations? Yes, if it is confirmed by something other than a restore. All
+//   earlier ones have then ended. A restore is not enough, because its source may still be running.
+//
+// An example, which states.test.ts replays. Each event starts a generation. The columns A to D show the states after it.
+//
+//   event                               the new generation is          A        B            C        D
+//   A takes the first backup            confirmed, accepted, decided   active
+//   B appears without an explanation    none of them                   active   unaccepted
+//   `restore` creates C                 confirmed, accepted            active   ended        active            (1)
+//   D is built, an operator accepts it  confirmed, accepted, decided   ended    ended        ended    active   (2)
+//
+// (1) B is now accepted, because it started before C. But nothing has confirmed B, so it has ended. A stays active: C may
+//     be a clone that runs beside it, so C's rules must not remove A's backups yet (foreign.ts).
+// (2) The operator says that D replaces the others, so their backups are D's past, which its rules prune.
 
 /** In this file, the first backup of a generation stands for it. */
 type First = Pick<Backup, 'id' | 'generationId' | 'timeMs' | 'manifest' | 'doubt'>;
@@ -147,4 +165,87 @@ export function earlierGenerationIds({ backups, generations }: Pick<Catalog, 'ba
   const recorded = (isNew ? backups : own).toReversed().flatMap(({ manifest }) => manifest.follows ?? []);
   const ids = [...new Set([...existing.toReversed(), ...recorded])];
   return ids.filter((id) => id !== generationId && id !== IMPORTED_GENERATION).slice(0, MAX_EARLIER_GENERATIONS);
+}
+
+// § A *clone* is a generation that did not replace the one before it: that cluster took another backup afterwards, and
+// recorded the fact. The backups of a clone are used only by their ID, until an operator accepts, or *promotes*, it.
+
+type Dated = Pick<Backup, 'id' | 'generationId' | 'timeMs'>;
+
+/** An operator has decided that a clone is the real cluster. */
+export interface Promotion {
+  readonly generationId: string;
+  readonly clusterId: string;
+  /** From this backup on, the other cluster is known to have run beside it. */
+  readonly fromId: string;
+  readonly acceptedMs: number;
+}
+
+export function promotionsOf(facts: readonly GenerationFact[]): Promotion[] {
+  const acceptances = factsOfKind(facts, 'acceptance');
+  return factsOfKind(facts, 'clone').flatMap(({ generationId, clusterId, backup }) => {
+    const acceptance = acceptances.find((each) => each.generationId === generationId);
+    if (acceptance === undefined || backup === undefined) return [];
+    return { generationId, clusterId, fromId: backup, acceptedMs: Date.parse(acceptance.time) };
+  });
+}
+
+/**
+ * Returns the IDs of the generations that are clones now.
+ * @param facts oldest first
+ */
+export function cloneIdsOf(
+  backups: readonly Pick<Backup, 'generationId' | 'manifest'>[],
+  facts: readonly GenerationFact[],
+): ReadonlySet<string> {
+  const acceptedIds = new Set(factsOfKind(facts, 'acceptance').map(({ generationId }) => generationId));
+  const isUnaccepted = (id: string): boolean => !acceptedIds.has(id);
+  const recordedIds = factsOfKind(facts, 'clone').map(({ generationId }) => generationId);
+  const cloneIds = new Set(recordedIds.filter(isUnaccepted));
+  if (cloneIds.size === 0) return cloneIds;
+
+  const own = backups.filter((backup) => !isImported(backup));
+  const generationIdsOf = (clusterId: string): string[] =>
+    own.filter(({ manifest }) => manifest.clusterId === clusterId).map(({ generationId }) => generationId);
+  // A clone that was recovered is still a clone.
+  for (const { record } of factsOfKind(facts, 'succession')) {
+    const recoveredIds = generationIdsOf(record.predecessor);
+    const wasClone = recoveredIds.length > 0 && recoveredIds.every((id) => cloneIds.has(id));
+    if (!wasClone) continue;
+    for (const id of generationIdsOf(record.successor).filter(isUnaccepted)) cloneIds.add(id);
+  }
+  const hasOriginal = own.some(({ generationId }) => !cloneIds.has(generationId));
+  return hasOriginal ? cloneIds : new Set();
+}
+
+/** Sets `clone` and `supersededBy`. After a promotion, what the other cluster stored meanwhile is superseded instead. */
+export function withClonesMarked(backups: readonly Backup[], facts: readonly GenerationFact[]): Backup[] {
+  const cloneIds = cloneIdsOf(backups, facts);
+  const promotions = promotionsOf(facts);
+  const original = backups.findLast((backup) => !isImported(backup) && !cloneIds.has(backup.generationId));
+  return backups.map((backup) => {
+    if (cloneIds.has(backup.generationId)) return { ...backup, clone: true, supersededBy: original?.manifest.clusterId };
+    const winner = promotions.find((promotion) => isOverruled(backup, promotion));
+    return { ...backup, clone: undefined, supersededBy: backup.supersededBy ?? winner?.clusterId };
+  });
+}
+
+function isOverruled(backup: Dated, { generationId, fromId, acceptedMs }: Promotion): boolean {
+  const isOfOtherCluster = !isImported(backup) && backup.generationId !== generationId;
+  return isOfOtherCluster && backup.id >= fromId && backup.timeMs < acceptedMs;
+}
+
+/**
+ * A promoted clone counts from its acceptance on, whenever it took its first backup.
+ * @param firsts the first backup of each generation, oldest first
+ */
+function withPromotedLast<T extends Dated>(firsts: readonly T[], facts: readonly GenerationFact[]): T[] {
+  let ordered = [...firsts];
+  for (const { generationId, acceptedMs } of promotionsOf(facts).toSorted((a, b) => a.acceptedMs - b.acceptedMs)) {
+    const promoted = ordered.filter((first) => first.generationId === generationId);
+    const others = ordered.filter((first) => first.generationId !== generationId);
+    const position = others.findLastIndex(({ timeMs }) => timeMs < acceptedMs) + 1;
+    ordered = [...others.slice(0, position), ...promoted, ...others.slice(position)];
+  }
+  return ordered;
 }

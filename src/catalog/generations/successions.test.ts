@@ -6,7 +6,7 @@ import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
 import { type Succession, withChoice } from '../../format/succession.ts';
 import { findBackup } from '../find.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import { retentionView } from '../retention-view.ts';
 import type { Catalog } from '../types.ts';
 import { currentGeneration, isAccepted } from './states.ts';

@@ -44,7 +44,7 @@ export type Owner =
   /** Several clusters use the name, and the endpoints lead to none that has a generation. Its rules remove no cluster's backups. */
   | { readonly kind: 'unknown' };
 
-/** See discontinuities.ts. */
+/** See generations.ts. */
 export interface Discontinuity {
   readonly id: string;
   readonly generationId: string;

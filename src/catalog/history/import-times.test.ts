@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import type { Backup } from '../types.ts';
 
 /** Simulates imports by an earlier release, which trusted the modification time of the file. */

@@ -5,7 +5,7 @@ import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { chooseBackup } from '../../restore/choose-backup.ts';
 import { guardsAgainst } from '../../retention/apply.ts';
 import { findBackup } from '../find.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import { retentionView } from '../retention-view.ts';
 import type { Catalog } from '../types.ts';
 

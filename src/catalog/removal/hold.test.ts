@@ -5,7 +5,7 @@ import { manualClock } from '../../../test/support/manual-clock.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { encodeManifest } from '../../format/manifest.ts';
 import { holdBackup } from './hold.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 
 const { signal } = new AbortController();
 const context = { tool: 'test', now: new Date('2026-11-22T11:00:00.000Z'), random: seededBytes(3), signal };

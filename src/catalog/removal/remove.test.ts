@@ -3,9 +3,8 @@ import { clearanceToDelete } from '../../../test/support/backups/clearance.ts';
 import { keyOfData, keyOfManifest, seedBackup, seedCheck } from '../../../test/support/backups/backups.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { Manifest } from '../../format/types.ts';
-import type { RemovalRequest } from './removal-guard.ts';
-import { readCatalog } from '../read.ts';
-import { removeBackup, type Removal } from './remove.ts';
+import { type Removal, type RemovalRequest, removeBackup } from './remove.ts';
+import { readCatalog } from '../load.ts';
 
 const { signal } = new AbortController();
 

@@ -5,7 +5,7 @@ import { memoryStore, type MemoryStore } from '../../../test/support/stores/memo
 import { seededBytes } from '../../../test/support/backups/manifests.ts';
 import { encodeManifest } from '../../format/manifest.ts';
 import { holdBackup } from './hold.ts';
-import { readCatalog } from '../read.ts';
+import { readCatalog } from '../load.ts';
 import { sweepCluster, type SweepResult } from './sweep.ts';
 
 const { signal } = new AbortController();

@@ -2,19 +2,23 @@
  * Removes this cluster's objects that a crash left behind, once they are older than the grace period. The catalog
  * reports other unexpected objects in `anomalies`.
  */
-import { parseKey } from '../../format/object-keys.ts';
-import { timeOfId } from '../../format/ids.ts';
-import { isRestorableFrom } from '../choice/selectors.ts';
-import type { Store } from '../../store/types.ts';
 import type { SweepReport } from '../../disk/temporary-files.ts';
-import { sourcesOf } from '../copies.ts';
+import { WardenError } from '../../errors.ts';
+import { decodeCheck, FACT_MAX_BYTES } from '../../format/facts.ts';
+import { timeOfId } from '../../format/ids.ts';
+import { dataKey, manifestKey, parseKey } from '../../format/object-keys.ts';
+import { unpackManifest } from '../../format/packed-manifest.ts';
+import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/arrays.ts';
-import type { Clearance } from './clearance.ts';
-import { isPublished, checkRemoval, type RemovalRequest } from './removal-guard.ts';
-import { recoverHeldManifest } from './manifest-recovery.ts';
-import { deleteAll, type KeptObject } from './remove.ts';
-import type { Backup, Catalog } from '../types.ts';
+import { isRestorableFrom } from '../choice.ts';
+import { sourcesOf } from '../copies.ts';
 import { hasFilesForOthers } from '../host-files.ts';
+import type { Backup, Catalog } from '../types.ts';
+import type { Clearance } from './clearance.ts';
+import { checkRemoval, deleteAll, isPublished, type KeptObject, listHoldFacts, type RemovalRequest } from './remove.ts';
+
+// § Removes this cluster's objects that a crash left behind, once they are older than the grace period. The catalog
+// reports other unexpected objects in `anomalies`.
 
 export interface SweepClusterOptions {
   /** Its catalog must cover all the cluster's stores, because a check is orphaned only if no store has its backup. */
@@ -182,4 +186,36 @@ function idsElsewhere({ backups, anomalies }: Catalog, store: string): Set<strin
     ...backups.map(({ id }) => id),
     ...anomalyKeys.flatMap((parsed) => (parsed !== undefined && 'id' in parsed ? [parsed.id] : [])),
   ]);
+}
+
+// § Puts back the manifest of a held backup if a removal was killed after deleting the manifest.
+
+/**
+ * A removal that read the holds just before a new hold was written deletes the data within this time. Data that remains
+ * after that is safe.
+ */
+const MAX_REMOVAL_DURATION_MS = 10 * 60_000;
+
+/** @returns whether the backup is listed again */
+async function recoverHeldManifest(store: Store, { cluster, id, stores, signal }: RemovalRequest, now: Date): Promise<boolean> {
+  const facts = await listHoldFacts(stores, cluster, id, signal);
+  if (facts.at(-1)?.kind !== 'hold' || (await isPublished(store, cluster, id, signal))) return false;
+  // A time in the future comes from a wrong clock, not from a removal in progress.
+  const isOver = (modified: Date): boolean => Math.abs(now.getTime() - modified.getTime()) > MAX_REMOVAL_DURATION_MS;
+  for (const fact of facts.filter(({ kind, modified }) => kind === 'hold' && isOver(modified)).reverse()) {
+    try {
+      const check = decodeCheck(await fact.store.get(fact.key, { signal, maxLength: FACT_MAX_BYTES }), fact.key);
+      if (check.manifest === undefined) continue;
+      const { manifest, bytes } = unpackManifest(check.manifest);
+      const data = await store.head(dataKey(cluster, id, manifest.stored.encryption), { signal });
+      if (manifest.id !== id || manifest.cluster !== cluster || data?.size !== manifest.stored.bytes) continue;
+      await store.put(manifestKey(cluster, id, manifest.revision), bytes, { signal });
+      return true;
+    } catch (error) {
+      signal.throwIfAborted();
+      // The hold may be damaged or manually written. Another hold may be usable.
+      if (!(error instanceof WardenError)) throw error;
+    }
+  }
+  return false;
 }

@@ -1,7 +1,7 @@
 /** The job that joins the change log segments of a cluster in each of its stores. */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { readGate } from '../../catalog/encryption/gate.ts';
-import { loadSignerIfReadable, trustOf } from '../../catalog/signing/settings.ts';
+import { readGate } from '../../catalog/encryption-gate.ts';
+import { loadSignerIfReadable, trustOf } from '../../catalog/signing.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';

@@ -3,7 +3,7 @@
  * other daemon may have recorded only what etcd still had.
  */
 import { readdir } from 'node:fs/promises';
-import { loadSignerIfReadable } from '../../catalog/signing/settings.ts';
+import { loadSignerIfReadable } from '../../catalog/signing.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';

@@ -1,5 +1,5 @@
 /** Keeps the gate of the change log up to date. A recorder runs for hours, while other hosts start or stop encrypting. */
-import { type Gate, openGate, readGate } from '../../catalog/encryption/gate.ts';
+import { type Gate, openGate, readGate } from '../../catalog/encryption-gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';

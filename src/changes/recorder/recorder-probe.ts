@@ -1,6 +1,6 @@
 /** Reads what a recorder must know about the cluster and its backups before it starts. */
 import { liveClusterOf } from '../probe-owner.ts';
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import { identifyOwner } from '../../catalog/generations/identify.ts';
 import { detectGeneration, type DetectedGeneration } from '../../catalog/generations/continuity.ts';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';

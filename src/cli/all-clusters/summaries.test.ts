@@ -7,7 +7,7 @@ import { observationOf, planOf } from '../../../test/support/maintenance/plans.t
 import { type Random, seeded } from '../../../test/support/random.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { assessCluster } from '../../doctor/assessment/assess.ts';

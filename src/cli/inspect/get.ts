@@ -1,5 +1,5 @@
 /** Implements `get`: reads from a backup, a file or a point in time, and prints a key or an object. */
-import { periodOf } from '../../catalog/time.ts';
+import { periodOf } from '../../catalog/find.ts';
 import { asError, refused, usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { snapshotSide } from '../../inspect/diff.ts';

@@ -1,5 +1,5 @@
 /** Implements `history`: the versions of one key, from backups and the change log. */
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';

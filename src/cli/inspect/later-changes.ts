@@ -2,7 +2,7 @@
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { periodOf } from '../../catalog/time.ts';
+import { periodOf } from '../../catalog/find.ts';
 import { collectDeletions } from '../../inspect/before-deletion/range-search.ts';
 import { DeletionSearch, type RevisionBeforeDeletions } from '../../inspect/deletions.ts';
 import { displayKey } from '../../inspect/display/text.ts';

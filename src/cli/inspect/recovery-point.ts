@@ -1,6 +1,5 @@
 /** Opens the data at a point in time between two backups, for the commands that inspect data. */
-import { findAcceptedBackup, findBackup } from '../../catalog/find.ts';
-import { laterInMinuteNote } from '../../catalog/time.ts';
+import { findAcceptedBackup, findBackup, laterInMinuteNote } from '../../catalog/find.ts';
 import { isFileReference } from '../../inspect/open.ts';
 import { namesBackupId } from '../../restore/choose-backup.ts';
 import { command } from '../../util/quote.ts';

@@ -1,5 +1,5 @@
 /** Lets the operator choose the zone of the times on the command line: at a prompt, or from two printed commands. */
-import { type Readings, readingsOf } from '../../catalog/time.ts';
+import { type Readings, readingsOf } from '../../catalog/find.ts';
 import { WardenError } from '../../errors.ts';
 import type { Invocation } from '../command.ts';
 import { isBackupArgument } from './request.ts';

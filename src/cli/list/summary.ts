@@ -1,6 +1,6 @@
 /** Summarizes the backups of one cluster, for the overview of all clusters. */
 import { maxAgeFor } from '../../catalog/backup-interval.ts';
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { count } from '../../util/plural.ts';

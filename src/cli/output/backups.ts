@@ -1,8 +1,7 @@
 /** Formats backups as tables and as JSON. */
 import type { Generation } from '../../catalog/generations/types.ts';
 import { isAccepted, isClone } from '../../catalog/generations/states.ts';
-import { describeHosts } from '../../catalog/generations/hosts.ts';
-import { emptiedMismatchOf, type Mismatch } from '../../catalog/generations/mismatch.ts';
+import { describeHosts, emptiedMismatchOf, type Mismatch } from '../../catalog/generations/mismatch.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { idOfManifest, unsignedBackups } from '../../catalog/find.ts';
 import { describeDataLoss, newestDataLossOf } from '../../catalog/generations/emptied.ts';

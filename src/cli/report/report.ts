@@ -1,4 +1,4 @@
-import { periodOf, readingsOf, requireSameData } from '../../catalog/time.ts';
+import { periodOf, readingsOf, requireSameData } from '../../catalog/find.ts';
 import { ERRORS, usageError } from '../../errors.ts';
 import { buildReport } from '../../runs/report.ts';
 import { parsePeriod, readingsOfPeriod } from '../../util/units.ts';

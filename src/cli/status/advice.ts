@@ -1,5 +1,5 @@
 /** Derives the next steps from the findings of `status`, using the same rules as `doctor`. */
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import type { JobContext } from '../../context.ts';
 import { advise, nextSteps } from '../../doctor/advice.ts';
 import { collectAdviceFacts, collectRecoveryFacts } from '../../doctor/advice/facts.ts';

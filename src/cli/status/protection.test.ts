@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { keyOfData, seedBackup } from '../../../test/support/backups/backups.ts';
 import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { render } from '../output/text.ts';
 import { protectionOf, protectionText } from './protection.ts';
 

@@ -1,5 +1,5 @@
 /** Reports how well a cluster is protected by its backups, for `status`. */
-import { backupsFor, newestFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor, newestFor } from '../../catalog/choice.ts';
 import { absenceText } from '../../catalog/find.ts';
 import type { Mismatch } from '../../catalog/generations/mismatch.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';

@@ -4,7 +4,7 @@ import { clusterConfig, clusterStatus, inventoryResult } from '../../../test/sup
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { inventoryOf } from '../../backup/inventory/inventory.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { awaitsRecheck, uncheckedIn } from './unchecked.ts';

@@ -1,5 +1,5 @@
 /** Advice for members that have different data or drop writes, and for a cluster that does not continue its backups. */
-import { type EmptiedCluster, emptiedCommandsOf, EXPIRED_KEYS, whenToAccept } from '../../catalog/generations/emptied-advice.ts';
+import { type EmptiedCluster, emptiedCommandsOf, EXPIRED_KEYS, whenToAccept } from '../../catalog/generations/emptied.ts';
 import type { NewestPoint } from '../../changes/newest-point.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { votersOf } from '../../etcd/cluster/voters.ts';

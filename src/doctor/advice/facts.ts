@@ -1,5 +1,5 @@
 /** Collects the facts that advice is based on. */
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import { currentGeneration } from '../../catalog/generations/states.ts';
 import { compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
 import { withTimeout } from '../../util/timeouts.ts';

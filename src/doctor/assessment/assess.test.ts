@@ -3,7 +3,7 @@ import { keyOfData, seedBackup } from '../../../test/support/backups/backups.ts'
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { type BackupInventory, inventoryOf } from '../../backup/inventory/inventory.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { assessCluster } from './assess.ts';
 import { listedFactsOf } from './backups.ts';
 import type { BackupTaker } from './facts.ts';

@@ -5,7 +5,7 @@ import type { LastListing } from '../../backup/inventory/last-listing.ts';
 import type { Listing } from '../../backup/inventory/losses.ts';
 import { type ReviewedListing, reviewListing } from '../../backup/inventory/take-inventory.ts';
 import { foreignHistoryReason } from '../../catalog/generations/continuity.ts';
-import { restoredMismatchOf } from '../../catalog/generations/restored.ts';
+import { restoredMismatchOf } from '../../catalog/generations/before-first-backup.ts';
 import { observedClusterOf } from '../../changes/observed-cluster.ts';
 import { DEFAULT_FILE } from '../../config/load/default-file.ts';
 import type { ClusterConfig } from '../../config/types.ts';

@@ -4,8 +4,8 @@
  */
 import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
 import { listOtherNames, type NamedBackups, readNamedBackups } from '../../catalog/other-names.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
-import { inParallel } from '../../catalog/small-objects.ts';
+import { settingsOf } from '../../catalog/signing.ts';
+import { inParallel } from '../../catalog/scan.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { changesPrefix, listSegments } from '../../changes/segments/segments.ts';
 import type { Config } from '../../config/types.ts';

@@ -1,7 +1,7 @@
 /** Collects the certificates of a cluster: those on its ports, their CAs, those in this host's files, and etcd-warden's own. */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import { inParallel } from '../../catalog/small-objects.ts';
+import { inParallel } from '../../catalog/scan.ts';
 import { readFailure } from '../../config/load/file-access.ts';
 import { asError } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';

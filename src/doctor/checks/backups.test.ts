@@ -3,7 +3,7 @@ import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { inventoryOf } from '../../backup/inventory/inventory.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { evaluateDueCopies, withDueCopies, withoutRunningUploads } from './backups.ts';
 

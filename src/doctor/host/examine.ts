@@ -1,5 +1,5 @@
 /** Finds the members of a cluster that belong on this host, and examines them for `doctor`, `status` and the daemon. */
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';

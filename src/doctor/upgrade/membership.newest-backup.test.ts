@@ -3,7 +3,7 @@ import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { clusterConfig } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { JobContext } from '../../context.ts';
 import { upgrade } from '../checks/upgrade.ts';
 import type { CheckContext } from '../types.ts';

@@ -1,6 +1,6 @@
 /** Compares the member lists that the members and the newest backup have stored with the live list. */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import { absenceText } from '../../catalog/find.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { asError } from '../../errors.ts';

@@ -1,5 +1,5 @@
 /** The older backups and the change log of an opened snapshot, as far as they can be read cheaply and within a deadline. */
-import { isEligible } from '../../catalog/eligible.ts';
+import { isEligible } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import { findRestorePath, nearestRestorable, restorableRanges, type TimeMark } from '../../changes/point-in-time.ts';

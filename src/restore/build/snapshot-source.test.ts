@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { keyOfData } from '../../../test/support/backups/backups.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { encodedSnapshot, seedSnapshot, type EncodedSnapshot } from '../../../test/support/database/encoded-snapshot.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { Config } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';

@@ -1,9 +1,7 @@
 /** Chooses the data for a restore of the newest state. A member's data is used if it is newer than the backups. */
-import { newestFor } from '../../catalog/choice/selectors.ts';
-import { acceptedBackups } from '../../catalog/eligible.ts';
+import { acceptedBackups, newestFor } from '../../catalog/choice.ts';
 import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
-import { acceptedAlternativeTo } from '../../catalog/generations/unaccepted.ts';
-import { requireSignedMarks } from '../../catalog/signing/unsigned-marks.ts';
+import { acceptedAlternativeTo, requireSignedMarks } from '../../catalog/latest-checks.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
 import type { JobContext } from '../../context.ts';

@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { newestFor } from '../../catalog/choice/selectors.ts';
+import { newestFor } from '../../catalog/choice.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { findProcessUsing } from '../../data-dir/in-use.ts';

@@ -1,6 +1,6 @@
 /** Keeps a restore or an export from taking the data of a cluster that nobody has accepted, unless its backup is named. */
-import { acceptedBackups } from '../../catalog/eligible.ts';
-import { acceptedAlternativeTo, type Point, unacceptedError } from '../../catalog/generations/unaccepted.ts';
+import { acceptedBackups } from '../../catalog/choice.ts';
+import { acceptedAlternativeTo, type Point, unacceptedError } from '../../catalog/latest-checks.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { BackupSelector } from '../choose-backup.ts';

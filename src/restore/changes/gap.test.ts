@@ -3,7 +3,7 @@ import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import type { GenerationFact } from '../../catalog/generations/facts.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { findReplacement } from './gap.ts';
 
 const at = (clock: string): string => `2026-11-22T${clock}:00.000Z`;

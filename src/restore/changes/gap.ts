@@ -1,7 +1,7 @@
 /** Decides whether a requested time lies in a gap of the change log, and refuses it. */
-import { acceptedBackups, isEligible } from '../../catalog/eligible.ts';
+import { acceptedBackups, isEligible } from '../../catalog/choice.ts';
 import { factsOfKind } from '../../catalog/generations/facts.ts';
-import { settingsOf } from '../../catalog/signing/settings.ts';
+import { settingsOf } from '../../catalog/signing.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { type Base, continuedRanges, type TimeBracket, type TimeMark } from '../../changes/point-in-time.ts';
 import type { RevisionRange } from '../../changes/segments/segments.ts';

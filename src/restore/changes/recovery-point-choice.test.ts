@@ -3,7 +3,7 @@ import { seedBackup, seedCheck } from '../../../test/support/backups/backups.ts'
 import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { writeSegment } from '../../../test/support/backups/change-log.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { encodeRecordStart, encodeTime } from '../../changes/segments/frames.ts';
 import { damageMarkKey } from '../../changes/segments/segments.ts';
 import { IMPORTED_GENERATION } from '../../format/ids.ts';

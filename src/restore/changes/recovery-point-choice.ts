@@ -1,8 +1,6 @@
 /** Chooses the point in time to restore: an exact one if there is a change log, otherwise a backup. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
-import { defectOf, isEligible } from '../../catalog/eligible.ts';
-import { findBackup } from '../../catalog/find.ts';
-import { compareReadings, formatUtcAndLocal, isInFuture, refuseFuture } from '../../catalog/time.ts';
+import { backupsFor, defectOf, isEligible } from '../../catalog/choice.ts';
+import { compareReadings, findBackup, formatUtcAndLocal, isInFuture, refuseFuture } from '../../catalog/find.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import {
   findRestorePath,

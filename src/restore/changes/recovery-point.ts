@@ -1,6 +1,5 @@
 /** A point in time to restore: what it consists of, how a drill chooses one, and the error for a faulty change log. Pure. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
-import { isEligible } from '../../catalog/eligible.ts';
+import { backupsFor, isEligible } from '../../catalog/choice.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import { continuedRanges, findRestorePath, type RestorePath } from '../../changes/point-in-time.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';

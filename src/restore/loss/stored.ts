@@ -1,8 +1,8 @@
 /** Describes the histories in the stores, and the source of a restore or a recovery as the history that is kept. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import { isAccepted } from '../../catalog/generations/states.ts';
 import { successionsOf } from '../../catalog/generations/successions.ts';
-import { unseenBackupsOf } from '../../catalog/generations/unseen.ts';
+import { unseenBackupsOf } from '../../catalog/generations/before-first-backup.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';

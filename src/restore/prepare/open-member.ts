@@ -1,6 +1,6 @@
 /** Opens a member's data, and offers the stored backups as bases for its raft log. */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import type { JobContext } from '../../context.ts';
 import { refused, usageError } from '../../errors.ts';
 import { type NewestWrites, readNewestWrites } from '../from-member/continuity.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { keyOfManifest, seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { chooseBackup } from '../choose-backup.ts';
 import { flawedBackupNotes, passedOverNotes, unlistedWarnings } from './passed-over.ts';
 

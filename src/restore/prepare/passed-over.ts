@@ -1,5 +1,5 @@
 /** Names what the stores have beyond the data of a restore. The choice of `latest` explains the backups that it skips itself. Pure. */
-import { defectOf, isEligible } from '../../catalog/eligible.ts';
+import { defectOf, isEligible } from '../../catalog/choice.ts';
 import { type Anomaly, type Catalog, isImported } from '../../catalog/types.ts';
 import { timeOfId } from '../../format/ids.ts';
 import { parseKey } from '../../format/object-keys.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { keyOfData, seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import { WardenError } from '../../errors.ts';
 import { suggestReadableBackup } from './summarize-backup.ts';
 

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backups/manifests.ts';
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readCatalog } from '../../catalog/read.ts';
+import { readCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
 import { newerRestorePoints } from './newer-restore-points.ts';

@@ -1,5 +1,5 @@
 /** Determines which newer data could be restored instead of the chosen data. This module is pure. */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { findRestorePath, restorableRanges } from '../../changes/point-in-time.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';

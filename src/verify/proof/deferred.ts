@@ -10,7 +10,7 @@ import { memberLabel } from '../../catalog/majority.ts';
 import { writeCheck } from '../../catalog/facts.ts';
 import { generationFor } from '../../catalog/generations/owner.ts';
 import { loadCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
-import { factContext } from '../../catalog/signing/settings.ts';
+import { factContext } from '../../catalog/signing.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import type { ClusterConfig } from '../../config/types.ts';

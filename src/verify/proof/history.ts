@@ -2,7 +2,7 @@
  * Derives the proof history from the stored backups: which members were queried, how long they took, which members
  * disagree, and which backups have no proof yet.
  */
-import { backupsFor } from '../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../catalog/choice.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { errorDetails } from '../../errors.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { CRASH_POINTS, type CrashPoint } from '../../../src/util/runtime/crash-points.ts';
-import { readCatalog } from '../../../src/catalog/read.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
 import type { Catalog } from '../../../src/catalog/types.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { withStores } from '../../../src/store/stores.ts';

@@ -17,7 +17,7 @@ import {
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
-import { readCatalog } from '../../../src/catalog/read.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { withStores } from '../../../src/store/stores.ts';
 import { temporaryName } from '../../../src/disk/temporary-files.ts';

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { hashContent } from '../../../src/archive/decode.ts';
-import { readCatalog } from '../../../src/catalog/read.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
 import { dataKey } from '../../../src/format/object-keys.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, tr
 import { join } from 'node:path';
 import { ListMultipartUploadsCommand, PutObjectRetentionCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { readCatalog } from '../../../src/catalog/read.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';
 import { WardenError } from '../../../src/errors.ts';
 import type { CopyLine } from '../../../src/backup/transfer/copy.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
 import { parse } from 'yaml';
-import { readCatalog } from '../../../src/catalog/read.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
 import type { Catalog } from '../../../src/catalog/types.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { timeOfId } from '../../../src/format/ids.ts';

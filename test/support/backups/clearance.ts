@@ -1,5 +1,5 @@
 import { type Clearance, clearanceByOperator, clearanceOf } from '../../../src/catalog/removal/clearance.ts';
-import { readCatalog } from '../../../src/catalog/read.ts';
+import { readCatalog } from '../../../src/catalog/load.ts';
 import type { Catalog } from '../../../src/catalog/types.ts';
 
 /** The clearance of a process that has no evidence of another owner. */

@@ -1,5 +1,5 @@
 /** Applies the real choice of backups to a modelled store. Each write of the model is one key. */
-import { isEligible, isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../../../src/catalog/eligible.ts';
+import { isEligible, isNewestAcceptedUnconfirmed, newestAcceptedBackup } from '../../../src/catalog/choice.ts';
 import { withEmptiedMarked } from '../../../src/catalog/generations/emptied.ts';
 import { confirmedIdsOf } from '../../../src/catalog/generations/states.ts';
 import type { Backup, Catalog } from '../../../src/catalog/types.ts';

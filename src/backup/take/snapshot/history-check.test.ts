@@ -9,7 +9,7 @@ import { type Bolt, openBolt } from '../../../boltdb/bolt.ts';
 import { saltOf } from '../../../catalog/history/fingerprints.ts';
 import { Tail } from '../../../changes/segments/tail.ts';
 import { withNewBackup } from '../../../catalog/assemble.ts';
-import { readCatalog } from '../../../catalog/read.ts';
+import { readCatalog } from '../../../catalog/load.ts';
 import type { Catalog } from '../../../catalog/types.ts';
 import { viewOfStatuses } from '../../../../test/support/etcd/membership.ts';
 import type { ClusterView, MemberStatus } from '../../../etcd/types.ts';

@@ -1,6 +1,6 @@
 /** Compares the records of a snapshot with those of the last backups. */
 import type { Bolt, Bucket } from '../../../boltdb/bolt.ts';
-import { backupsFor } from '../../../catalog/choice/selectors.ts';
+import { backupsFor } from '../../../catalog/choice.ts';
 import { compareFingerprints, saltOf, takeFingerprints } from '../../../catalog/history/fingerprints.ts';
 import type { Backup, Catalog } from '../../../catalog/types.ts';
 import type { LastRecorded } from '../../../changes/last-recorded.ts';

@@ -2,7 +2,7 @@
  * Chooses the source of a backup while members have diverged: a side that continues the backed-up history, and
  * otherwise the majority. The majority alone is not enough, because it may be the side that lost its data.
  */
-import { newestFor } from '../../../catalog/choice/selectors.ts';
+import { newestFor } from '../../../catalog/choice.ts';
 import { type Backup, type Catalog, isProved } from '../../../catalog/types.ts';
 import { WardenError } from '../../../errors.ts';
 import { divergenceText, labelOf, leadingMajority, namesIn, sideOf } from '../../../etcd/cluster/cluster-view.ts';

@@ -1,5 +1,5 @@
 /** Removes what a failed backup has uploaded. A sweep waits for a newer backup, so repeated failures would fill the store. */
-import { isPublished } from '../../../catalog/removal/removal-guard.ts';
+import { isPublished } from '../../../catalog/removal/remove.ts';
 import { asError } from '../../../errors.ts';
 import { filesKey } from '../../../format/object-keys.ts';
 import type { Store } from '../../../store/types.ts';

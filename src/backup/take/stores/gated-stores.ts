@@ -1,5 +1,5 @@
 /** Puts the gate before the stores of a plain backup. A store may join the backup at any time, so each call passes it. */
-import type { Gate } from '../../../catalog/encryption/gate.ts';
+import type { Gate } from '../../../catalog/encryption-gate.ts';
 import type { Store } from '../../../store/types.ts';
 
 /** Returns the stores themselves if the backup is encrypted. */

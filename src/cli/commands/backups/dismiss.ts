@@ -7,7 +7,7 @@ import { withStores } from '../../../store/stores.ts';
 import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { otherClustersHint, requiredStores } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
-import { signedFactContext } from '../../../catalog/signing/settings.ts';
+import { signedFactContext } from '../../../catalog/signing.ts';
 import { clusterText } from '../../../util/names.ts';
 import { printNote } from '../../output/terminal.ts';
 

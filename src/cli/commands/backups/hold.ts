@@ -2,7 +2,7 @@ import { findBackup } from '../../../catalog/find.ts';
 import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
-import { factContext } from '../../../catalog/signing/settings.ts';
+import { factContext } from '../../../catalog/signing.ts';
 
 export const definition = defineCommand({
   description:
@@ -17,7 +17,7 @@ export const definition = defineCommand({
       const backup = findBackup(catalog, invocation.arguments[0]!);
       const reason = invocation.options.reason ?? '';
       const outcomes = await holdBackup(stores, backup, reason, factContext(invocation.context, backup.cluster));
-      const { holdWarningOf } = await import('../../../catalog/lifecycle/conflicts.ts');
+      const { holdWarningOf } = await import('../../../catalog/lifecycle.ts');
       const warnings = backup.copies.flatMap(({ store }) => holdWarningOf(catalog, store, backup) ?? []);
       const result = factResult({ id: backup.id, held: true, reason }, `${backup.id} is held until it is released`, outcomes);
       return { ...result, text: [result.text, warnings.map((warning) => `warning: ${warning}`)] };

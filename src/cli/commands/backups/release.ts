@@ -2,7 +2,7 @@ import { absenceText, findBackup } from '../../../catalog/find.ts';
 import { FACT_EXIT_CODES, factResult } from '../../facts.ts';
 import { withCatalog } from '../../selection.ts';
 import { defineCommand } from '../../command.ts';
-import { signedFactContext } from '../../../catalog/signing/settings.ts';
+import { signedFactContext } from '../../../catalog/signing.ts';
 import type { Catalog } from '../../../catalog/types.ts';
 import { shortList } from '../../../util/plural.ts';
 import { printNote } from '../../output/terminal.ts';

@@ -1,4 +1,4 @@
-import type { UnsignedBackup } from '../../../catalog/signing/sign-existing.ts';
+import type { UnsignedBackup } from '../../../catalog/sign-existing.ts';
 import { refused } from '../../../errors.ts';
 import { clusterText } from '../../../util/names.ts';
 import { count } from '../../../util/plural.ts';
@@ -27,8 +27,8 @@ export const definition = defineCommand({
       const { options, context, json, output, arguments: args } = invocation;
       const [id] = args;
       const [{ factContext, loadTrustedSigner, trustOf }, { findUnsigned, signBackup, signGenerations }] = await Promise.all([
-        import('../../../catalog/signing/settings.ts'),
-        import('../../../catalog/signing/sign-existing.ts'),
+        import('../../../catalog/signing.ts'),
+        import('../../../catalog/sign-existing.ts'),
       ]);
       const signer = loadTrustedSigner(settings);
       const unsigned = await findUnsigned(stores, cluster, signer, trustOf(settings), context.signal);

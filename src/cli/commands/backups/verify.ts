@@ -1,7 +1,6 @@
 import { loadIdentities } from '../../../archive/age/identity.ts';
-import { backupsFor, latestToVerify, newestFor } from '../../../catalog/choice/selectors.ts';
-import { findBackup, nothingFound, idOfManifest } from '../../../catalog/find.ts';
-import { periodOf } from '../../../catalog/time.ts';
+import { backupsFor, latestToVerify, newestFor } from '../../../catalog/choice.ts';
+import { findBackup, idOfManifest, nothingFound, periodOf } from '../../../catalog/find.ts';
 import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';
 import type { Backup, Catalog, Anomaly } from '../../../catalog/types.ts';
 import { ERRORS, errorDetails, type ErrorDetails, usageError } from '../../../errors.ts';
@@ -18,7 +17,7 @@ import { type Column, table } from '../../output/table.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
 import { COVERS_ALL_CLUSTERS } from '../../flags.ts';
-import { isArchivedOn } from '../../../catalog/lifecycle/retired.ts';
+import { isArchivedOn } from '../../../catalog/copies.ts';
 
 const LEVELS = ['stored', 'content', 'proved'] as const;
 type Level = (typeof LEVELS)[number];
@@ -77,7 +76,7 @@ async function verifyBackups(
     // Manifests are verified too, so they must not come from the cache. Any backup may match a time.
     const reread = options.all === true || periodOf(reference ?? '') !== undefined ? [''] : invocation.arguments;
     const catalog = await loadCatalog(stores, cluster, context, { except: invocation.arguments, reread });
-    const { loadIdentitiesToVerify } = await import('../../../catalog/encryption/identities.ts');
+    const { loadIdentitiesToVerify } = await import('../../../catalog/encryption-gate.ts');
     const identities = await loadIdentitiesToVerify(settings, catalog, stores, context.signal);
     const lines: Line[] = [];
     const unread: Anomaly[] = [];

@@ -1,0 +1,89 @@
+/** Notices when another cluster, or an unsigned mark, would decide which backup is the latest. */
+import { refused, type WardenError } from '../errors.ts';
+import { optionalFlag } from '../util/quote.ts';
+import { type Mark, MARK_NAMES, MARKS, newestAcceptedBackup } from './choice.ts';
+import { isAccepted } from './generations/states.ts';
+import type { Backup, Catalog } from './types.ts';
+
+// § A schedule backs up whatever runs at its endpoints, so another cluster can write the newest backup under this name. Pure.
+
+type Generations = Pick<Catalog, 'backups' | 'generations'>;
+
+/** @returns the newest backup of the accepted cluster, if this backup is of a cluster that nobody has accepted */
+export function acceptedAlternativeTo({ generationId }: Backup, catalog: Generations): Backup | undefined {
+  const generation = catalog.generations.find(({ id }) => id === generationId);
+  if (generation === undefined || isAccepted(generation)) return undefined;
+  return newestAcceptedBackup(catalog);
+}
+
+/** A backup, or another revision that starts from it. */
+export interface Point {
+  readonly backup: Backup;
+  readonly revision?: bigint | undefined;
+}
+
+/**
+ * Refuses a point that was chosen as `latest`, or by a time or a revision. There is no fallback to the accepted cluster,
+ * because the other one may have replaced it.
+ * @param accepted what the same request means in the accepted cluster
+ * @param rerun formats the current command with another source
+ */
+export function unacceptedError(chosen: Point, accepted: Point, rerun: (...source: string[]) => string): WardenError {
+  const commandFor = ({ backup, revision }: Point): string => rerun(backup.id, ...optionalFlag('--revision', revision?.toString()));
+  return refused(
+    `backup ${describe(chosen.backup)} may be of a different cluster: it does not continue backup ${describe(accepted.backup)}, and nobody has accepted it`,
+    `for the data of the accepted cluster, run \`${commandFor(accepted)}\`. If that cluster was rebuilt or rolled back, and the other data is right, run \`${commandFor(chosen)}\`. Only then, \`etcd-warden accept-cluster\` ends this refusal`,
+  );
+}
+
+function describe({ id, manifest: { clusterId, time } }: Backup): string {
+  return `${id} (cluster ${clusterId}, ${time})`;
+}
+
+// § A suspect mark or a failed check counts without a signature, because it may report real damage. But anyone who can
+// write to a store can add one, so it must not choose an older backup. Pure.
+
+/** An unsigned record can cause these marks. */
+const FORGEABLE_MARKS: ReadonlySet<Mark> = new Set(['suspect', 'damaged', 'unverified']);
+
+export interface BackupChoice {
+  readonly id: string;
+  /** The revision up to which the change log continues the backup. */
+  readonly revision?: string | undefined;
+  /** The backups that the choice was made from, oldest first. Default: all. */
+  readonly candidates?: readonly Backup[];
+}
+
+type MarkedBackups = Pick<Catalog, 'backups' | 'discreditedIds'>;
+
+/** @returns the backup with newer data that was skipped only because of unsigned records */
+export function discreditedAfter(
+  { backups, discreditedIds }: MarkedBackups,
+  { id, revision, candidates = backups }: BackupChoice,
+): Backup | undefined {
+  const chosen = candidates.find((backup) => backup.id === id);
+  if (discreditedIds === undefined || chosen === undefined) return undefined;
+  const newer = candidates.slice(candidates.indexOf(chosen) + 1);
+  const skipped = newer.findLast((backup) => discreditedIds.has(backup.id) && hasOnlyForgeableMarks(backup));
+  if (skipped === undefined || revision === undefined) return skipped;
+  const isReached = skipped.generationId === chosen.generationId && BigInt(revision) >= BigInt(skipped.manifest.revision);
+  return isReached ? undefined : skipped;
+}
+
+/** @throws WardenError `refused` if only unsigned records decide the choice */
+export function requireSignedMarks(catalog: MarkedBackups, choice: BackupChoice): void {
+  const skipped = discreditedAfter(catalog, choice);
+  if (skipped === undefined) return;
+  const { id } = choice;
+  const isSuspect = skipped.suspect !== undefined;
+  const claim = MARKS[isSuspect ? 'suspect' : 'unverified'].describe(skipped);
+  const accepting = isSuspect ? ', which `restore` and `recover` accept with --accept-suspect' : '';
+  throw refused(
+    `${skipped.id} is newer than ${id}, and only a record without a trusted signature says that ${claim}`,
+    `anyone who can write to the store can add such a record. If it is right, rerun the command with the ID ${id}. Otherwise use ${skipped.id}${accepting}`,
+  );
+}
+
+function hasOnlyForgeableMarks(backup: Backup): boolean {
+  return MARK_NAMES.every((mark) => FORGEABLE_MARKS.has(mark) || !MARKS[mark].isOn(backup));
+}
