@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { applyWarningsOf } from './apply-warnings.ts';
-import { isFinishedOperation } from './operations.ts';
+import { applyWarningsOf, isFinishedOperation } from './apply-warnings.ts';
 import type { JsonObject, StoredObject } from './types.ts';
 
 const TIME = '2026-01-01T00:00:00Z';

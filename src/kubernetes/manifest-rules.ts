@@ -1,13 +1,12 @@
-/**
- * Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
- * resources that may no longer exist or may now belong to another object.
- */
+/** Per-kind rules for the fields of a new object. */
 import { command } from '../util/quote.ts';
-import { convertCrd } from './crd-conversion.ts';
 import { isObject, listOf, objectsOf, textOf } from './json.ts';
 import { type Draft, EACH } from './manifest-draft.ts';
 import type { Job, PersistentVolume, PersistentVolumeClaim, Pod, Service } from './objects.ts';
-import type { Json, StoredObject } from './types.ts';
+import type { Json, JsonObject, StoredObject } from './types.ts';
+
+// § Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
+// resources that may no longer exist or may now belong to another object.
 
 type Rule = (draft: Draft) => void;
 
@@ -155,4 +154,48 @@ function job(draft: Draft): void {
 /** autoscaling/v1 stores parts of the status in annotations. */
 function autoscaler(draft: Draft): void {
   for (const name of ['conditions', 'current-metrics']) draft.remove('metadata', 'annotations', `autoscaling.alpha.kubernetes.io/${name}`);
+}
+
+const V1BETA1 = 'apiextensions.k8s.io/v1beta1';
+const ANY_OBJECT: JsonObject = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+
+/** API servers still store a CustomResourceDefinition as v1beta1, and have accepted only v1 since 1.22. */
+export function convertCrd(draft: Draft): void {
+  if (draft.get('apiVersion') !== V1BETA1) return;
+  if (draft.get('spec', 'preserveUnknownFields') === true)
+    draft.instruct('this definition preserved unknown fields in its objects; v1 keeps only the fields that the schema allows');
+  draft.change(['apiVersion'], () => 'apiextensions.k8s.io/v1');
+  draft.change(['spec'], (spec) => (isObject(spec) ? converted(spec) : spec));
+}
+
+/** Settings shared by all versions are top-level fields in v1beta1, and are repeated in each version in v1. */
+function converted(old: JsonObject): JsonObject {
+  const { version, versions, validation, subresources, additionalPrinterColumns, selectableFields, ...more } = old;
+  const { conversion, preserveUnknownFields: _, ...spec } = more;
+  const common = present({ schema: validation, subresources, additionalPrinterColumns, selectableFields });
+  const all: readonly Json[] = listOf(versions).length > 0 ? listOf(versions) : [{ name: version ?? '', served: true, storage: true }];
+  return {
+    ...spec,
+    versions: all.filter(isObject).map((each) => {
+      const merged = { schema: ANY_OBJECT, ...each, ...common };
+      return { ...merged, ...present({ additionalPrinterColumns: columns(merged) }) };
+    }),
+    ...(isObject(conversion) ? { conversion: convertedWebhook(conversion) } : {}),
+  };
+}
+
+function columns({ additionalPrinterColumns: old }: JsonObject): Json | undefined {
+  if (old === undefined) return undefined;
+  return listOf(old)
+    .filter(isObject)
+    .map(({ JSONPath: jsonPath, ...column }) => ({ ...column, ...present({ jsonPath }) }));
+}
+
+function convertedWebhook({ strategy, webhookClientConfig: clientConfig, conversionReviewVersions }: JsonObject): JsonObject {
+  const webhook = strategy === 'Webhook' ? present({ clientConfig, conversionReviewVersions }) : undefined;
+  return present({ strategy, webhook });
+}
+
+function present(fields: Readonly<Record<string, Json | undefined>>): JsonObject {
+  return Object.fromEntries(Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }

@@ -1,7 +1,11 @@
 /** Parses YAML or JSON that users supply, in bounded time and memory. No error quotes the text, which may contain secrets. */
 import { Composer, CST, type Document, Lexer, Parser } from 'yaml';
+import { asError, usageError } from '../errors.ts';
 import { yamlErrorText } from '../util/yaml-errors.ts';
-import type { Json } from './types.ts';
+import { isObject, listOf, textOf } from './json.ts';
+import type { Json, JsonObject } from './types.ts';
+
+// § Parses YAML or JSON that users supply, in bounded time and memory. No error quotes the text, which may contain secrets.
 
 /** The library needs some 250 bytes per token. A dense manifest has a token every three bytes. */
 const MAX_TOKENS = 1_000_000;
@@ -54,4 +58,36 @@ function valueOf(document: Document, text: string): Json {
 function syntaxError(error: Parameters<typeof yamlErrorText>[0], text: string): Error {
   const cause = /^[^#\n]*\{\{[- ]+[.$a-z]/m.test(text) ? '; if it is a Helm template, render it with `helm template` first' : '';
   return new Error(`is not valid YAML or JSON: ${yamlErrorText(error, text)}${cause}`);
+}
+
+// § Reads Kubernetes manifests in the forms that users supply: YAML or JSON, one object, several documents, or a list from `kubectl get`.
+
+/** Parsing takes over 100 bytes of memory per byte of YAML. etcd itself stores no object above 1.5 MiB by default. */
+export const MAX_MANIFEST_BYTES = 2 * 2 ** 20;
+
+/**
+ * @param name the file name, for error messages
+ * @throws WardenError `usage`
+ */
+export function readManifests(text: string, name: string): JsonObject[] {
+  const found = documentsIn(text, name).flatMap(objectsIn);
+  if (found.length > 0) return found;
+  throw usageError(`${name} contains no Kubernetes object`, 'create the file with `kubectl get statefulset NAME -n NAMESPACE -o yaml`');
+}
+
+function documentsIn(text: string, name: string): Json[] {
+  try {
+    // Kubernetes reads YAML 1.1: `defaultMode: 0440` is octal.
+    return readYamlDocuments(text, '1.1');
+  } catch (error) {
+    throw usageError(`${name} ${asError(error).message}`, 'create the file with `kubectl get statefulset NAME -n NAMESPACE -o yaml`');
+  }
+}
+
+function objectsIn(value: Json): JsonObject[] {
+  if (Array.isArray(value)) return (value as readonly Json[]).flatMap(objectsIn);
+  if (!isObject(value)) return [];
+  const kind = textOf(value['kind']);
+  if (kind.endsWith('List') && Array.isArray(value['items'])) return listOf(value['items']).flatMap(objectsIn);
+  return kind === '' ? [] : [value];
 }

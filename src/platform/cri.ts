@@ -1,6 +1,6 @@
 /** A minimal client of the Container Runtime Interface (runtime.v1), because a node may have no crictl. */
 import { Client, credentials } from '@grpc/grpc-js';
-import { contentsOf } from '../kubernetes/field-records.ts';
+import { contentsOf } from '../kubernetes/fields.ts';
 import { BYTES, VARINT, varintBytes } from '../mvcc/protobuf.ts';
 import { orAbort } from '../util/waiting.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { Client, credentials, type handleUnaryCall, Server, ServerCredentials } from '@grpc/grpc-js';
-import { contentsOf } from '../../src/kubernetes/field-records.ts';
+import { contentsOf } from '../../src/kubernetes/fields.ts';
 import { checkImages } from '../../src/member/restart/next-start.ts';
 import { copyFromImage } from '../../src/platform/container-images.ts';
 import { checkKubelet } from '../../src/recover/kubeadm/preflight.ts';

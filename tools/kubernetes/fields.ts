@@ -14,7 +14,7 @@ const MODULES = ['k8s.io/api', 'k8s.io/apimachinery', 'k8s.io/apiextensions-apis
 const RELEASES = ['v0.37.4', 'v0.36.8', 'v0.35.12', 'v0.34.13', 'v0.33.13', 'v0.24.3'];
 const TARGET = join(import.meta.dirname, '../../src/kubernetes/fields.json');
 
-/** Kubernetes has custom JSON serializers for these types. src/kubernetes/special-forms.ts implements the same ones. */
+/** Kubernetes has custom JSON serializers for these types. src/kubernetes/message-reader.ts implements the same ones. */
 const SPECIAL = new Set(
   'FieldsV1 IntOrString JSON JSONSchemaPropsOrArray JSONSchemaPropsOrBool JSONSchemaPropsOrStringArray MicroTime Quantity RawExtension Time'.split(
     ' ',
@@ -99,7 +99,7 @@ function formatTable(): string {
     const untagged = fields.some(({ number, dropped }) => dropped !== true && struct?.fields.has(number) === false);
     if (struct === undefined && fields.length !== 1) throw new Error(`cannot find the Go struct or the protobuf message for ${name}`);
     if ((struct?.hasCustomJson === true || untagged) && !SPECIAL.has(shortNameOf(name)))
-      throw new Error(`${name} has a custom JSON format: implement it in src/kubernetes/special-forms.ts`);
+      throw new Error(`${name} has a custom JSON format: implement it in src/kubernetes/message-reader.ts`);
     for (const { type } of fields) if (SCALARS[type] === undefined) reached.add(fullName(type, name));
     const packageName = packages.get(packageOf(name)) ?? '';
     const line = [shortNameOf(name), ...fields.map((field, index) => formatField(field, fields[index - 1]?.number ?? 0, name))];

@@ -90,7 +90,7 @@ async function findLackingKeys(
   // These modules load the YAML parser, which most clusters do not need.
   const [{ readPresentKeys }, { isLacking }] = await Promise.all([
     import('../../platform/encryption-config.ts'),
-    import('../../kubernetes/encryption/lacking-keys.ts'),
+    import('../../kubernetes/encryption/configuration.ts'),
   ]);
   const present = await readPresentKeys(cluster, tested.manifest.kubernetes?.configuration, signal);
   return { source: present?.source ?? '', keys: new Set(present && keys.filter((key) => isLacking(key, present.configuration))) };

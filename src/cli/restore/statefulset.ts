@@ -12,7 +12,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { refused, usageError } from '../../errors.ts';
 import { listOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
-import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-manifests.ts';
+import { MAX_MANIFEST_BYTES, readManifests } from '../../kubernetes/read-yaml.ts';
 import { viaKubectlExec } from '../../platform/statefulset/hosts.ts';
 import { type EtcdStatefulSet, findEtcdStatefulSet, podOf, unitOf } from '../../platform/statefulset/read.ts';
 import { pushAll } from '../../util/arrays.ts';

@@ -1,9 +1,8 @@
 /** Searches for objects that were deleted shortly before their namespace, as Helm and Flux do. */
 import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
 import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
-import { isUninstallingRelease } from '../../kubernetes/helm.ts';
+import { isUninstallingRelease, type KubernetesObject } from '../../kubernetes/objects.ts';
 import { objectsOf } from '../../kubernetes/json.ts';
-import type { KubernetesObject } from '../../kubernetes/objects.ts';
 import { locationOfKey, OPENSHIFT_KUBERNETES } from '../../kubernetes/resources.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { compareBigints, maxOf, minOf } from '../../util/values.ts';

@@ -1,7 +1,7 @@
 /** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
 import { objectOrEmpty, objectsOf, textOf } from '../../kubernetes/json.ts';
 import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
-import { isFinishedOperation } from '../../kubernetes/operations.ts';
+import { isFinishedOperation } from '../../kubernetes/apply-warnings.ts';
 import { isBuiltInGroup } from '../../kubernetes/resources.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 

@@ -1,7 +1,7 @@
 /** Compares two versions of an object field by field. Ignores fields that change on every write. */
 import { isObject } from '../../kubernetes/json.ts';
 import type { Json, StoredObject } from '../../kubernetes/types.ts';
-import { contentOf } from '../../kubernetes/comparable.ts';
+import { contentOf } from '../../kubernetes/writes.ts';
 
 export interface ChangedField {
   /** The field path, such as `spec.template.spec.containers[web].image`. */

@@ -3,7 +3,7 @@ import { refused, WardenError } from '../../errors.ts';
 import { decodeStored } from '../../kubernetes/decode.ts';
 import { partOf, textOf } from '../../kubernetes/json.ts';
 import { type ObjectManifest, manifestOf, toYaml } from '../../kubernetes/manifest.ts';
-import { isFinishedOperation, isRestoreRequest } from '../../kubernetes/operations.ts';
+import { isFinishedOperation, isRestoreRequest } from '../../kubernetes/apply-warnings.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 import { yamlComment } from '../../kubernetes/yaml.ts';
 import { plural } from '../../util/plural.ts';

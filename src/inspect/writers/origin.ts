@@ -1,7 +1,7 @@
 /** Attributes a write: in Kubernetes to a kind, a namespace and a writer, otherwise to its key prefix. */
 import { prefixOf } from '../summary.ts';
 import { type ObjectLocation, locationOfKey } from '../../kubernetes/resources.ts';
-import { writerOf } from '../../kubernetes/last-writer.ts';
+import { writerOf } from '../../kubernetes/writes.ts';
 import { Registries } from './registries.ts';
 
 export type Origin = { readonly prefix: Buffer; readonly kind?: undefined } | ObjectOrigin;

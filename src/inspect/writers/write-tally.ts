@@ -1,6 +1,6 @@
 /** Sums change log entries by origin, in bounded memory. */
 import { Groups } from '../groups.ts';
-import { comparable } from '../../kubernetes/comparable.ts';
+import { comparable } from '../../kubernetes/writes.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import type { Revision } from '../../mvcc/revision.ts';

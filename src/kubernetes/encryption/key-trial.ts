@@ -1,15 +1,15 @@
-/**
- * Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. A
- * key name proves nothing, because after a careless rotation a different key can have the same name.
- */
+/** Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. */
 import type { NeededKey } from '../../format/types.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { BYTES, readBytes, readFields, skipValue } from '../../mvcc/protobuf.ts';
 import { startsWith } from '../../util/values.ts';
+import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfDefaultKey, resourceOfKey, RESOURCES } from '../resources.ts';
+import type { Resource } from '../types.ts';
 import { type EncryptionConfiguration, encrypts, type Provider, providersFor } from './configuration.ts';
-import { decrypt, isApiObject, ciphertextPrefixOf } from './decrypt.ts';
-import { ResourceNames } from './resource-of-key.ts';
-import { Sampler } from './sampler.ts';
+import { ciphertextPrefixOf, decrypt, isApiObject } from './decrypt.ts';
+
+// § Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. A
+// key name proves nothing, because after a careless rotation a different key can have the same name.
 
 /** More groups of encrypted values than any cluster has. Values beyond this limit are only counted. */
 const MAX_GROUPS = 1000;
@@ -206,4 +206,108 @@ function keyIdOf(message: Buffer): string | undefined {
     // Only the plugin could determine whether the value is damaged.
   }
   return id;
+}
+
+/**
+ * Chooses which values of a long series to decrypt: the oldest, a sample, and the newest. The length of the series is
+ * not known in advance, and only a few values are buffered in memory.
+ */
+const OLDEST_COUNT = 10_000;
+/** The sampling interval after the oldest values. It doubles each time the series doubles in length. */
+const STRIDE = 16;
+const NEWEST_COUNT = 100;
+const NEWEST_BYTES = 2 ** 20;
+
+export interface SampledValue {
+  readonly key: Buffer;
+  readonly value: Buffer;
+}
+
+class Sampler {
+  #seen = 0;
+  readonly #newest: SampledValue[] = [];
+  #bytes = 0;
+
+  /** Whether to decrypt the next value now. If not, it is buffered as one of the newest. */
+  chooses(key: Buffer, value: Buffer): boolean {
+    this.#seen += 1;
+    if (this.#seen <= OLDEST_COUNT) return true;
+    if (this.#seen % (STRIDE * 2 ** Math.floor(Math.log2(this.#seen / OLDEST_COUNT))) === 0) return true;
+    this.#newest.push({ key: Buffer.from(key), value: Buffer.from(value) });
+    this.#bytes += value.length;
+    while (this.#newest.length > NEWEST_COUNT || (this.#bytes > NEWEST_BYTES && this.#newest.length > 1))
+      this.#bytes -= this.#newest.shift()!.value.length;
+    return false;
+  }
+
+  /** Returns the newest values that were not already chosen. */
+  newest(): readonly SampledValue[] {
+    return this.#newest;
+  }
+}
+
+// § Maps an etcd key to its resource, as an EncryptionConfiguration names it: `secrets`, `deployments.apps`. API servers
+// store objects under `/registry`, or under any other prefix with `--etcd-prefix`.
+
+/** Results are cached because most key prefixes recur: one per resource and namespace. */
+const MAX_CACHED_PREFIXES = 10_000;
+const SLASH = 0x2f;
+
+class ResourceNames {
+  readonly #cache = new Map<string, string | undefined>();
+  /** The known API server prefixes. */
+  readonly #registries = new Set([REGISTRY, OPENSHIFT_KUBERNETES]);
+
+  /**
+   * @param isOfApiServer whether the value shows that an API server wrote it. Other applications can have similar keys.
+   * @returns undefined for keys that are not API objects, such as IP address ranges
+   */
+  of(key: Buffer, isOfApiServer: boolean): string | undefined {
+    const parentPrefix = key.toString('latin1', 0, Math.max(0, key.lastIndexOf(SLASH)));
+    if (this.#cache.has(parentPrefix)) return this.#cache.get(parentPrefix);
+    const parts = key.toString().split('/');
+    const found =
+      nameOf(resourceOfDefaultKey(key)?.resource) ??
+      this.#underKnownPrefix(key, parts) ??
+      (isOfApiServer ? this.#search(key, parts) : undefined);
+    if (this.#cache.size >= MAX_CACHED_PREFIXES) this.#cache.clear();
+    if (found !== undefined || isOfApiServer) this.#cache.set(parentPrefix, found);
+    return found;
+  }
+
+  /**
+   * Finds a resource under any prefix, and records the prefix. A custom resource can have the plural name of a built-in
+   * kind, so the group before that name is not part of the prefix.
+   */
+  #search(key: Buffer, parts: readonly string[]): string | undefined {
+    for (let length = 1; length < parts.length - 1; length += 1) {
+      const registry = parts.slice(0, length).join('/');
+      const name = nameOf(resourceOfKey(key, RESOURCES, registry)?.resource);
+      if (name === undefined) continue;
+      const last = parts[length - 1]!;
+      if (length > 2 && last.includes('.')) return `${parts[length]}.${last}`;
+      this.#registries.add(registry);
+      return name;
+    }
+    return undefined;
+  }
+
+  /** The key of a custom resource contains the group, which always has a dot, and the plural name. */
+  #underKnownPrefix(key: Buffer, parts: readonly string[]): string | undefined {
+    for (const registry of this.#registries) {
+      const above = registry.split('/');
+      if (above.some((part, index) => part !== parts[index])) continue;
+      // The keys of some built-in kinds contain their group too.
+      const builtIn = nameOf(resourceOfKey(key, RESOURCES, registry)?.resource);
+      if (builtIn !== undefined) return builtIn;
+      const [group = '', plural, ...rest] = parts.slice(above.length);
+      if (group.includes('.') && plural !== undefined && (rest.length === 1 || rest.length === 2)) return `${plural}.${group}`;
+    }
+    return undefined;
+  }
+}
+
+function nameOf(resource: Resource | undefined): string | undefined {
+  if (resource === undefined) return undefined;
+  return resource.group === '' ? resource.plural : `${resource.plural}.${resource.group}`;
 }

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { Pod } from '../../kubernetes/objects.ts';
-import { readManifests } from '../../kubernetes/read-manifests.ts';
+import { readManifests } from '../../kubernetes/read-yaml.ts';
 import type { WardenContainer } from '../../restore/plan/statefulset/types.ts';
 import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
 import { listingPodOf, storeFlagsOf } from './pod.ts';

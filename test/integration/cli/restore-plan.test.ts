@@ -11,7 +11,7 @@ import { runWarden } from '../../support/run-warden.ts';
 import { encodedSnapshot, seedSnapshot } from '../../support/database/encoded-snapshot.ts';
 import { seedDirectory } from '../../support/backups/seeded-directory.ts';
 import { bitnamiManifest, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
-import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
+import { readManifests } from '../../../src/kubernetes/read-yaml.ts';
 import { splitCommand } from '../../../src/suggest/words.ts';
 import type { PlanJson } from '../../support/command-forms.ts';
 

@@ -1,6 +1,6 @@
 /** Manifests of StatefulSets that run etcd, and plan inputs for them. */
 import { readFileSync } from 'node:fs';
-import { readManifests } from '../../../src/kubernetes/read-manifests.ts';
+import { readManifests } from '../../../src/kubernetes/read-yaml.ts';
 import type { JsonObject } from '../../../src/kubernetes/types.ts';
 import { findEtcdStatefulSet } from '../../../src/platform/statefulset/read.ts';
 import { type MemberOverrides, membersOf, targetsOf } from '../../../src/restore/plan/statefulset/members.ts';

@@ -8,7 +8,7 @@ import { removeDirectory, temporaryDirectory } from '../../../../test/support/wa
 import { bitnamiManifest, customManifest, plannedInPods, sidecarManifest } from '../../../../test/support/kubernetes/statefulsets.ts';
 import { partOf } from '../../../kubernetes/json.ts';
 import type { Json, JsonObject } from '../../../kubernetes/types.ts';
-import { readManifests } from '../../../kubernetes/read-manifests.ts';
+import { readManifests } from '../../../kubernetes/read-yaml.ts';
 import { planRestore } from '../plan.ts';
 import { type PlanJson, type PlanStepJson, withBlocks, withLines } from '../../../../test/support/command-forms.ts';
 import type { PlanInput } from '../types.ts';

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { configurationText, testKey, type TestKey } from '../../../test/support/kubernetes/encrypted-values.ts';
-import { parseConfiguration } from './configuration.ts';
-import { isLacking, withCheckValues } from './lacking-keys.ts';
+import { isLacking, parseConfiguration, withCheckValues } from './configuration.ts';
 
 const [winter, spring, namesake] = [testKey('aescbc', 'winter'), testKey('aescbc', 'spring'), testKey('aescbc', 'winter', 'x')];
 const NAMED = { resource: 'secrets', provider: 'aescbc', key: 'winter', values: 1, tried: 1 };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { readManifests } from './read-manifests.ts';
+import { readManifests } from './read-yaml.ts';
 
 const kinds = (text: string): unknown[] => readManifests(text, 'etcd.yaml').map(({ kind }) => kind);
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { convertCrd } from './crd-conversion.ts';
+import { convertCrd } from './manifest-rules.ts';
 import { Draft } from './manifest-draft.ts';
 import type { JsonObject } from './types.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { encode } from '../../test/support/etcd/protobuf.ts';
-import { writerOf } from './last-writer.ts';
+import { writerOf } from './writes.ts';
 
 const MANAGERS = [
   { manager: 'helm', time: '2026-11-22T10:00:00Z' },

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { encode, type Field } from '../../test/support/etcd/protobuf.ts';
-import { comparable, contentOf } from './comparable.ts';
+import { comparable, contentOf } from './writes.ts';
 
 interface Node {
   readonly manager?: string;
