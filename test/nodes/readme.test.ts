@@ -105,15 +105,24 @@ test('the service starts without a migration of its state, and the list has both
   for (const id of ids) expect(screen).toContain(id);
 });
 
-test('the restore and its printed steps bring deleted keys back, at the same addresses', async () => {
+test("recover brings deleted keys back, and keeps the member's name and addresses", async () => {
   // A scheduled backup must not come between a deletion and its restore.
   await host.sh('systemctl stop etcd-warden');
+  const describeMember = async (): Promise<string[]> => (await etcd.etcdctl(host, 'member', 'list')).split(', ').slice(1);
+  const member = await describeMember();
   await deleteKeys();
-  await type(nextLine('systemctl stop etcd'));
-  const screen = await type(nextLine('etcd-warden restore'));
+  expect(await type(nextLine('etcd-warden recover'))).toContain('RECOVERED');
+  expect(untyped).toEqual([]);
+  expect(await readKeys()).toBe(KEYS);
+  expect(await describeMember()).toEqual(member);
+});
+
+test('a restore into a new directory and its printed steps bring deleted keys back, at the same addresses', async () => {
+  await deleteKeys();
+  await host.sh('systemctl stop etcd');
+  const screen = await type('etcd-warden restore --latest --from /srv/backups --data-dir /srv/restored');
   expect(screen).not.toMatch(/cannot start|ProtectSystem|NOT REPLACED/);
   expect(rowsOf(screen), screen).toBeLessThanOrEqual(SCREEN_ROWS);
-  expect(untyped).toEqual([]);
   expect(await followSteps(screen)).toContain('restored: the member');
   expect(await readKeys()).toBe(KEYS);
   await host.sh('systemctl start etcd-warden-once');
