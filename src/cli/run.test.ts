@@ -495,7 +495,7 @@ describe('commands that read backups', () => {
     });
     const { code, printed } = await call(['list', '--from', path]);
     expect(code).toBe(0);
-    expect(printed[0]).toMatch(/GENERATION/);
+    expect(printed[0]).toMatch(/GENERATION[^]*\ngeneration = the backups of one history/);
     expect(printed[0]).toMatch(
       new RegExp(
         `note: generation 2 \\(${GENERATION_TWO}, cluster aaaa, since 20261120T02\\S+\\) is not accepted.*accept-cluster --cluster prod`,
@@ -702,7 +702,7 @@ describe('commands that change stores', () => {
       const { id } = seedBackup(store, { time: at(1) });
       seedCheck(store, { id, kind: 'suspect', reason: 'members disagree' });
     });
-    expect((await call(['list', '--from', path])).printed[0]).toContain('complete, suspect');
+    expect((await call(['list', '--from', path])).printed[0]).toMatch(/complete, suspect[^]*\nsuspect = damaged/);
   });
 });
 

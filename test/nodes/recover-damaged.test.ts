@@ -53,7 +53,7 @@ test('without the start of the log, only --salvage goes on, and it says what is 
   }
   const output = await recover(host, ['--salvage'], { transcript: 'systemd-salvaged' });
   expect(output).toMatch(/about \d+ keys? of unknown name may be missing/);
-  expect(output).toContain('Revisions are bumped');
+  expect(output).toContain('Revisions jump ahead');
   expect([await victim.read(host, 'key-14'), await victim.read(host, 'key-41')]).toEqual(['', valueOf(41)]);
 });
 

@@ -113,7 +113,7 @@ describe('going back in time on healthy hosts', () => {
     settings = await a.read('/etc/default/etcd');
     const output = await recover(a, ['--latest', '--dry-run', ...from()], bucket);
     expect(output).toContain('would revert 1 key');
-    expect(output).toMatch(/recover cannot stop them.*Revisions are bumped by 1\d{9}/);
+    expect(output).toMatch(/recover cannot stop them.*Revisions jump ahead by 1\d{9}/);
     expect(await a.succeeds('test -e /var/lib/etcd-warden-recover')).toBe(false);
   });
 

@@ -118,7 +118,9 @@ test('a shortfall of the first backup is named, and the host is still set up', a
   const host = await addHost('shortfall');
   await startEtcd([host]);
   await host.sh('mkfifo /srv/pipe');
-  expect(await host.sh('etcd-warden init --yes --encrypt --backup-files /etc/hostname,/srv/pipe')).toContain('SHORTFALL: /srv/pipe');
+  expect(await host.sh('etcd-warden init --yes --encrypt --backup-files /etc/hostname,/srv/pipe')).toContain(
+    'NOT AS CONFIGURED: /srv/pipe',
+  );
   expect(await host.attempt('etcd-warden backup')).toMatchObject({ code: 3 });
 });
 

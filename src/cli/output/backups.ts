@@ -35,10 +35,29 @@ export const BACKUP_COLUMNS: readonly Column<BackupRow>[] = [
   { title: 'GENERATION', type: 'number', value: 'generation' },
   { title: 'STATE', value: ({ backup, lacks = [] }) => [stateOf(backup), ...lacks].join(', ') },
   { title: 'STORES', value: storesOf },
-  { title: 'VERIFIED', value: ({ backup }) => verifiedOf(backup) },
+  { title: 'VERIFIED', value: ({ backup }) => sameOrEach(levelsOf(backup)) || 'no' },
   { title: 'RETENTION', spare: 3, hasCommands: true, value: 'retention' },
   { title: 'LABEL', wrap: true, spare: 2, value: ({ backup }) => labelOf(backup) },
 ];
+
+/** The words of the tables that do not explain themselves. */
+const TERMS: Readonly<Record<string, string>> = {
+  proved: "verified as intact, and its hash matched a live member's",
+  content: 'verified as intact, but not compared with a live member',
+  stored: 'only the checksum of the stored file was verified',
+  suspect: "damaged, or different from the members' data; it is kept, but not restored by default",
+  generation: 'the backups of one history of the cluster; a restore, rebuild or rollback starts the next',
+};
+
+/** Explains those of the words that need it, in one line each. */
+export function legendOf(words: readonly (string | false | undefined)[]): string[] {
+  return Object.entries(TERMS).flatMap(([term, meaning]) => (words.includes(term) ? `${term} = ${meaning}` : []));
+}
+
+export function termsOf({ backup, generation }: BackupRow): (string | false)[] {
+  const levels = levelsOf(backup).map(([, level]) => level);
+  return [...levels, backup.suspect !== undefined && 'suspect', generation !== undefined && 'generation'];
+}
 
 export function age(ms: number): string {
   return ms < 0 ? `in ${formatDurationShort(-ms)}` : formatDurationShort(ms);
@@ -96,16 +115,15 @@ function storeText(store: string, { backup, unreachable }: BackupRow): string {
   return copy?.manifest === 'present' && copy.data === 'present' ? store : `${store}(missing)`;
 }
 
-/** Returns the level of the last verification, or that of the backup itself if it has not been verified since. */
-function verifiedOf({ copies, proof }: Backup): string {
-  const levels = copies.map(({ store, check, verified }): [string, string] => {
+/** Returns the level of each copy's last verification, or that of the backup itself if it has not been verified since. */
+function levelsOf({ copies, proof }: Backup): [store: string, level: string][] {
+  return copies.map(({ store, check, verified }) => {
     if (check?.outcome === 'failed') return [store, 'FAILED'];
     if (!verified) return [store, 'no'];
     // A later verification at a lower level checks the same bytes that the members confirmed.
     if (proof !== undefined) return [store, 'proved'];
     return [store, check?.outcome === 'ok' ? (check.level ?? 'stored') : 'content'];
   });
-  return sameOrEach(levels) || 'no';
 }
 
 /** Returns the text once if it is the same for all stores, otherwise once per store. */

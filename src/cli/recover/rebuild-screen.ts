@@ -171,7 +171,7 @@ function revisionsText(proposal: Proposal): string {
   const { source, seen, bump, isComplete } = proposal.revisions;
   const advice = 'restart the clients that watch or cache keys';
   if (goesBack(proposal)) return `REVISIONS GO BACK from ${seen} to ${source + (bump ?? 0n)}: ${advice}`;
-  if (bump !== undefined) return `Revisions are bumped by ${bump}`;
+  if (bump !== undefined) return `Revisions jump ahead by ${bump}, so that they never go back`;
   if (isComplete === true) return 'Revisions continue, because the data has every write';
   const condition = proposal.rebuild.source.kind === 'disk' ? 'another member was ahead' : 'there were later writes';
   return `Revisions go back only if ${condition}; then ${advice}`;

@@ -186,6 +186,6 @@ const COLUMNS: readonly Column<RestoredMember>[] = [
   { title: 'ENDPOINT', value: 'endpoint' },
   { title: 'VERSION', value: 'version' },
   { title: 'REVISION', type: 'number', value: 'revision' },
-  { title: 'HASHKV', type: 'number', value: 'hash' },
+  { title: 'HASH', type: 'number', value: 'hash' },
   { title: 'AS RESTORED', value: ({ asRecorded }) => (asRecorded === undefined ? undefined : asRecorded ? 'yes' : 'NO') },
 ];

@@ -70,8 +70,10 @@ describe('from backup to delete', () => {
     expect(taken.stdout).toMatch(/\n {2}local: stored and confirmed\n/);
     const id = /^backup (\S+)/.exec(taken.stdout)![1]!;
     const from = ['--from', store];
-    expect((await runWarden(['list', ...from])).stdout).toMatch(new RegExp(`^ID .*\\n${id} .* complete +local +proved .*by-hand\\n$`));
-    expect((await runWarden(['verify', ...from])).stdout).toMatch(new RegExp(`${id} +local +proved +ok`));
+    expect((await runWarden(['list', ...from])).stdout).toMatch(
+      new RegExp(`^ID .*\\n${id} .* complete +local +proved .*by-hand\\nproved = verified as intact, .*\\n$`),
+    );
+    expect((await runWarden(['verify', ...from])).stdout).toMatch(new RegExp(`${id} +local +proved +ok.*\\nproved = `));
     const status = await runWarden(['status', '--endpoints', cluster.endpoints.join(','), ...from, '--quiet']);
     expect(status).toMatchObject({ code: 0, stderr: '' });
     expect(status.stdout).toMatch(

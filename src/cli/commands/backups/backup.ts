@@ -225,11 +225,11 @@ export function backupText(result: BackupResult, inherited: InheritedKeys = {}):
         // The proof line already explains why there is no proof.
         result.warnings
           .filter(({ code }) => code !== 'unproved')
-          .map((each) => `${isShortfall(each) ? 'SHORTFALL' : 'warning'}: ${each.message}`),
+          .map((each) => `${isShortfall(each) ? 'NOT AS CONFIGURED' : 'warning'}: ${each.message}`),
         takenBy !== undefined && `taken by ${takenBy} while this command waited; it has all data written before the command started`,
-        newGeneration !== undefined && `a new generation starts: ${newGeneration.reason}`,
+        newGeneration !== undefined && `a new generation of backups starts, apart from the earlier ones: ${newGeneration.reason}`,
         newGeneration?.accepted === false && 'it is not accepted: `etcd-warden accept-cluster --dry-run` shows which writes it lacks',
-        suspect !== undefined && `SUSPECT: ${suspect}`,
+        suspect !== undefined && `SUSPECT, so it is kept, but not restored by default: ${suspect}`,
         outcome === 'partial' &&
           'the daemon copies the backup to the other stores later; without a daemon, run `etcd-warden copy --missing`',
       ],

@@ -5,7 +5,17 @@ import { clusterText } from '../../../util/names.ts';
 import type { JobContext } from '../../../context.ts';
 import { listCommandOf } from '../../../suggest/store-flags.ts';
 import type { Store } from '../../../store/types.ts';
-import { BACKUP_COLUMNS, backupJson, type BackupRow, catalogJson, catalogNotes, describeLacks, sameOrEach } from '../../output/backups.ts';
+import {
+  BACKUP_COLUMNS,
+  backupJson,
+  type BackupRow,
+  catalogJson,
+  catalogNotes,
+  describeLacks,
+  legendOf,
+  sameOrEach,
+  termsOf,
+} from '../../output/backups.ts';
 import { pick } from '../../output/json.ts';
 import { table } from '../../output/table.ts';
 import { labelled } from '../../output/text.ts';
@@ -99,6 +109,7 @@ export const definition = defineCommand({
           text: [
             absence,
             table(BACKUP_COLUMNS, rows),
+            legendOf(rows.flatMap(termsOf)),
             rules.map(({ store, rules: text }) => `retention on ${store}: ${text}`),
             windowText(window),
             labelled('note', notes),

@@ -13,6 +13,7 @@ import type { VerifiedFile } from '../../../verify/verify-file.ts';
 import type { VerifyLine } from '../../../verify/verify.ts';
 import { choiceOption, firstGiven } from '../../options.ts';
 import { hintLine, labelled, type Text } from '../../output/text.ts';
+import { legendOf } from '../../output/backups.ts';
 import { type Column, table } from '../../output/table.ts';
 import { settingsForFile, storesNamed, withBackups } from '../../selection.ts';
 import { defineCommand, type CommandResult, type Invocation } from '../../command.ts';
@@ -126,7 +127,12 @@ async function verifyBackups(
           ? {}
           : { unread: unread.map(({ store, key, detail }) => ({ id: idOfManifest(key), store, message: detail })) }),
       },
-      text: [table(COLUMNS, withBases), changeLogText(changes), labelled('note', notes)],
+      text: [
+        table(COLUMNS, withBases),
+        legendOf(withBases.map((line) => line.outcome === 'ok' && line.level)),
+        changeLogText(changes),
+        labelled('note', notes),
+      ],
     };
   });
 }
@@ -300,6 +306,6 @@ const FILE_COLUMNS: readonly Column<VerifiedFile>[] = [
   { title: 'KEYS', type: 'number', value: 'keyCount' },
   { title: 'REVISION', type: 'number', value: 'revision' },
   { title: 'COMPACTED', type: 'number', value: 'compactRevision' },
-  { title: 'HASHKV', type: 'number', value: 'hash' },
+  { title: 'HASH', type: 'number', value: 'hash' },
   { title: 'REASON', wrap: true, value: 'reason' },
 ];
