@@ -37,7 +37,7 @@ clusters:
       keepWeekly: 5
       keepMonthly: 12
 
-    # The daemon can record a change log for point-in-time recovery (docs/guides/point-in-time.md).
+    # The daemon can record a change log for point-in-time recovery (docs/reference/change-log.md).
     # changes:
     #   keep: 7d
 

@@ -2,9 +2,8 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { MEMBER_RULES } from './rules.ts';
 
-test('docs/guides/members.md and docs/guides/replace.md explain every rule', () => {
-  const pages = ['members', 'replace'].map((name) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8'));
-  const text = pages.join('\n');
+test('docs/guides/members.md explains every rule', () => {
+  const text = readFileSync(new URL('../../docs/guides/members.md', import.meta.url), 'utf8');
   const explained = [...text.matchAll(/^\| (`[^|]+) \|/gm)].flatMap(([, cell]) =>
     [...cell!.matchAll(/`([a-z-]+)`/g)].map(([, rule]) => rule!),
   );

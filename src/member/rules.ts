@@ -4,7 +4,7 @@ import { votersOf } from '../etcd/cluster/voters.ts';
 import { bugsOf, bugText } from '../etcd/known-bugs.ts';
 import type { Member } from '../etcd/types.ts';
 
-// § The rules for membership changes. docs/guides/members.md and docs/guides/replace.md explain each of them.
+// § The rules for membership changes. docs/guides/members.md explains each of them.
 
 export interface Addition {
   readonly kind: 'add';

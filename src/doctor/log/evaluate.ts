@@ -215,7 +215,7 @@ function foreignCallerFindings(
 }
 
 function undecidedRemedy(one: string, other: string): string {
-  return `Find out whether ${one} or ${other} has the correct data (\`etcd-warden status --endpoints ADDRESS\`), and replace the other one: docs/guides/replace.md.`;
+  return `Find out whether ${one} or ${other} has the correct data (\`etcd-warden status --endpoints ADDRESS\`), and replace the other one: docs/guides/members.md.`;
 }
 
 /** A single log cannot show why there was no leader. */

@@ -86,7 +86,7 @@ function unidentified(finding: Finding, endpoint: string): Finding {
     commands: [command('etcd-warden', 'doctor')],
     notes: [
       'its succession record cannot be read from here',
-      'if the report there names no superseded cluster, replace that member: docs/guides/replace.md',
+      'if the report there names no superseded cluster, replace that member: docs/guides/members.md',
     ],
     decision: true,
   };
@@ -214,7 +214,7 @@ function growStep(own: Succession | undefined, voters: number): Step {
       notes: ['it adds an existing pod that is no member. For more pods, follow the scaling procedure of your chart'],
     };
   const join = own === undefined ? [] : [`on each old member that comes back:\n${command('etcd-warden', 'recover', '--join', own.host)}`];
-  return { ...step, where: 'the other hosts', notes: [...join, 'for a new host, see docs/guides/replace.md'] };
+  return { ...step, where: 'the other hosts', notes: [...join, 'for a new host, see docs/guides/members.md'] };
 }
 
 function saveStep({ clusterId, members }: Side, hasStore: boolean): Step {

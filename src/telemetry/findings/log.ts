@@ -2,7 +2,7 @@ import type { FindingRow } from './types.ts';
 
 const REPLACEMENT_NOTE =
   'The replacement gets its data from the other members. If there are none, or they have no quorum, run `etcd-warden recover` instead: docs/guides/recovery.md.';
-const REPLACE_REMEDY = `Replace the member: docs/guides/replace.md. ${REPLACEMENT_NOTE}`;
+const REPLACE_REMEDY = `Replace the member: docs/guides/members.md. ${REPLACEMENT_NOTE}`;
 
 /** The findings that `doctor --log` detects in an etcd log. */
 export const LOG_FINDINGS = {
@@ -38,14 +38,14 @@ export const LOG_FINDINGS = {
     verdict: 'bad',
     title: 'a member has lost its data directory',
     why: 'The cluster knows this member, but its data directory is empty. etcd refuses to start it as a new member, because it has voted before.',
-    act: `Check that the disk is mounted and --data-dir is correct. If the data is lost, replace the member: docs/guides/replace.md. ${REPLACEMENT_NOTE}`,
+    act: `Check that the disk is mounted and --data-dir is correct. If the data is lost, replace the member: docs/guides/members.md. ${REPLACEMENT_NOTE}`,
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'other-cluster': {
     verdict: 'bad',
     title: 'members of two different clusters are contacting each other',
     why: 'A member was started as a new cluster, or its data is from a different cluster. The member adds no fault tolerance to this cluster.',
-    act: 'Replace the member: docs/guides/replace.md. The replacement gets its data from the other members.',
+    act: 'Replace the member: docs/guides/members.md. The replacement gets its data from the other members.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'leader-missing': {
@@ -66,7 +66,7 @@ export const LOG_FINDINGS = {
     verdict: 'warn',
     title: 'the member was removed from the cluster',
     why: 'etcd exits on a removed member, and the old data of that member can never be used again.',
-    act: 'If the member should rejoin the cluster, replace it: docs/guides/replace.md. Otherwise stop its service.',
+    act: 'If the member should rejoin the cluster, replace it: docs/guides/members.md. Otherwise stop its service.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'disk-full': {
@@ -80,7 +80,7 @@ export const LOG_FINDINGS = {
     verdict: 'bad',
     title: "a member's disk is failing",
     why: 'etcd exits if it cannot write its WAL, and data on a failing disk can be corrupt.',
-    act: 'Check the disk (`dmesg`, `smartctl`). Then replace the member, using a new disk: docs/guides/replace.md.',
+    act: 'Check the disk (`dmesg`, `smartctl`). Then replace the member, using a new disk: docs/guides/members.md.',
     behavior: { scope: 'host', foundBy: 'doctor', needs: [], standby: false, notify: 'if-lasting', alert: 'none-symptom-alerts' },
   },
   'start-failed': {

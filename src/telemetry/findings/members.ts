@@ -64,7 +64,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'bad',
     title: 'one more failure will cause a loss of quorum',
     why: 'Only as many members are healthy as quorum requires. If one of them fails or restarts, etcd rejects writes.',
-    ...actWithNote('Start the missing member, or replace it: docs/guides/replace.md.', 'Do not restart any other member until then.'),
+    ...actWithNote('Start the missing member, or replace it: docs/guides/members.md.', 'Do not restart any other member until then.'),
     behavior: {
       scope: 'cluster',
       foundBy: 'probe-then-doctor',
@@ -78,7 +78,7 @@ export const MEMBER_FINDINGS = {
     verdict: 'warn',
     title: 'a member is down',
     why: 'The cluster is available, but tolerates fewer failures.',
-    act: 'Start the member, or replace it: docs/guides/replace.md.',
+    act: 'Start the member, or replace it: docs/guides/members.md.',
     behavior: {
       scope: 'cluster',
       foundBy: 'probe-then-doctor',
@@ -107,7 +107,7 @@ export const MEMBER_FINDINGS = {
     title: "a different cluster responds at one of this cluster's addresses",
     why: 'Clients that use this address read stale or different data, and their writes never reach this cluster.',
     ...actWithNote(
-      'If the member was started as a new cluster by mistake, replace it: docs/guides/replace.md.',
+      'If the member was started as a new cluster by mistake, replace it: docs/guides/members.md.',
       'Otherwise correct the address.',
     ),
     behavior: { scope: 'cluster', foundBy: 'probe', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
