@@ -20,7 +20,7 @@ import { WardenError } from '../errors.ts';
 import { dataKey, indexKey, manifestKey } from '../format/object-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
 import type { Manifest } from '../format/types.ts';
-import { openKeyIndex } from '../inspect/index/open.ts';
+import { openKeyIndex } from '../inspect/index/reader.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../inspect/types.ts';
 import { openLocalStore } from '../store/local/store.ts';
 import { copyIndex, indexNewest, indexPublished, repairIndex } from './key-index.ts';

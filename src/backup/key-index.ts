@@ -25,7 +25,7 @@ import { dataKey, indexKey } from '../format/object-keys.ts';
 import type { Manifest } from '../format/types.ts';
 import { buildKeyIndex } from '../inspect/index/build.ts';
 import type { CollectedRecords } from '../inspect/index/collect.ts';
-import { subjectOf } from '../inspect/index/open.ts';
+import { subjectOf } from '../inspect/index/reader.ts';
 import { temporaryName } from '../disk/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
 import { LOG_MESSAGES } from '../telemetry/log-messages.ts';

@@ -9,7 +9,9 @@ import type { ObjectInfo, Store } from '../store/types.ts';
 import { count, shortList } from '../util/plural.ts';
 import { command, quote } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
-import { downloadHint } from './remote-file.ts';
+
+// § Explains a store without backups by what it holds instead: the snapshots of another tool, or backups below another
+// prefix. Only names and sizes are used, because foreign objects are never read.
 
 /** A bucket may hold millions of unrelated objects. */
 const MAX_OBJECTS = 5_000;
@@ -117,4 +119,29 @@ function usageOf(kind: Store['kind'], address: string): string {
   const file = kind === 'local' ? address : `./${posix.basename(address)}`;
   const usage = `pass its path to restore or recover, or store it as a backup with \`${command('etcd-warden', 'import', file)}\``;
   return kind === 'local' ? usage : `${downloadHint(address)}. Then ${usage}`;
+}
+
+// § Snapshot files are read only from this host.
+
+const ADDRESS = /^([a-z][a-z0-9+]+):\/\/([^/]+)\/?(.*)$/is;
+
+export function isAddress(reference: string): boolean {
+  return ADDRESS.test(reference);
+}
+
+/** Says how to get the object at an address such as `s3://bucket/file.db` into the current directory. */
+export function downloadHint(address: string): string {
+  const [, scheme = '', container = '', key = ''] = ADDRESS.exec(address) ?? [];
+  const file = `./${posix.basename(key) || 'snapshot.db'}`;
+  switch (scheme.toLowerCase()) {
+    case 's3':
+      return `download the file with \`${command('aws', 's3', 'cp', `s3://${container}/${key}`, file)}\``;
+    case 'gs':
+      return `download the file with \`${command('gcloud', 'storage', 'cp', `gs://${container}/${key}`, file)}\``;
+    case 'azure':
+      return `download the file with \`${command('az', 'storage', 'blob', 'download', '--container-name', container, '--name', key, '--file', file)}\``;
+    // Other addresses are not repeated, because they may contain a password or a signature.
+    default:
+      return 'download the file';
+  }
 }

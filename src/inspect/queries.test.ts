@@ -5,11 +5,10 @@ import { memoryScratch, randomHistory, rawOf, stateAt, type ModelHistory } from 
 import { seeded } from '../../test/support/random.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { differences, noDifferences, snapshotSide, type DiffCounts } from './diff.ts';
-import { bracketsOf, mergeHistory } from './history.ts';
+import { bracketsOf, changeAt, chooseRevision, liveAt, mergeHistory, readRevisionRange } from './revisions.ts';
 import { afterPrefix, prefixRange } from './range.ts';
-import { scanDirectory } from './scan.ts';
+import { scanDirectory } from './key-directory.ts';
 import { findSimilarKeys } from './similar-keys.ts';
-import { changeAt, chooseRevision, readRevisionRange, liveAt } from './revisions.ts';
 import { prefixOf, summarize } from './summary.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, OpenedSnapshot } from './types.ts';
 

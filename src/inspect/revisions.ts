@@ -1,10 +1,15 @@
-/** The revisions that a snapshot contains, and the state of a key at one of them. */
+/** The revisions that a snapshot contains, and the history of keys across them: their states, changes and deletions. */
 import { openBolt } from '../boltdb/bolt.ts';
 import { blame } from '../boltdb/errors.ts';
+import type { TimeMark } from '../changes/point-in-time.ts';
 import { WardenError } from '../errors.ts';
+import type { RevisionMark } from '../format/types.ts';
 import { readHead } from '../mvcc/head.ts';
 import { newerSchema } from '../mvcc/schema.ts';
+import { compareBigints, partitionPoint } from '../util/values.ts';
 import type { KeyEntry, KeyRevision, OpenedSnapshot } from './types.ts';
+
+// § The revisions that a snapshot contains, and the state of a key at one of them.
 
 export interface RevisionRange {
   /** The compact revision, or 1n if the history was never compacted. */
@@ -54,4 +59,145 @@ export function liveAt(entry: KeyEntry, revision: bigint): KeyRevision | undefin
   if (entry.key.length === 0) return undefined;
   const change = changeAt(entry, revision);
   return change === undefined || change.tombstone ? undefined : change;
+}
+
+// § Merges the changes to one key from one or more backups with the same history.
+
+/** The interval in which a revision was written: later than `after`, and no later than `before`. Times are RFC 3339. */
+export interface TimeBracket {
+  readonly after: string | undefined;
+  readonly before: string | undefined;
+}
+
+export interface HistoryLine {
+  readonly revision: KeyRevision;
+  readonly when: TimeBracket;
+  /** The names of the snapshots that contain this change. */
+  readonly heldBy: readonly string[];
+}
+
+export interface KnownChanges {
+  readonly name: string;
+  readonly entry: KeyEntry;
+}
+
+/**
+ * Returns the changes from all snapshots, oldest first.
+ * @param marks revisions of the same history with known times, in any order
+ */
+export function mergeHistory(known: readonly KnownChanges[], marks: readonly RevisionMark[]): HistoryLine[] {
+  const lines = new Map<string, { revision: KeyRevision; heldBy: string[] }>();
+  for (const { name, entry } of known) {
+    for (const revision of entry.revisions) {
+      const id = `${revision.main}/${revision.sub}`;
+      const line = lines.get(id);
+      if (line === undefined) lines.set(id, { revision, heldBy: [name] });
+      else line.heldBy.push(name);
+    }
+  }
+  const ordered = [...lines.values()].sort(
+    (a, b) => compareBigints(a.revision.main, b.revision.main) || compareBigints(a.revision.sub, b.revision.sub),
+  );
+  const brackets = bracketsOf(marks);
+  return ordered.map(({ revision, heldBy }) => ({ revision, heldBy, when: brackets(revision.main) }));
+}
+
+/** Revisions above a mark's revision were written after its time, and all others before it. */
+export function bracketsOf(marks: readonly RevisionMark[]): (main: bigint) => TimeBracket {
+  const known = marks.map(({ time, revision }) => ({ time, revision: BigInt(revision) }));
+  known.sort((a, b) => compareBigints(a.revision, b.revision));
+  // Gap `i` holds the revisions between the marks `i - 1` and `i`. UTC times with milliseconds can be compared as strings.
+  const befores = known.map(({ time }) => time);
+  for (let gap = known.length - 2; gap >= 0; gap -= 1) if (befores[gap + 1]! < befores[gap]!) befores[gap] = befores[gap + 1]!;
+  const afters = Array.from<string | undefined>({ length: known.length + 1 });
+  for (const [index, { time }] of known.entries()) {
+    // A recorder can lag behind the cluster, so a later mark may still name an earlier revision. It counts only for
+    // the gaps that do not end before its time.
+    const gapsThatEndEarlier = partitionPoint(befores.length, (gap) => befores[gap]! < time);
+    const gap = Math.max(index + 1, gapsThatEndEarlier);
+    afters[gap] = laterOf(afters[gap], time);
+  }
+  for (let gap = 1; gap < afters.length; gap += 1) afters[gap] = laterOf(afters[gap], afters[gap - 1]);
+  return (main) => {
+    const gap = partitionPoint(known.length, (index) => known[index]!.revision < main);
+    return { after: afters[gap], before: befores[gap] };
+  };
+}
+
+function laterOf(a: string | undefined, b: string | undefined): string | undefined {
+  return a === undefined || (b !== undefined && b > a) ? b : a;
+}
+
+export function revisionMarkOf({ timeMs, revision }: TimeMark): RevisionMark {
+  return { time: new Date(timeMs).toISOString(), revision: String(revision) };
+}
+
+export function bracketText({ after, before }: TimeBracket): string | undefined {
+  const seconds = (time: string): string => time.replace(/\.\d+Z$/u, 'Z');
+  if (after !== undefined && before !== undefined) return `${seconds(after)} to ${seconds(before)}`;
+  if (before !== undefined) return `before ${seconds(before)}`;
+  return after === undefined ? undefined : `after ${seconds(after)}`;
+}
+
+// § Finds the revision just before keys were deleted, from all known changes to those keys. Pure.
+
+export interface CountedChange {
+  readonly main: bigint;
+  readonly tombstone: boolean;
+  readonly version: bigint;
+}
+
+export interface RevisionBeforeDeletions {
+  /** The last revision at which the key count was highest. */
+  readonly revision: bigint;
+  /** The number of deletions after that revision. */
+  readonly deletions: number;
+}
+
+/** Bounds memory: the keys of a large cluster can have millions of changes. */
+const MAX_REVISIONS = 100_000;
+
+export class DeletionSearch {
+  readonly #maxRevisions: number;
+  readonly #steps = new Map<bigint, { grown: number; deletions: number }>();
+  #deletions = 0;
+  #hasOverflowed = false;
+
+  /** @param maxRevisions the maximum number of revisions to track */
+  constructor(maxRevisions = MAX_REVISIONS) {
+    this.#maxRevisions = maxRevisions;
+  }
+
+  get isEmpty(): boolean {
+    return this.#steps.size === 0;
+  }
+
+  /** Whether keys were deleted, but across too many revisions to name one. Further changes cannot reset this. */
+  get isUnclear(): boolean {
+    return this.#hasOverflowed && this.#deletions > 0;
+  }
+
+  /** Accepts changes in any order. */
+  add({ main, tombstone, version }: CountedChange): void {
+    if (!tombstone && version !== 1n) return;
+    this.#deletions += Number(tombstone);
+    if (this.#hasOverflowed) return;
+    const step = this.#steps.get(main) ?? { grown: 0, deletions: 0 };
+    this.#steps.set(main, step);
+    step.grown += tombstone ? -1 : 1;
+    step.deletions += Number(tombstone);
+    this.#hasOverflowed = this.#steps.size > this.#maxRevisions;
+  }
+
+  result(): RevisionBeforeDeletions | undefined {
+    if (this.#hasOverflowed) return undefined;
+    let [keys, maxKeys] = [0, 0];
+    let after: RevisionBeforeDeletions | undefined;
+    for (const [main, { grown, deletions }] of [...this.#steps].toSorted(([a], [b]) => Number(a - b))) {
+      keys += grown;
+      if (keys >= maxKeys) [maxKeys, after] = [keys, undefined];
+      else after = { revision: after?.revision ?? main - 1n, deletions: (after?.deletions ?? 0) + deletions };
+    }
+    return after;
+  }
 }

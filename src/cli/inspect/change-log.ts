@@ -10,7 +10,7 @@ import { usageError, WardenError } from '../../errors.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { isInRange, prefixRange } from '../../inspect/range.ts';
 import { findApiServers } from '../../inspect/objects/registry.ts';
-import { Registries } from '../../inspect/writers/registries.ts';
+import { Registries } from '../../inspect/writers/origin.ts';
 import type { KeyValue } from '../../mvcc/key-value.ts';
 import type { Revision } from '../../mvcc/revision.ts';
 import { printNote } from '../output/terminal.ts';

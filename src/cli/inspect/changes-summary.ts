@@ -3,7 +3,7 @@ import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
 import { asError, usageError, WardenError } from '../../errors.ts';
 import { type WrittenBy, WriteTally } from '../../inspect/writers/write-tally.ts';
-import type { Merged } from '../../inspect/writers/merge-rows.ts';
+import type { Merged } from '../../inspect/writers/origin.ts';
 import type { Column } from '../output/table.ts';
 import { printNote } from '../output/terminal.ts';
 import { labelled } from '../output/text.ts';

@@ -1,13 +1,12 @@
 /** Says when the requested key or namespace was deleted, and which command reads its last state. It affects only notes and errors. */
 import { WardenError } from '../../errors.ts';
 import { type ContentsQuery, findEarlierDeletions } from '../../inspect/before-deletion/contents-search.ts';
-import { findKeyFate, type KeyFate } from '../../inspect/before-deletion/key-search.ts';
+import { findChangedKeys, findKeyFate, findRangeDeletion, type KeyFate } from '../../inspect/before-deletion/search.ts';
 import { Past, type ReadablePoint } from '../../inspect/before-deletion/past.ts';
-import { findChangedKeys, findRangeDeletion } from '../../inspect/before-deletion/range-search.ts';
 import { type Deletion, isExact } from '../../inspect/before-deletion/timeline.ts';
 import { displayKey, safeLine } from '../../inspect/display/text.ts';
-import type { Keyring } from '../../inspect/encryption/keyring.ts';
-import { bracketText } from '../../inspect/history.ts';
+import type { Keyring } from '../../inspect/keyring.ts';
+import { bracketText } from '../../inspect/revisions.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
 import { count, plural, shortList } from '../../util/plural.ts';

@@ -17,11 +17,10 @@ import {
   snapshotSide,
 } from '../../inspect/diff.ts';
 import { mayBeObject } from '../../inspect/display/kubernetes.ts';
-import { holdsSecretContent, isSecretKey } from '../../inspect/display/secrets.ts';
+import { holdsSecretContent, isSecretKey, type ShownValue, showValue } from '../../inspect/display/value.ts';
 import { displayKey, safeLine } from '../../inspect/display/text.ts';
-import type { ChangedField } from '../../inspect/objects/changed-fields.ts';
+import type { ChangedField } from '../../inspect/objects/reader.ts';
 import type { Json } from '../../kubernetes/types.ts';
-import { showValue, type ShownValue } from '../../inspect/display/value.ts';
 import { comparedLiveSide, liveSide } from '../../inspect/live.ts';
 import { prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
@@ -302,7 +301,7 @@ async function readChangedFields(
 ): Promise<{ readonly fields: readonly ChangedField[]; readonly masked: boolean } | undefined> {
   const [{ readObject }, { changedFields }] = await Promise.all([
     import('../../inspect/objects/reader.ts'),
-    import('../../inspect/objects/changed-fields.ts'),
+    import('../../inspect/objects/reader.ts'),
   ]);
   const old = readObject(await before.value(context.signal));
   const next = readObject(await after.value(context.signal));

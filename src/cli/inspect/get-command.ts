@@ -3,8 +3,7 @@ import { join, resolve } from 'node:path';
 import type { Backup } from '../../catalog/types.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
-import { Keyring } from '../../inspect/encryption/keyring.ts';
-import { fillsPrefix, type UnreadableGroup } from '../../inspect/encryption/unreadable-objects.ts';
+import { fillsPrefix, Keyring, type UnreadableGroup } from '../../inspect/keyring.ts';
 import type { Owner, SecretPlace } from '../../inspect/objects/owners.ts';
 import { REGISTRY } from '../../kubernetes/resources.ts';
 import { completeCommand } from '../../suggest/complete.ts';
@@ -127,7 +126,7 @@ export function decrypts({ options }: GetInvocation): boolean {
 export async function loadKeyring(invocation: GetInvocation, sources?: Sources): Promise<Keyring> {
   if (!decrypts(invocation)) return new Keyring();
   const { loaded, context } = invocation;
-  const { findReadingKeys, readGivenKeys, testedFileOf } = await import('../../inspect/encryption/configurations.ts');
+  const { findReadingKeys, readGivenKeys, testedFileOf } = await import('../../inspect/encryption-configurations.ts');
   const given = givenKeysOf(invocation);
   if (given !== undefined) return new Keyring(await readGivenKeys(given));
   const settings = sources?.cluster === undefined ? settingsForFile(loaded) : clusterSettings(loaded, sources.cluster);

@@ -9,7 +9,7 @@ import type { RevisionMark } from '../../format/types.ts';
 import { snapshotSide } from '../../inspect/diff.ts';
 import { displayKey } from '../../inspect/display/text.ts';
 import { previewValue } from '../../inspect/display/value.ts';
-import { bracketText, type HistoryLine, type KnownChanges, mergeHistory, revisionMarkOf } from '../../inspect/history.ts';
+import { bracketText, type HistoryLine, type KnownChanges, mergeHistory, revisionMarkOf } from '../../inspect/revisions.ts';
 import type { KeyRevision } from '../../inspect/types.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import { pushAll } from '../../util/arrays.ts';

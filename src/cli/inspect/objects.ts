@@ -1,10 +1,9 @@
 /** Resolves Kubernetes objects that are named on the command line in kubectl syntax. */
 import { asError, usageError, WardenError } from '../../errors.ts';
 import type { DiffSide } from '../../inspect/diff.ts';
-import { DEFAULT_NAMESPACE, type ObjectSelection, parseSelection, registryOf } from '../../inspect/objects/selection.ts';
+import { type ApiServer, DEFAULT_NAMESPACE, type ObjectSelection, parseSelection, registryOf } from '../../inspect/objects/registry.ts';
 import { onlyKey, prefixRange } from '../../inspect/range.ts';
 import type { KeyRange } from '../../inspect/types.ts';
-import type { ApiServer } from '../../inspect/objects/registry.ts';
 import type { FoundObject } from '../../inspect/objects/find.ts';
 import { findResources, REGISTRY, RESOURCES } from '../../kubernetes/resources.ts';
 import { keyArgument } from './shared.ts';
@@ -107,7 +106,7 @@ async function serversOrDefault(selection: ObjectSelection, side: DiffSide, sign
 }
 
 async function isKind({ kinds: [kind = ''] }: ObjectSelection, servers: readonly ApiServer[], signal: AbortSignal): Promise<boolean> {
-  const { findKinds } = await import('../../inspect/objects/kinds.ts');
+  const { findKinds } = await import('../../inspect/objects/find.ts');
   for (const server of servers) for await (const _ of findKinds(kind, server, signal)) return true;
   return false;
 }
@@ -139,7 +138,7 @@ export async function resolveRanges(
   if (selection === undefined || (!certain && selection.kinds.length === 0)) return prefix;
   const [{ findObject, unknownKind }, { findResourceRanges, hasKeys }, { requireKubernetes }] = await Promise.all([
     import('../../inspect/objects/find.ts'),
-    import('../../inspect/objects/resource-ranges.ts'),
+    import('../../inspect/objects/find.ts'),
     import('../../inspect/objects/registry.ts'),
   ]);
   if (!certain) for (const { keys } of sides) if (await hasKeys(keys, prefixRange(key), signal)) return prefix;

@@ -1,8 +1,7 @@
 /** Formats the origin of writes for `changes --summary`. */
 import { displayKey, safeLine } from '../../inspect/display/text.ts';
 import { displayPrefix } from '../../inspect/summary.ts';
-import { type Merged, mergeByKind, mergeByWriter } from '../../inspect/writers/merge-rows.ts';
-import type { Origin } from '../../inspect/writers/origin.ts';
+import { mergeByKind, mergeByWriter, type Merged, type Origin } from '../../inspect/writers/origin.ts';
 import { count } from '../../util/plural.ts';
 import { type Column, table } from '../output/table.ts';
 import type { Text } from '../output/text.ts';

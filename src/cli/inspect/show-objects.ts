@@ -1,12 +1,17 @@
 /** Prints several Kubernetes objects as manifests for `get`. */
 import { usageError, WardenError } from '../../errors.ts';
 import { displayKey } from '../../inspect/display/text.ts';
-import { UnreadableObjects } from '../../inspect/encryption/unreadable-objects.ts';
-import { Instructions } from '../../inspect/objects/instructions.ts';
+import { UnreadableObjects } from '../../inspect/keyring.ts';
+import { Instructions } from '../../inspect/objects/apply.ts';
 import { streamManifests } from '../../inspect/objects/manifests.ts';
-import { findApiServers, onlyApiServer, requireKubernetes } from '../../inspect/objects/registry.ts';
-import { findResourceRanges, type ResourceRange } from '../../inspect/objects/resource-ranges.ts';
-import { DEFAULT_NAMESPACE, type ObjectSelection } from '../../inspect/objects/selection.ts';
+import {
+  DEFAULT_NAMESPACE,
+  findApiServers,
+  type ObjectSelection,
+  onlyApiServer,
+  requireKubernetes,
+} from '../../inspect/objects/registry.ts';
+import { findResourceRanges, type ResourceRange } from '../../inspect/objects/find.ts';
 import { count } from '../../util/plural.ts';
 import { command, optionalFlag } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';

@@ -7,7 +7,7 @@ import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { integer, list, record, text } from '../../format/json-readers.ts';
 import { openCopies } from '../../inspect/copies.ts';
-import { openKeyIndex } from '../../inspect/index/open.ts';
+import { openKeyIndex } from '../../inspect/index/reader.ts';
 import { displayPrefix, PREFIX_DEPTH, summarize } from '../../inspect/summary.ts';
 import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { type MaintenanceReport, quotaForecastOf } from '../../maintenance/status.ts';

@@ -15,8 +15,8 @@ import type { Store } from '../../store/types.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { maxOf } from '../../util/values.ts';
 import { openCopies } from '../copies.ts';
-import { bracketsOf, revisionMarkOf, type TimeBracket } from '../history.ts';
-import { openKeyIndex } from '../index/open.ts';
+import { bracketsOf, revisionMarkOf, type TimeBracket } from '../revisions.ts';
+import { openKeyIndex } from '../index/reader.ts';
 import type { KeyDirectory } from '../types.ts';
 import type { Deletion } from './timeline.ts';
 

@@ -1,19 +1,21 @@
 /** Formats values for a terminal and masks secrets. */
 import { isDeepStrictEqual } from 'node:util';
+import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
+import { tryParseJson } from '../../util/fallback.ts';
 import { count } from '../../util/plural.ts';
 import { formatBytes } from '../../util/units.ts';
-import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
-import { indentJson, parseJson } from './json.ts';
+import { isRecord } from '../../util/values.ts';
 import {
+  encryptionOf,
   isKubernetesProtobuf,
   kubernetesInJson,
   type KubernetesObject,
   parseKubernetes,
-  encryptionOf,
   secretEntries,
 } from './kubernetes.ts';
-import { holdsSecret, holdsSecretContent, isSecretKey, maskJson } from './secrets.ts';
 import { isText, safeLine, safeLines } from './text.ts';
+
+// § Formats values for a terminal and masks secrets.
 
 /** `sealed`: encrypted by the Kubernetes API server. */
 export type ContentKind = 'empty' | 'text' | 'json' | 'kubernetes' | 'sealed' | 'binary';
@@ -163,4 +165,196 @@ function hexLines(bytes: Buffer, limit: number = MAX_HEX_BYTES): string[] {
 
 function printableAscii(bytes: Buffer): string {
   return Array.from(bytes, (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '.')).join('');
+}
+
+// § Indents JSON. Operates on the text, to preserve numbers beyond 2^53 and the order of fields.
+
+/** In deeper documents, lines would be mostly indentation. */
+const MAX_INDENT_DEPTH = 100;
+const INDENT = '  ';
+
+/** @returns undefined unless the text is a JSON object or array */
+export function parseJson(text: string): unknown {
+  const first = /^\s*([{[])/u.exec(text);
+  if (first === null) return undefined;
+  return tryParseJson(text);
+}
+
+/** @param text valid JSON. @returns undefined for a document deeper than {@link MAX_INDENT_DEPTH} */
+function indentJson(text: string): string | undefined {
+  const parts: string[] = [];
+  let depth = 0;
+  let opened = false; // Whether the previous token opened an object or array.
+  for (const token of tokensOf(text)) {
+    const closes = token === '}' || token === ']';
+    if (closes) depth -= 1;
+    // Start a new line after an opening bracket and before a closing one, except between `{}` or `[]`.
+    if (opened !== closes) parts.push(newline(depth));
+    opened = token === '{' || token === '[';
+    if (opened) depth += 1;
+    if (depth > MAX_INDENT_DEPTH) return undefined;
+    parts.push(token === ':' ? ': ' : token);
+    if (token === ',') parts.push(newline(depth));
+  }
+  return parts.join('');
+}
+
+/** Uses no regular expression, because strings of a megabyte are common. */
+function* tokensOf(text: string): Generator<string, void, undefined> {
+  for (let at = 0; at < text.length;) {
+    const character = text[at]!;
+    let end = at + 1;
+    if (character === '"') {
+      while (text[end] !== '"') end += text[end] === '\\' ? 2 : 1;
+      end += 1;
+    } else if (!PUNCTUATION.has(character) && !BLANK.has(character)) {
+      while (end < text.length && !PUNCTUATION.has(text[end]!) && !BLANK.has(text[end]!)) end += 1;
+    }
+    if (!BLANK.has(character)) yield text.slice(at, end);
+    at = end;
+  }
+}
+
+const PUNCTUATION: ReadonlySet<string> = new Set('{}[],:');
+const BLANK: ReadonlySet<string> = new Set(' \t\r\n');
+
+function newline(depth: number): string {
+  return `\n${INDENT.repeat(depth)}`;
+}
+
+// § Masks Kubernetes Secrets, detected by key or kind, and the RKE2 and k3s keys under `/bootstrap/`. When in doubt, a
+// value is masked, because a single flag reveals it.
+
+/** `secrets` as the first or second segment (`/registry/secrets/`), or anywhere before a namespace and a name. */
+const SECRET_KEY = /^\/*(?:[^/]+\/+)?secrets\/|(?:^|\/)secrets\/+[^/]+\/+[^/]|^\/*bootstrap\//u;
+
+/**
+ * Matches a Secret in text. The first two patterns match YAML, with `kind: Secret` on its own line or between braces.
+ * The third matches JSON that is invalid, has a duplicate field, or is embedded in a string with escaped quotes.
+ */
+const SECRET_TEXT = new RegExp(
+  [
+    /^[ \t-]*["']?kind["']?[ \t]*:[ \t]*(?:!!str[ \t]+)?["']?Secret(?:List)?["']?[ \t]*(?:#.*)?\r?$/u,
+    /[{,]\s*kind\s*:\s*["']?Secret(?:List)?["']?\s*[,}]/u,
+    /["']kind\\*["']\s*:\s*\\*["']Secret(?:List)?\\*["']/u,
+  ]
+    .map(({ source }) => source)
+    .join('|'),
+  'mu',
+);
+
+/**
+ * Deeper than any Kubernetes manifest. Deeper values are masked without being read, so that a malicious document cannot
+ * exhaust the stack.
+ */
+const MAX_DEPTH = 200;
+
+/** Fields of a Secret that are not secret. */
+const PUBLIC_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'type', 'immutable']);
+const PUBLIC_METADATA: ReadonlySet<string> = new Set([
+  'name',
+  'namespace',
+  'uid',
+  'resourceVersion',
+  'generation',
+  'creationTimestamp',
+  'deletionTimestamp',
+  'labels',
+]);
+
+export function isSecretKey(key: Buffer): boolean {
+  return SECRET_KEY.test(key.toString('latin1'));
+}
+
+/** Whether a value contains a Kubernetes Secret as protobuf, JSON or YAML, possibly nested in other objects. */
+function holdsSecret(value: Buffer, json: unknown): boolean {
+  const kubernetes = parseKubernetes(value);
+  if (kubernetes !== undefined) return isSecretKind(kubernetes.object.kind);
+  if (json !== undefined && containsSecret(json, 0)) return true;
+  return SECRET_TEXT.test(value.toString('latin1'));
+}
+
+/**
+ * Whether an object is or contains a Secret with data. Unlike {@link holdsSecret}, this ignores mere references, such
+ * as `certificateRefs: [{ kind: Secret, name: tls }]`.
+ */
+export function holdsSecretContent(value: unknown, depth = 0): boolean {
+  if (depth > MAX_DEPTH) return true;
+  if (Array.isArray(value)) return value.some((item: unknown) => holdsSecretContent(item, depth + 1));
+  if (typeof value === 'string') return isSecretText(value) && /data/iu.test(value);
+  if (!isRecord(value)) return false;
+  const { kind } = value;
+  if (kind === 'SecretList' || (kind === 'Secret' && (isRecord(value['data']) || isRecord(value['stringData'])))) return true;
+  return Object.values(value).some((item) => holdsSecretContent(item, depth + 1));
+}
+
+/** Replaces the content of Secrets with its length. */
+function maskJson(value: unknown, depth = 0): unknown {
+  if (depth > MAX_DEPTH) return '(masked: too deep)';
+  if (Array.isArray(value)) return value.map((item: unknown) => maskJson(item, depth + 1));
+  if (isSecretText(value)) return `(masked, ${Buffer.byteLength(value)} bytes)`;
+  if (!isRecord(value)) return value;
+  if (value['kind'] === 'Secret') return maskSecret(value);
+  // The items of a SecretList have no kind.
+  const list = value['kind'] === 'SecretList' && Array.isArray(value['items']);
+  return Object.fromEntries(
+    Object.entries(value).map(([name, item]) => [
+      name,
+      list && name === 'items'
+        ? (item as unknown[]).map((one) => (isRecord(one) ? maskSecret(one) : '(masked)'))
+        : maskJson(item, depth + 1),
+    ]),
+  );
+}
+
+function containsSecret(value: unknown, depth: number): boolean {
+  if (depth > MAX_DEPTH) return true;
+  if (Array.isArray(value)) return value.some((item: unknown) => containsSecret(item, depth + 1));
+  if (isSecretText(value)) return true;
+  if (!isRecord(value)) return false;
+  if (typeof value['kind'] === 'string' && isSecretKind(value['kind'])) return true;
+  return Object.values(value).some((item) => containsSecret(item, depth + 1));
+}
+
+/** Annotations and Helm values contain manifests as strings. */
+function isSecretText(value: unknown): value is string {
+  return typeof value === 'string' && SECRET_TEXT.test(value);
+}
+
+function isSecretKind(kind: string): boolean {
+  return kind === 'Secret' || kind === 'SecretList';
+}
+
+function maskSecret(secret: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  return Object.fromEntries(
+    Object.entries(secret).map(([name, value]) => {
+      if (PUBLIC_FIELDS.has(name) && !isNested(value)) return [name, value];
+      if (name === 'metadata' && isRecord(value)) return [name, maskMetadata(value)];
+      if ((name === 'data' || name === 'stringData') && isRecord(value)) return [name, maskEach(value, name === 'data')];
+      return [name, '(masked)'];
+    }),
+  );
+}
+
+/** Masks annotations too, because `kubectl apply` stores a copy of the Secret in one of them. */
+function maskMetadata(metadata: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  return Object.fromEntries(
+    Object.entries(metadata).map(([name, value]) => {
+      if (PUBLIC_METADATA.has(name)) return [name, value];
+      return [name, name === 'annotations' && isRecord(value) ? maskEach(value, false) : '(masked)'];
+    }),
+  );
+}
+
+function maskEach(values: Readonly<Record<string, unknown>>, base64: boolean): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(values).map(([name, value]) => {
+      if (typeof value !== 'string') return [name, '(masked)'];
+      return [name, `(masked, ${base64 ? Buffer.from(value, 'base64').length : Buffer.byteLength(value)} bytes)`];
+    }),
+  );
+}
+
+function isNested(value: unknown): boolean {
+  return typeof value === 'object' && value !== null;
 }

@@ -1,17 +1,32 @@
 /** Builds a key index: gets the records in file order, sorts them on disk, and writes the index. Memory is bounded. */
-import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { locateBucket, openBolt } from '../../boltdb/bolt.ts';
 import { compareBytes } from '../../boltdb/page.ts';
-import { notEtcd } from '../../mvcc/errors.ts';
+import type { RandomAccess } from '../../boltdb/random-access.ts';
+import { WardenError } from '../../errors.ts';
+import { historyBroken, notEtcd } from '../../mvcc/errors.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
-import type { CollectedRecords } from './collect.ts';
-import type { IndexSubject } from './format.ts';
-import { scanInline, scanPages, type PageScanOptions, type PagesInTree } from './pages.ts';
 import type { KeyRange } from '../types.ts';
-import type { RecordFields } from './record-fields.ts';
-import { itemPage } from './sort-run.ts';
+import type { CollectedRecords } from './collect.ts';
 import { ExternalSort } from './external-sort.ts';
-import { IndexWriter, type IndexCounts, type IndexSink } from './writer.ts';
+import {
+  BLOCK_LENGTH,
+  encodeFooter,
+  HAS_HISTORY,
+  HAS_LEASE,
+  HAS_SUB,
+  indexInvalid,
+  type IndexSubject,
+  MAX_PART_LENGTH,
+  MAX_VARINT_LENGTH,
+  MORE,
+  TOMBSTONE,
+  writeVarint,
+} from './format.ts';
+import { type PageScanOptions, type PagesInTree, scanInline, scanPages } from './pages.ts';
+import type { RecordFields } from './record-fields.ts';
+import { ITEM_KEY, itemPage, REVISION_BYTES } from './sort-run.ts';
+
+// § Builds a key index: gets the records in file order, sorts them on disk, and writes the index. Memory is bounded.
 
 export interface BuildOptions {
   readonly subject: IndexSubject;
@@ -95,4 +110,173 @@ async function addCollected(
 function isWithin(leaf: Buffer, { keyAt, keyEnd }: RecordFields, { from, to }: KeyRange): boolean {
   if (from !== undefined && compareBytes(leaf, keyAt, keyEnd, from, 0, from.length) < 0) return false;
   return to === undefined || compareBytes(leaf, keyAt, keyEnd, to, 0, to.length) < 0;
+}
+
+// § Writes a key index from sorted items.
+
+/** The bytes are valid until `write` returns or its promise resolves. */
+interface IndexSink {
+  write(bytes: Buffer): void | Promise<void>;
+}
+
+export interface IndexCounts {
+  readonly keys: number;
+  readonly revisions: number;
+  readonly blocks: number;
+  /** The uncompressed length of the index. */
+  readonly bytes: number;
+}
+
+/** Maximum length of an entry without its key: varints, flags and a lease. */
+const MAX_ENTRY_OVERHEAD = 2 * MAX_VARINT_LENGTH + 1 + 7 * MAX_VARINT_LENGTH + 8;
+
+class IndexWriter {
+  readonly #sink: IndexSink;
+  readonly #subject: IndexSubject;
+  readonly #pageSize: number;
+  #block = Buffer.allocUnsafeSlow(2 * BLOCK_LENGTH);
+  #used = 0;
+  #list = Buffer.allocUnsafeSlow(2 ** 16);
+  #listUsed = 0;
+  #listed: Buffer = Buffer.alloc(0);
+  #blocks = 0;
+  #bytes = 0;
+  #keys = 0;
+  #revisions = 0;
+  /** Key and revision of the previous item, and the offset of its flags. */
+  #previous = Buffer.allocUnsafeSlow(4096);
+  #previousLength = -1;
+  #flagsAt = -1;
+  /** The list entry of the current block. */
+  #lower: Buffer = Buffer.alloc(0);
+  #continues = false;
+
+  constructor(sink: IndexSink, subject: IndexSubject, pageSize: number) {
+    this.#sink = sink;
+    this.#subject = subject;
+    this.#pageSize = pageSize;
+  }
+
+  /** @throws WardenError `history-broken` for revisions that etcd cannot have written, and `refused` for one above 2^53 */
+  add(item: Buffer, at: number): void | Promise<void> {
+    const keyLength = item.readUInt32LE(at + 4);
+    const keyAt = at + ITEM_KEY;
+    const shared = this.#sharedWith(item, keyAt, keyLength);
+    const sameKey = shared === keyLength && this.#previousLength === keyLength;
+    if (sameKey && !this.#isLater(item, keyAt + keyLength)) throw historyBroken('two records have the same revision');
+    const full = this.#used >= BLOCK_LENGTH ? this.#flushBlock() : undefined;
+    this.#reserve(keyLength + MAX_ENTRY_OVERHEAD);
+    if (this.#used === 0) {
+      this.#continues = sameKey;
+      // The shortest prefix of the key that differs from the previous key.
+      this.#lower = Buffer.from(item.subarray(keyAt, keyAt + (this.#blocks === 0 ? 0 : Math.min(keyLength, shared + 1))));
+      this.#writeKey(item, keyAt, keyLength, 0);
+    } else if (sameKey) this.#block[this.#flagsAt]! |= MORE;
+    else this.#writeKey(item, keyAt, keyLength, shared);
+    if (!sameKey) this.#keys += 1;
+    this.#writeRevision(item, keyAt, keyLength);
+    this.#setPrevious(item, keyAt, keyLength);
+    return full;
+  }
+
+  /** Writes the list and the footer. */
+  async finish(): Promise<IndexCounts> {
+    if (this.#used > 0) await this.#flushBlock();
+    const listOffset = this.#bytes;
+    const list = this.#list.subarray(0, this.#listUsed);
+    await this.#sink.write(list);
+    const counts = { keys: this.#keys, revisions: this.#revisions, blocks: this.#blocks };
+    const footer = encodeFooter({ ...this.#subject, ...counts, listOffset, listLength: list.length });
+    await this.#sink.write(footer);
+    return { ...counts, bytes: listOffset + list.length + footer.length };
+  }
+
+  #writeKey(item: Buffer, keyAt: number, keyLength: number, shared: number): void {
+    let at = writeVarint(this.#block, this.#used, shared);
+    at = writeVarint(this.#block, at, keyLength - shared);
+    this.#used = at + item.copy(this.#block, at, keyAt + shared, keyAt + keyLength);
+  }
+
+  #writeRevision(item: Buffer, keyAt: number, keyLength: number): void {
+    const block = this.#block;
+    let from = keyAt + keyLength;
+    const main = item.readUInt32BE(from) * 2 ** 32 + item.readUInt32BE(from + 4);
+    const sub = item.readUInt32BE(from + 8) * 2 ** 32 + item.readUInt32BE(from + 12);
+    // The sub revision counts the changes within one transaction.
+    if (sub > Number.MAX_SAFE_INTEGER) throw historyBroken('a transaction has an impossible number of changes');
+    if (main > Number.MAX_SAFE_INTEGER)
+      throw new WardenError('refused', 'the database has a revision above 2^53, which a key index cannot store');
+    from += REVISION_BYTES;
+    const flags = item[from]! | (sub === 0 ? 0 : HAS_SUB);
+    const offset = item.readUInt32LE(from + 1) * this.#pageSize + item.readUInt32LE(from + 5);
+    const recordBytes = item.readUInt32LE(from + 9);
+    const valueBytes = item.readUInt32LE(from + 13);
+    from += 17;
+    this.#flagsAt = this.#used;
+    block[this.#used] = flags;
+    let at = writeVarint(block, this.#used + 1, main);
+    if (sub !== 0) at = writeVarint(block, at, sub);
+    if ((flags & HAS_HISTORY) !== 0) {
+      at = writeVarint(block, at, item.readDoubleLE(from));
+      at = writeVarint(block, at, item.readDoubleLE(from + 8));
+      from += 16;
+    }
+    if ((flags & HAS_LEASE) !== 0) at += item.copy(block, at, from, from + 8);
+    if ((flags & TOMBSTONE) === 0) at = writeVarint(block, at, valueBytes);
+    at = writeVarint(block, at, recordBytes - keyLength - valueBytes);
+    this.#used = writeVarint(block, at, offset);
+    this.#revisions += 1;
+  }
+
+  #flushBlock(): void | Promise<void> {
+    this.#listBlock();
+    const block = this.#block.subarray(0, this.#used);
+    this.#bytes += this.#used;
+    this.#blocks += 1;
+    this.#used = 0;
+    const waiting = this.#sink.write(block);
+    // The sink is still reading the block, so the next one needs a new buffer.
+    if (waiting !== undefined) this.#block = Buffer.allocUnsafeSlow(2 * BLOCK_LENGTH);
+    return waiting;
+  }
+
+  #listBlock(): void {
+    const lower = this.#lower;
+    let shared = 0;
+    while (shared < lower.length && shared < this.#listed.length && lower[shared] === this.#listed[shared]) shared += 1;
+    const needed = this.#listUsed + lower.length - shared + 3 * MAX_VARINT_LENGTH;
+    if (needed > MAX_PART_LENGTH || this.#used > MAX_PART_LENGTH) throw indexInvalid('the keys are too long', this.#subject.id);
+    if (needed > this.#list.length) this.#list = Buffer.concat([this.#list, Buffer.allocUnsafeSlow(needed)]);
+    let at = writeVarint(this.#list, this.#listUsed, shared);
+    at = writeVarint(this.#list, at, lower.length - shared);
+    at += lower.copy(this.#list, at, shared);
+    this.#listUsed = writeVarint(this.#list, at, 2 * this.#used + (this.#continues ? 1 : 0));
+    this.#listed = lower;
+  }
+
+  #sharedWith(item: Buffer, keyAt: number, keyLength: number): number {
+    const previous = this.#previous;
+    const length = Math.min(keyLength, this.#previousLength);
+    let shared = 0;
+    while (shared < length && previous[shared] === item[keyAt + shared]) shared += 1;
+    return shared;
+  }
+
+  #isLater(item: Buffer, revisionAt: number): boolean {
+    const at = this.#previousLength;
+    return item.compare(this.#previous, at, at + REVISION_BYTES, revisionAt, revisionAt + REVISION_BYTES) > 0;
+  }
+
+  #setPrevious(item: Buffer, keyAt: number, keyLength: number): void {
+    if (keyLength + REVISION_BYTES > this.#previous.length) this.#previous = Buffer.allocUnsafeSlow(2 * (keyLength + REVISION_BYTES));
+    item.copy(this.#previous, 0, keyAt, keyAt + keyLength + REVISION_BYTES);
+    this.#previousLength = keyLength;
+  }
+
+  #reserve(length: number): void {
+    if (this.#used + length <= this.#block.length) return;
+    const larger = Buffer.allocUnsafeSlow(this.#used + 2 * length);
+    this.#block.copy(larger, 0, 0, this.#used);
+    this.#block = larger;
+  }
 }

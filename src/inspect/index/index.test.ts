@@ -5,10 +5,9 @@ import { randomHistory, recordsOf, type Change } from '../../../test/support/dat
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import type { KeyDirectory, KeyEntry, KeyRange } from '../types.ts';
-import { buildKeyIndex } from './build.ts';
+import { buildKeyIndex, type IndexCounts } from './build.ts';
 import { encodeFooter, FOOTER_LENGTH, type IndexSubject } from './format.ts';
 import { readKeyIndex } from './reader.ts';
-import type { IndexCounts } from './writer.ts';
 
 const never = new AbortController().signal;
 const ID = '20261122T100000123Z-k3f9qa';

@@ -1,15 +1,14 @@
 /**
  * Reads all records of a database in one sequential pass. Walking the tree would jump between pages, and each jump
  * would fetch and decode a 1 MiB frame.
- *
  * Which pages belong to the tree is known only after the last page. The scan therefore returns the records of every
  * page that looks like a leaf, and the caller drops the records of free pages at the end. Free pages have stale
  * content: errors in them must not stop the pass, and their length may be wrong. Each page is therefore checked
  * separately.
  */
 import { ByteQueue } from '../../archive/byte-queue.ts';
-import type { Meta } from '../../boltdb/meta.ts';
 import { damaged } from '../../boltdb/errors.ts';
+import type { Meta } from '../../boltdb/meta.ts';
 import {
   BRANCH,
   contentLength,
@@ -23,10 +22,18 @@ import {
 } from '../../boltdb/page.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { readPage, type Tree } from '../../boltdb/tree.ts';
-import type { Scratch } from '../../mvcc/scratch.ts';
-import { Branches } from './branches.ts';
+import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
+import { partitionPoint } from '../../util/values.ts';
 import { noFields, readFields, type RecordFields } from './record-fields.ts';
 import type { ItemLocation } from './sort-run.ts';
+
+// § Reads all records of a database in one sequential pass. Walking the tree would jump between pages, and each jump
+// would fetch and decode a 1 MiB frame.
+//
+// Which pages belong to the tree is known only after the last page. The scan therefore returns the records of every
+// page that looks like a leaf, and the caller drops the records of free pages at the end. Free pages have stale
+// content: errors in them must not stop the pass, and their length may be wrong. Each page is therefore checked
+// separately.
 
 /** The bucket path, for error messages. */
 const PATH = ['key'];
@@ -247,4 +254,88 @@ function isRevisionAt(bytes: Buffer, at: number, end: number): boolean {
 
 function noRecord(id: number): Error {
   return damaged({ id, path: PATH }, 'it has an element that is not an etcd record');
+}
+
+// § Stores the children of all branch pages, including free pages that used to be branches. For an 8 GiB file these lists
+// can take gigabytes, so they spill to a scratch file, and only their offsets stay in memory.
+
+/** The number of children kept in memory: enough for a 1 GiB database without free pages. */
+const BUFFERED_CHILDREN = 2 ** 18;
+
+const WORD_BYTES = 4;
+
+class Branches {
+  readonly #scratch: Scratch;
+  readonly #buffer: Uint32Array;
+  #used = 0;
+  #file: ScratchFile | undefined;
+  /** Page IDs in ascending order. `#starts` holds the index of each page's first child, followed by the total. */
+  #ids = new Uint32Array(1024);
+  #starts = new Float64Array(1025);
+  #count = 0;
+
+  constructor(scratch: Scratch, capacity = BUFFERED_CHILDREN) {
+    this.#scratch = scratch;
+    this.#buffer = new Uint32Array(capacity);
+  }
+
+  /**
+   * Must be called in ascending order of page IDs.
+   * @returns a promise only if the buffer is full, which keeps the common case fast
+   */
+  add(id: number, count: number, childAt: (index: number) => number): undefined | Promise<void> {
+    if (this.#count === this.#ids.length) this.#grow();
+    this.#ids[this.#count] = id;
+    this.#count += 1;
+    this.#starts[this.#count] = this.#starts[this.#count - 1]! + count;
+    return this.#append(0, count, childAt);
+  }
+
+  async readChildren(id: number): Promise<Uint32Array> {
+    const index = this.#find(id);
+    if (index === undefined) return new Uint32Array();
+    const [from, to] = [this.#starts[index]!, this.#starts[index + 1]!];
+    const written = (this.#file?.size ?? 0) / WORD_BYTES;
+    const children = new Uint32Array(to - from);
+    const inFile = Math.max(0, Math.min(to, written) - from);
+    if (inFile > 0) {
+      const bytes = await this.#file!.read(from * WORD_BYTES, inFile * WORD_BYTES);
+      for (let i = 0; i < inFile; i += 1) children[i] = bytes.readUInt32LE(i * WORD_BYTES);
+    }
+    if (to > written) children.set(this.#buffer.subarray(from + inFile - written, to - written), inFile);
+    return children;
+  }
+
+  async close(): Promise<void> {
+    await this.#file?.close();
+    this.#file = undefined;
+  }
+
+  #append(from: number, count: number, childAt: (index: number) => number): undefined | Promise<void> {
+    const end = Math.min(count, from + this.#buffer.length - this.#used);
+    for (let i = from; i < end; i += 1) this.#buffer[this.#used + i - from] = childAt(i);
+    this.#used += end - from;
+    return end === count ? undefined : this.#spill().then(() => this.#append(end, count, childAt));
+  }
+
+  async #spill(): Promise<void> {
+    this.#file ??= await this.#scratch.create();
+    const bytes = Buffer.allocUnsafeSlow(this.#used * WORD_BYTES);
+    for (let i = 0; i < this.#used; i += 1) bytes.writeUInt32LE(this.#buffer[i]!, i * WORD_BYTES);
+    await this.#file.append(bytes);
+    this.#used = 0;
+  }
+
+  #find(id: number): number | undefined {
+    const at = partitionPoint(this.#count, (index) => this.#ids[index]! < id);
+    return at < this.#count && this.#ids[at] === id ? at : undefined;
+  }
+
+  #grow(): void {
+    const [ids, starts] = [this.#ids, this.#starts];
+    this.#ids = new Uint32Array(2 * ids.length);
+    this.#ids.set(ids);
+    this.#starts = new Float64Array(2 * ids.length + 1);
+    this.#starts.set(starts);
+  }
 }

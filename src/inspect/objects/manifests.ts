@@ -10,12 +10,11 @@ import { plural } from '../../util/plural.ts';
 import type { DiffSide } from '../diff.ts';
 import { readValues } from '../values.ts';
 import { isKubernetesProtobuf } from '../display/kubernetes.ts';
-import { isSecretKey, holdsSecretContent } from '../display/secrets.ts';
+import { isSecretKey, holdsSecretContent } from '../display/value.ts';
 import { displayKey } from '../display/text.ts';
-import type { Instructions } from './instructions.ts';
+import { type Instructions, isSkippedOnApply, rankOf } from './apply.ts';
 import { deletionTimeOf } from './reader.ts';
-import type { ResourceRange } from './resource-ranges.ts';
-import { isSkippedOnApply, rankOf } from './apply-order.ts';
+import type { ResourceRange } from './find.ts';
 
 export interface ManifestOptions {
   readonly asStored: boolean;

@@ -4,7 +4,7 @@ import type { KubernetesObject } from '../../kubernetes/objects.ts';
 import { locationOfKey } from '../../kubernetes/resources.ts';
 import type { DiffSide } from '../diff.ts';
 import { readObject } from './reader.ts';
-import { findResourceRanges } from './resource-ranges.ts';
+import { findResourceRanges } from './find.ts';
 
 /** An object in kubectl notation, such as `deployment.apps/web`. */
 export type Owner = string;

@@ -2,8 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { configMapValue } from '../../../test/support/kubernetes/kubernetes.ts';
 import type { DiffSide, SideKey } from '../diff.ts';
 import { isInRange } from '../range.ts';
-import { findObject } from './find.ts';
-import { findResourceRanges } from './resource-ranges.ts';
+import { findObject, findResourceRanges } from './find.ts';
 import { findApiServers, onlyApiServer, requireKubernetes } from './registry.ts';
 
 const { signal } = new AbortController();

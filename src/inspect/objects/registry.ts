@@ -12,7 +12,10 @@ import { isKubernetesProtobuf } from '../display/kubernetes.ts';
 import { safeLine } from '../display/text.ts';
 import { afterPrefix, prefixRange } from '../range.ts';
 import type { KeyRange } from '../types.ts';
-import type { ObjectSelection } from './selection.ts';
+
+// § Detects the prefixes under which API servers store their objects: `/registry` for Kubernetes, `/kubernetes.io` and
+// `/openshift.io` for OpenShift (storagePrefix in its configuration), or any custom `--etcd-prefix`. Hosted control planes,
+// such as Kamaji's, keep many API servers in one etcd.
 
 /** The data of one API server. */
 export interface ApiServer {
@@ -160,4 +163,35 @@ function findFirstKey(side: DiffSide, prefix: string, signal: AbortSignal): Prom
 async function findFirstIn(side: DiffSide, range: KeyRange, signal: AbortSignal): Promise<SideKey | undefined> {
   for await (const key of side.keys(range, signal)) return key;
   return undefined;
+}
+
+/** Selects Kubernetes objects as kubectl does: `deployment/web`, `deployment web`, `configmaps` or `deploy,cm`. */
+export interface ObjectSelection {
+  /** The kinds as the user typed them; empty for all kinds. */
+  readonly kinds: readonly string[];
+  /** Undefined for all objects of these kinds. */
+  readonly name: string | undefined;
+  /** Undefined for all namespaces. */
+  readonly namespace: string | undefined;
+  /** The prefix of one API server, without a trailing slash. Undefined for all API servers. */
+  readonly registry?: string | undefined;
+}
+
+/** The namespace that kubectl uses by default. */
+export const DEFAULT_NAMESPACE = 'default';
+
+/** @returns undefined if the arguments cannot be Kubernetes names, such as `/app/settings` */
+export function parseSelection(args: readonly string[], namespace: string | undefined): ObjectSelection | undefined {
+  const [first, second, ...more] = args.map((arg) => arg.trim());
+  if (first === undefined) return { kinds: [], name: undefined, namespace };
+  const [kind = '', name = second, ...rest] = first.split('/');
+  const isNamedTwice = second !== undefined && first.includes('/');
+  if (more.length + rest.length > 0 || isNamedTwice || name === '' || !/^[a-z][\w.,-]*$/i.test(kind)) return undefined;
+  const kinds = kind.split(',').filter((each) => each !== '');
+  return name !== undefined && kinds.length > 1 ? undefined : { kinds, name, namespace };
+}
+
+/** The API server treats `tenant` and `/tenant/` as the same `--etcd-prefix`. */
+export function registryOf(etcdPrefix: string): string {
+  return etcdPrefix.replace(/^\/*/u, '/').replace(/\/+$/u, '');
 }

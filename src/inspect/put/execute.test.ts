@@ -2,8 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { memoryDirectory, memoryKeys, type MemoryKeys } from '../../../test/support/etcd/memory-keys.ts';
 import { WardenError } from '../../errors.ts';
 import { executePut, type ExecuteRequest, type ExecuteResult } from './execute.ts';
-import { planPut } from './plan.ts';
-import type { PutPlan } from './types.ts';
+import { planPut, type PutPlan } from './plan.ts';
 
 const KEYS = Array.from({ length: 250 }, (_, at) => ({ key: `/k/${1000 + at}`, main: at + 2, value: `value ${at}` }));
 const directory = memoryDirectory(KEYS);

@@ -8,7 +8,7 @@ import { isTooLargeError } from '../../etcd/error-causes.ts';
 import { keyText, type ConditionalPut, type KeysClient } from '../../etcd/kv/keys-client.ts';
 import type { KeyDirectory } from '../types.ts';
 import { mapValues, unreadValueOf } from '../values.ts';
-import type { Change, Put } from './types.ts';
+import type { Change, Put } from './plan.ts';
 
 /** The number of times a batch is sent if responses are lost or other clients change its keys. */
 const MAX_ATTEMPTS = 4;

@@ -4,7 +4,7 @@ import type { Backup } from '../../catalog/types.ts';
 import { clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { Alarm, ClusterView } from '../../etcd/types.ts';
 import { clusterProblem, keysProblem, warningsOf } from './gate.ts';
-import type { Change, PutPlan } from './types.ts';
+import type { Change, PutPlan } from './plan.ts';
 
 const SAME = { kind: 'same' } as const;
 const NOTHING = { acceptCluster: false, kubernetes: false };

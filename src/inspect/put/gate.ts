@@ -8,8 +8,7 @@ import { command } from '../../util/quote.ts';
 import { displayKey } from '../display/text.ts';
 import type { SameEtcd } from '../same-etcd.ts';
 import type { OpenedSnapshot } from '../types.ts';
-import { leaseAfter } from './plan.ts';
-import type { PutPlan } from './types.ts';
+import { leaseAfter, type PutPlan } from './plan.ts';
 
 export interface Permissions {
   /** Allows putting keys into a cluster other than the backup's. */

@@ -2,8 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { memoryDirectory, memoryKeys, type MemoryKeys, type MemoryRecord } from '../../../test/support/etcd/memory-keys.ts';
 import { WardenError } from '../../errors.ts';
 import { type DiffSide, snapshotSide } from '../diff.ts';
-import { planPut, type PlanRequest } from './plan.ts';
-import type { PutPlan } from './types.ts';
+import { planPut, type PlanRequest, type PutPlan } from './plan.ts';
 
 const RECORDS: readonly MemoryRecord[] = [
   { key: '/a/absent', main: 2, value: 'one' },

@@ -1,14 +1,69 @@
 /** Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing. */
-import { refused, type WardenError } from '../../errors.ts';
-import { keyText, type KeysClient, type LiveKey } from '../../etcd/kv/keys-client.ts';
+import { refused, WardenError } from '../../errors.ts';
+import { type KeysClient, keyText, type LiveKey } from '../../etcd/kv/keys-client.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
-import { type DiffSide, snapshotSide } from '../diff.ts';
+import { differences, type DiffSide, noDifferences, type SideKey, snapshotSide } from '../diff.ts';
 import { isKubernetesKey, mayBeObject } from '../display/kubernetes.ts';
 import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
-import { type DifferingKeys, findDifferingKeys, type LiveState } from './differing-keys.ts';
-import type { Change, PutPlan, Skipped } from './types.ts';
+
+// § Types for putting keys from a backup back into a live cluster.
+
+/** A key that differs between the backup and the live cluster. */
+export interface Change {
+  readonly kind: 'added' | 'changed';
+  readonly entry: KeyEntry;
+  /** The revision to put back. */
+  readonly revision: KeyRevision;
+  /** The mod revision of the live key at planning time; 0n if the key did not exist. */
+  readonly liveModRevision: bigint;
+  /** The live key was created after the revision that is put back: a client has written it again after its deletion. */
+  readonly isRecreated: boolean;
+  readonly liveBytes: number;
+  /** 0n means no lease. */
+  readonly liveLease: bigint;
+  /** The lease to attach: 0n for none, or `keep` for the lease of the live key. */
+  readonly lease: bigint | 'keep';
+  /** Describes the change in one line, with masked secrets. */
+  readonly preview: string;
+}
+
+/** A key that differs, but is not written. */
+export interface Skipped {
+  readonly key: Buffer;
+  /**
+   * `leased`: it had a lease, and no flag says what to do with that. `lease-expired`: its lease was requested, but is
+   * gone. `exists`: only missing keys were requested.
+   */
+  readonly reason: 'leased' | 'lease-expired' | 'exists';
+}
+
+export interface PutPlan {
+  /** The changes in key order. */
+  readonly changes: readonly Change[];
+  /** Number of equal keys. */
+  readonly same: number;
+  /** The number of changes to API server keys, and how many of those keys have an encrypted value. */
+  readonly kubernetes: { readonly keys: number; readonly encrypted: number };
+  /** In key order. */
+  readonly skipped: readonly Skipped[];
+  /** The number of etcd-warden's own keys, which are not put back. */
+  readonly own: number;
+}
+
+/** The result of one change. */
+export interface Put {
+  readonly change: Change;
+  /**
+   * `already-there`: the live key already had this value. `conflict`: another client changed the key after planning.
+   * `not-tried`: an earlier failure or a signal stopped execution.
+   */
+  readonly outcome: 'put' | 'already-there' | 'conflict' | 'failed' | 'not-tried';
+  readonly reason?: string;
+}
+
+// § Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing.
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
 const MAX_CHANGES = 100_000;
@@ -184,4 +239,78 @@ function changeOf(
 /** The key's lease after the change; 0n means no lease. */
 export function leaseAfter({ lease, liveLease }: Change): bigint {
   return lease === 'keep' ? liveLease : lease;
+}
+
+// § Narrows a large range down to the keys that may change. It reads the cluster in pages, while a plan sends a request per key.
+
+/** Fewer keys are read one by one in a fraction of a second. */
+const MIN_KEYS = 1_000;
+/** The plan requests the live values beyond this size again. */
+const MAX_KEPT_BYTES = 32 * 2 ** 20;
+
+export interface NarrowingRequest {
+  readonly backup: DiffSide;
+  readonly live: DiffSide;
+  readonly range: KeyRange;
+  readonly own: ((key: Buffer) => boolean) | undefined;
+  readonly maxChanges: number;
+  readonly signal: AbortSignal;
+}
+
+/** The state of a key in the cluster. `unread`: it exists, but its value was not kept. */
+type LiveState = LiveKey | 'absent' | 'unread';
+
+/** The keys are encoded by {@link keyText}. All others of the backup have the same value and lease in the cluster. */
+type DifferingKeys = ReadonlyMap<string, LiveState>;
+
+export type Narrowing =
+  | { readonly kind: 'narrowed'; readonly keys: DifferingKeys }
+  | { readonly kind: 'too-many' }
+  /** The plan must read every key. */
+  | { readonly kind: 'unknown' };
+
+async function findDifferingKeys(request: NarrowingRequest): Promise<Narrowing> {
+  if (!(await hasManyKeys(request))) return { kind: 'unknown' };
+  try {
+    return await compareRange(request);
+  } catch (error) {
+    // Reads of single keys need neither a permission for the whole range, nor a revision that stays.
+    const isOnlyForRanges = error instanceof WardenError && (error.code === 'permission-denied' || error.code === 'revision-compacted');
+    if (isOnlyForRanges) return { kind: 'unknown' };
+    throw error;
+  }
+}
+
+async function hasManyKeys({ backup, range, signal }: NarrowingRequest): Promise<boolean> {
+  let keys = 0;
+  for await (const _ of backup.keys(range, signal)) {
+    keys += 1;
+    if (keys >= MIN_KEYS) return true;
+  }
+  return false;
+}
+
+async function compareRange({ backup, live, range, own, maxChanges, signal }: NarrowingRequest): Promise<Narrowing> {
+  const keys = new Map<string, LiveState>();
+  let changes = 0;
+  let keptBytes = 0;
+  async function keep({ createRevision, modRevision, lease, value: readValue }: SideKey): Promise<LiveState> {
+    if (keptBytes >= MAX_KEPT_BYTES) return 'unread';
+    // The value is part of a larger buffer, which must not stay in memory.
+    const value = Buffer.from(await readValue(signal));
+    keptBytes += value.length;
+    return { createRevision, modRevision, lease, value };
+  }
+
+  const options = { range, own, sameHistory: false, counts: noDifferences(), signal };
+  for await (const { key, before, after } of differences(backup, live, options)) {
+    if (before === undefined) continue;
+    keys.set(keyText(key), after === undefined ? 'absent' : await keep(after));
+    // A key with another lease may still have the same value.
+    if (after === undefined || after.lease === before.lease) changes += 1;
+    if (changes > maxChanges) return { kind: 'too-many' };
+    const otherLeases = keys.size - changes;
+    if (otherLeases > maxChanges) return { kind: 'unknown' };
+  }
+  return { kind: 'narrowed', keys };
 }

@@ -17,9 +17,8 @@ import type { ClusterView } from '../../etcd/types.ts';
 import { safeLine } from '../display/text.ts';
 import { displayPrefix, PREFIX_DEPTH, prefixOf } from '../summary.ts';
 import { withStores } from '../../store/stores.ts';
-import type { LiveKeyTally } from './live-key-tally.ts';
+import { type LiveKeyTally, tallyLiveKeys } from './live-key-tally.ts';
 import type { Levels, Origin } from './origin.ts';
-import { tallyLiveKeys } from './read-live-keys.ts';
 import { WriteTally } from './write-tally.ts';
 
 export interface LargestWriter {

@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { encode, type Field } from '../../../test/support/etcd/protobuf.ts';
-import { LastValues } from './last-values.ts';
+import { LastValues, WriteTally } from './write-tally.ts';
 import { largestOf, largestWriterText } from './largest-writer.ts';
 import { LiveKeyTally } from './live-key-tally.ts';
 import type { Origin } from './origin.ts';
-import { WriteTally } from './write-tally.ts';
 
 const LEVELS = { depth: 2, separator: Buffer.from('/') };
 const NUMBERS = { createRevision: 1n, modRevision: 1n, lease: 0n, unknown: [] };

@@ -2,8 +2,7 @@
 import { type LiveLimits, QUICK_SCAN_LIMITS, readLiveData, countKeys } from '../../etcd/kv/live-data.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import type { ClusterAccess } from '../../etcd/types.ts';
-import { Groups } from '../../inspect/groups.ts';
-import { displayPrefix, prefixOf } from '../../inspect/summary.ts';
+import { displayPrefix, Groups, prefixOf } from '../../inspect/summary.ts';
 import { largestOfLiveBytes, largestOfLiveKeys, LEVELS } from '../../inspect/writers/largest-writer.ts';
 import { LiveKeyTally } from '../../inspect/writers/live-key-tally.ts';
 import type { ClusterState } from '../planner/types.ts';

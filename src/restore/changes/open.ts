@@ -1,6 +1,6 @@
 /** Opens the keys at a point in time between two backups. */
 import { scratchDirectory } from '../../config/scratch-directory.ts';
-import { scanDirectory } from '../../inspect/scan.ts';
+import { scanDirectory } from '../../inspect/key-directory.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../inspect/types.ts';
 import type { SourceContext } from '../build/snapshot-source.ts';

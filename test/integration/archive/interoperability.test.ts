@@ -8,7 +8,7 @@ import { openPath } from '../../../src/archive/open.ts';
 import { createArchiveWriter } from '../../../src/archive/archive-writer.ts';
 import { parseIdentities } from '../../../src/archive/age/age.ts';
 import { openSnapshotFile } from '../../../src/inspect/snapshot-file.ts';
-import { streamSnapshot } from '../../../src/inspect/stream.ts';
+import { streamSnapshot } from '../../../src/inspect/key-directory.ts';
 import { requireWindow } from '../../../src/archive/zstd/long-frame.ts';
 import { program } from '../../../tools/programs.ts';
 import { boltFile } from '../../support/database/bolt-file.ts';

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { clearanceToDelete } from '../../support/backups/clearance.ts';
 import { openBolt } from '../../../src/boltdb/bolt.ts';
 import { findBackup } from '../../../src/catalog/find.ts';
-import { openKeyIndex } from '../../../src/inspect/index/open.ts';
+import { openKeyIndex } from '../../../src/inspect/index/reader.ts';
 import { openSnapshot } from '../../../src/inspect/open.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../../src/inspect/types.ts';
 import { loadCatalog } from '../../../src/catalog/load.ts';

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { WardenError } from '../errors.ts';
-import { LiveValues } from './live-values.ts';
+import { LiveValues } from './live.ts';
 
 const { signal } = new AbortController();
 const KEYS = Array.from({ length: 1000 }, (_, at) => Buffer.from(`/app/${at}`));

@@ -1,15 +1,15 @@
 /** Loads the API server's encryption configurations: those that this host has, or one that the user names. */
 import { hostname } from 'node:os';
-import type { Backup } from '../../catalog/types.ts';
-import { asError, usageError } from '../../errors.ts';
-import type { KubernetesNeeds } from '../../format/types.ts';
-import { type EncryptionConfiguration, parseConfiguration } from '../../kubernetes/encryption/configuration.ts';
-import { decryptValue } from '../../kubernetes/encryption/decrypt.ts';
-import { REGISTRY } from '../../kubernetes/resources.ts';
-import { findApiServerFiles, type PresentKeys, readHostFile } from '../../platform/encryption-config.ts';
-import { isMissing } from '../../platform/instances/files.ts';
-import { orUndefined } from '../../util/fallback.ts';
-import { registryOf } from '../objects/selection.ts';
+import type { Backup } from '../catalog/types.ts';
+import { asError, usageError } from '../errors.ts';
+import type { KubernetesNeeds } from '../format/types.ts';
+import { type EncryptionConfiguration, parseConfiguration } from '../kubernetes/encryption/configuration.ts';
+import { decryptValue } from '../kubernetes/encryption/decrypt.ts';
+import { REGISTRY } from '../kubernetes/resources.ts';
+import { findApiServerFiles, type PresentKeys, readHostFile } from '../platform/encryption-config.ts';
+import { isMissing } from '../platform/instances/files.ts';
+import { orUndefined } from '../util/fallback.ts';
+import { registryOf } from './objects/registry.ts';
 import type { ReadingKeys } from './keyring.ts';
 
 export interface HostQuery {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type CountedChange, DeletionSearch } from './deletions.ts';
+import { type CountedChange, DeletionSearch } from './revisions.ts';
 
 function searched(changes: readonly CountedChange[], maxRevisions?: number): DeletionSearch {
   const search = new DeletionSearch(maxRevisions);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
-import { isSkippedOnApply, rankOf } from './apply-order.ts';
+import { isSkippedOnApply, rankOf } from './apply.ts';
 
 test('dependencies come first, and kinds that can reject other objects come last', () => {
   const kinds = [

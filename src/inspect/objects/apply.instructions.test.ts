@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Instructions } from './instructions.ts';
+import { Instructions } from './apply.ts';
 
 test('a sentence is shown once, with the command for each object', () => {
   const instructions = new Instructions();

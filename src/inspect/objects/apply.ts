@@ -1,9 +1,15 @@
-/** The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself. */
-import { objectOrEmpty, objectsOf, textOf } from '../../kubernetes/json.ts';
-import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
+/**
+ * How to apply Kubernetes objects: the order in which `kubectl apply` succeeds, the objects that Kubernetes creates itself,
+ * and the instructions for the user.
+ */
 import { isFinishedOperation } from '../../kubernetes/apply-warnings.ts';
+import { objectOrEmpty, objectsOf, textOf } from '../../kubernetes/json.ts';
+import type { Instruction } from '../../kubernetes/manifest-draft.ts';
+import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
 import { isBuiltInGroup } from '../../kubernetes/resources.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
+
+// § The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself.
 
 /** Dependencies come first. */
 const FIRST = [
@@ -127,4 +133,51 @@ function hasFinished(object: Pod): boolean {
   const { phase, conditions } = object.status ?? {};
   if (phase === 'Succeeded' || phase === 'Failed') return true;
   return objectsOf(conditions).some(({ type, status }) => status === 'True' && (type === 'Complete' || type === 'Failed'));
+}
+
+// § Groups the instructions for many Kubernetes objects, so that each sentence is shown once.
+
+/** The comments in the YAML have what exceeds these limits. */
+const MAX_SENTENCES = 20;
+const MAX_NAMES = 5;
+const MAX_COMMANDS = 100;
+
+interface Group {
+  count: number;
+  readonly names: string[];
+  readonly commands: string[];
+}
+
+export interface InstructionSummary {
+  readonly message: string;
+  readonly commands: readonly string[];
+}
+
+export class Instructions {
+  readonly #groups = new Map<string, Group>();
+  #isCut = false;
+
+  /** @param name of the object */
+  add({ sentence, command }: Instruction, name: string): void {
+    if (!this.#groups.has(sentence) && this.#groups.size === MAX_SENTENCES) {
+      this.#isCut = true;
+      return;
+    }
+    const group = this.#groups.get(sentence) ?? { count: 0, names: [], commands: [] };
+    this.#groups.set(sentence, group);
+    group.count += 1;
+    if (group.names.length < MAX_NAMES) group.names.push(name);
+    if (command === undefined) return;
+    if (group.commands.length < MAX_COMMANDS) group.commands.push(command);
+    else this.#isCut = true;
+  }
+
+  summaries(): InstructionSummary[] {
+    const summaries = [...this.#groups].map(([sentence, { count, names, commands }]) => {
+      const more = count > names.length ? ` and ${count - names.length} more` : '';
+      return { message: `${names.join(', ')}${more}: ${sentence}${commands.length > 0 ? ':' : ''}`, commands };
+    });
+    if (!this.#isCut) return summaries;
+    return [...summaries, { message: 'more objects need attention: read the comments in the YAML', commands: [] }];
+  }
 }

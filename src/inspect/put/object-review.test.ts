@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { encryptedValue, testKey } from '../../../test/support/kubernetes/encrypted-values.ts';
 import { secretValue } from '../../../test/support/kubernetes/kubernetes.ts';
 import type { Provider } from '../../kubernetes/encryption/configuration.ts';
-import type { ServerKeys } from '../encryption/configurations.ts';
-import { readabilityOf } from './encryption-check.ts';
+import type { ServerKeys } from '../encryption-configurations.ts';
+import { readabilityOf } from './object-review.ts';
 
 const KEY = '/registry/secrets/shop/login';
 const [ONE, TWO] = [testKey('aescbc', 'one'), testKey('aescbc', 'two')];

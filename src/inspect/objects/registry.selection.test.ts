@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseSelection } from './selection.ts';
+import { parseSelection } from './registry.ts';
 
 test.each([
   [['deployment/web'], ['deployment'], 'web'],

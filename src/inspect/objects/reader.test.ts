@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { JsonObject, StoredObject } from '../../kubernetes/types.ts';
-import { changedFields } from './changed-fields.ts';
+import { changedFields } from './reader.ts';
 
 const object = (data: JsonObject): StoredObject => ({
   apiVersion: 'v1',

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { memoryDirectory } from '../../../test/support/etcd/memory-keys.ts';
-import { Keyring } from '../encryption/keyring.ts';
+import { Keyring } from '../keyring.ts';
 import type { KeyDirectory } from '../types.ts';
-import { findKeyFate } from './key-search.ts';
+import { findKeyFate } from './search.ts';
 import { Past } from './past.ts';
 
 const { signal } = new AbortController();
