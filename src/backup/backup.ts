@@ -35,21 +35,33 @@ export async function runBackup(request: BackupRequest, context: JobContext): Pr
   });
 }
 
+interface RunHooks extends Pick<BackupHooks, 'afterLock' | 'afterListing'> {
+  /** Runs once if the attempt has a result, while the key index is built. It must not reject. */
+  readonly afterResult?: ((result: BackupResult) => Promise<void>) | undefined;
+}
+
 /** Like {@link backUpRelatives}, and adds the attempt to the record of runs, whatever its outcome. */
 export async function backUpEachCluster(
   request: BackupRequest,
   stores: readonly Store[],
   context: JobContext,
-  hooks: Omit<BackupHooks, 'onRelatives' | 'onListed'> = { afterListing: undefined },
+  { afterResult, ...hooks }: RunHooks = { afterListing: undefined },
 ): Promise<TakenBackups> {
   const startedAt = context.now();
   let listed: Catalog | undefined;
   const onListed = (catalog: Catalog): void => {
     listed ??= catalog;
   };
-  const taken = await backUpRelatives(request, stores, context, { ...hooks, onListed }).catch(asError);
-  const outcome = taken instanceof Error ? taken : taken.result;
-  await recordBackupRun({ request, startedAt, outcome, listed }, stores, context);
+  let concluding: Promise<unknown> | undefined;
+  const conclude = (outcome: BackupResult | Error): void => {
+    concluding ??= Promise.all([
+      recordBackupRun({ request, startedAt, outcome, listed }, stores, context),
+      outcome instanceof Error ? undefined : afterResult?.(outcome),
+    ]);
+  };
+  const taken = await backUpRelatives(request, stores, context, { ...hooks, onListed, onPublished: conclude }).catch(asError);
+  conclude(taken instanceof Error ? taken : taken.result);
+  await concluding;
   if (taken instanceof Error) throw taken;
   return taken;
 }
@@ -64,14 +76,17 @@ async function backUpRelatives(
   request: BackupRequest,
   stores: readonly Store[],
   context: JobContext,
-  hooks: Omit<BackupHooks, 'onRelatives'>,
+  { onPublished, ...hooks }: Omit<BackupHooks, 'onRelatives'>,
 ): Promise<TakenBackups> {
   const cluster = clusterOf(context.config, request.cluster);
   let relatives: Relatives = { endpoints: [], isSuperseded: false };
   const onRelatives = (found: Relatives): void => {
     relatives = found;
   };
-  const first = await takeBackup(request, stores, context, { ...hooks, onRelatives }).catch(asError);
+  const reportIfAlone = (result: BackupResult): void => {
+    if (relatives.endpoints.length === 0) onPublished?.(result);
+  };
+  const first = await takeBackup(request, stores, context, { ...hooks, onRelatives, onPublished: reportIfAlone }).catch(asError);
 
   const others: (TakenBackup | Error)[] = [];
   for (const endpoints of relatives.endpoints) {

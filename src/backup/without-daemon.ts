@@ -32,12 +32,9 @@ export async function backUpWithoutDaemon(
 ): Promise<BackupAndPruning> {
   const cluster = clusterOf(context.config, request.cluster);
   try {
-    const taken = await withStores(context.config, cluster.backup.stores, context.logger, async (stores) => {
-      const done = await backUpTo(stores, request, { prune }, context);
-      const working = stores.filter(({ name }) => done.result.stores.some(({ store, outcome }) => store === name && outcome === 'stored'));
-      await tidyRecord(working, cluster.name, context);
-      return done;
-    });
+    const taken = await withStores(context.config, cluster.backup.stores, context.logger, (stores) =>
+      backUpTo(stores, request, { prune, tidy: true }, context),
+    );
     await recordIfScheduled(request, undefined, context);
     return { ...taken, result: await withIdentityWarnings(taken.result, cluster) };
   } catch (error) {
@@ -55,7 +52,7 @@ async function recordIfScheduled({ cluster }: BackupRequest, error: Error | unde
 export async function backUpTo(
   stores: readonly Store[],
   request: BackupRequest,
-  { prune, afterLock }: { readonly prune: boolean } & Pick<BackupHooks, 'afterLock'>,
+  { prune, tidy = false, afterLock }: { readonly prune: boolean; readonly tidy?: boolean } & Pick<BackupHooks, 'afterLock'>,
   context: JobContext,
 ): Promise<BackupAndPruning> {
   const { config, signal } = context;
@@ -66,14 +63,17 @@ export async function backUpTo(
     isFirstBackup = listed.backups.length === 0;
     await sweepListed(stores, listed, { ...context, signal: limited });
   };
-  const hooks = { afterLock, afterListing: sweep };
+  let otherNames: BackupWarning[] = [];
+  const afterResult = async (result: BackupResult): Promise<void> => {
+    const working = stores.filter((store) => result.stores.some((line) => line.store === store.name && line.outcome === 'stored'));
+    const tidying = tidy ? tidyRecord(working, name, context) : undefined;
+    if (isFirstBackup) otherNames = await checkForOtherNames(stores, name, context);
+    await tidying;
+  };
+  const hooks = { afterLock, afterListing: sweep, afterResult };
   const { result: taken, catalog, backups } = await backUpEachCluster({ ...request, freeUpSpace: prune }, stores, context, hooks);
   const maxAgeMs = maxAgeFor(backup, backups);
-  const warnings = [
-    ...taken.warnings,
-    ...(backup.isAgeKnown ? [] : intervalWarnings(backups, maxAgeMs)),
-    ...(isFirstBackup ? await checkForOtherNames(stores, name, context) : []),
-  ];
+  const warnings = [...taken.warnings, ...(backup.isAgeKnown ? [] : intervalWarnings(backups, maxAgeMs)), ...otherNames];
   const result = { ...taken, warnings };
   // After a partial backup, an older complete one is still needed.
   if (!prune || result.outcome !== 'complete') return { result, maxAgeMs };

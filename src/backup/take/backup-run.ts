@@ -59,6 +59,8 @@ export interface BackupHooks {
   readonly afterListing: ((catalog: Catalog, signal: AbortSignal) => Promise<void>) | undefined;
   /** Receives the other clusters of a recovery as soon as they are known, because this backup may still fail. */
   readonly onRelatives?: (relatives: Relatives) => void;
+  /** Receives the result before the key index is built, which can only add warnings to it. */
+  readonly onPublished?: (result: BackupResult) => void;
 }
 
 export interface BackupRun {

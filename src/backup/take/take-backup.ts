@@ -25,7 +25,7 @@ import { finishChecks, startChecks } from './checks.ts';
 import { passGate } from './encryption.ts';
 import { startReadingHostFiles } from './host-files.ts';
 import { chooseGeneration } from './generation.ts';
-import { catalogForRetention, listStores, warnIfSuperseded } from './listing.ts';
+import { catalogForRetention, connectEarly, listStores, warnIfSuperseded } from './listing.ts';
 import { probeAgainIfStale, probeAndLock } from './lock.ts';
 import { openSigner, warnOfLessProtection } from './protection.ts';
 import { buildManifest, publishBackup } from './publish-backup.ts';
@@ -56,11 +56,13 @@ export async function takeBackup(
 }
 
 async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
+  const stopConnecting = connectEarly(run);
   try {
     const initialView = await probeAndLock(run);
     await run.hooks.afterLock?.();
     // List under the lock, so that the second of two first backups sees the other. Otherwise each would start its own history.
     const listed = await listStores(run, initialView);
+    stopConnecting();
     run.hooks.onListed?.(listed);
     warnIfSuperseded(run, listed, initialView);
     // Probe again after a wait for the lock, or if the history looks new: another process may have acted since the first probe.
@@ -72,6 +74,7 @@ async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
       throw error;
     });
   } finally {
+    stopConnecting();
     // A published backup has released the lock already.
     await run.lock.release();
   }
@@ -124,6 +127,7 @@ async function snapshotAndPublish(run: SnapshotRun, space: StoreSpace): Promise<
     const published = await publishBackup(run, backup, space);
     await clearRefusals(run.catalog, run.context);
     await recordFailedCopies(published.result, run.context);
+    run.hooks.onPublished?.(published.result);
 
     await buildKeyIndex(run, manifest, streamed.attempt, published.result.stores);
     const catalog = space.mayHaveRemovedBackups ? undefined : catalogForRetention(run, backup, published);

@@ -1,13 +1,16 @@
 // @programs etcd-3.6
-/** Tests how often `backup --prune` lists a store. Listing a large bucket is slow and costs money. */
+/** Tests which requests a backup sends to a store, and when. Listing a large bucket is slow and costs money. */
 import { randomBytes } from 'node:crypto';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { holdBackup } from '../../../src/catalog/removal/hold.ts';
+import * as keyIndex from '../../../src/backup/key-index.ts';
 import { backUpTo, type BackupAndPruning } from '../../../src/backup/without-daemon.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { memoryStore, type MemoryStore } from '../../support/stores/memory-store.ts';
 import { product, type Product } from '../../support/product.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
+
+const REQUEST = { cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' } as const;
 
 let cluster: Cluster;
 let directory: string;
@@ -34,9 +37,8 @@ function hold(id: string): void {
 async function backUp(duringStream = (): void => {}): Promise<BackupAndPruning & { readonly lists: readonly string[] }> {
   store.now = new Date();
   store.calls.length = 0;
-  const request = { cluster: 'main', acceptCluster: false, onNewGeneration: 'refuse' } as const;
   const context = subject.context({ progress: ({ step }) => (step === 'publish' ? duringStream() : undefined) });
-  const outcome = await backUpTo([store], request, { prune: true }, context);
+  const outcome = await backUpTo([store], REQUEST, { prune: true }, context);
   return { ...outcome, lists: store.calls.filter((call) => call.startsWith('list')) };
 }
 
@@ -60,4 +62,28 @@ test('a backup that removes an old one lists the whole store once, and after tha
       { id: third.result.id, outcome: 'kept' },
     ],
   });
+});
+
+test('the rules of a bucket are requested before the lock is held, and the store is listed after that', async () => {
+  const bucket = memoryStore('disk');
+  const readExpiry = vi.fn<NonNullable<MemoryStore['readExpiry']>>().mockRejectedValue(new Error('no response'));
+  bucket.readExpiry = readExpiry;
+  let seen;
+  const afterLock = async (): Promise<void> => void (seen = { ruleRequests: readExpiry.mock.calls.length, calls: [...bucket.calls] });
+  const { result } = await backUpTo([bucket], REQUEST, { prune: false, afterLock }, subject.context());
+  expect(seen).toEqual({ ruleRequests: 1, calls: [] });
+  expect(result.outcome).toBe('complete');
+});
+
+test('a run is recorded once, after its manifest, and without a wait for its key index', async () => {
+  const bucket = memoryStore('disk');
+  const writes = (): string[] => bucket.calls.filter((call) => /^put (_runs\/|main\/[^/]+\.json)/.test(call));
+  const indexing = vi.spyOn(keyIndex, 'indexPublished').mockImplementation(async () => {
+    await vi.waitUntil(() => writes().length === 2, { timeout: 10_000 });
+    return [];
+  });
+  onTestFinished(() => indexing.mockRestore());
+  const { result } = await backUpTo([bucket], REQUEST, { prune: false }, subject.context());
+  expect(indexing).toHaveResolvedTimes(1);
+  expect(writes()).toEqual([expect.stringContaining(`put main/${result.id}`), expect.stringContaining('put _runs/')]);
 });
