@@ -7,17 +7,19 @@ import { removeDirectory, temporaryDirectory } from '../test/support/watchdog.ts
 import { benchDirectory, type Database, startMemberWith } from './databases.ts';
 import { startFarLink } from './far-link.ts';
 import { inputsIn, keepInputs, saveSnapshot } from './inputs.ts';
-import type { Bound } from './bounds.ts';
 import { measure, type Run } from './measure.ts';
 import { type Candidate, compare, type ComparisonOptions, inSequence, selectVariants } from './rounds.ts';
 import { awsEnvironment, BACKUP_RSS_MIB, besideOther, measureBackup } from './warden.ts';
 
-/** Startup weighs more in a small database, and the proof in one with small values. */
-const SMALL_TO_ETCDCTL = { goal: 1.4, limit: 2.1 };
-const TO_ETCDCTL: Partial<Record<Database, Bound>> = { '170MiB': SMALL_TO_ETCDCTL, 'small-values': SMALL_TO_ETCDCTL };
-/** The round trips of a backup do not shrink with the database. */
-const FAR_TO_CHAIN: Partial<Record<Database, Bound>> = { '170MiB': { goal: 0.5, limit: 1.5 } };
-const LIMITS = { toEtcdctl: { goal: 1.0, limit: 1.35 }, s3ToChain: { goal: 0.5, limit: 1.0 } };
+const LIMITS = {
+  toEtcdctl: { goal: 1.0, limit: 1.35 },
+  /** The proof weighs more in a database with small values. */
+  smallValuesToEtcdctl: { goal: 1.4, limit: 2.1 },
+  toScript: { goal: 0.5, limit: 1.0 },
+  /** For the size of a usual cluster, in every kind of store. */
+  usualToScript: { goal: 0.5, limit: 0.8 },
+};
+const SCRIPT = 'snapshot save, snapshot status, zstd -1 -T2';
 
 /** Compares the default backup command with the equivalent manual commands. */
 export async function benchBackup(options: ComparisonOptions): Promise<boolean> {
@@ -59,19 +61,16 @@ async function compareToDisk({ database, work, endpoint, bytes }: Source, option
     summary = run.stdout;
     return run;
   }
+  const isUsual = database === '170MiB';
+  const toEtcdctl = database === 'small-values' ? LIMITS.smallValuesToEtcdctl : LIMITS.toEtcdctl;
+  const limits = { ratio: isUsual ? LIMITS.usualToScript : toEtcdctl, rssMiB: BACKUP_RSS_MIB };
   const withinLimits = await compare(
     `backup, ${database}`,
-    { name: 'etcdctl snapshot save', outputs: [plain], run: () => saveSnapshot(endpoint, plain) },
+    isUsual
+      ? { name: SCRIPT, outputs: [plain, other], run: () => runScript(endpoint, plain, other) }
+      : { name: 'etcdctl snapshot save', outputs: [plain], run: () => saveSnapshot(endpoint, plain) },
     [
-      ...besideOther(
-        {
-          name: 'backup',
-          outputs: [store],
-          run: backUp,
-          limits: { ratio: TO_ETCDCTL[database] ?? LIMITS.toEtcdctl, rssMiB: BACKUP_RSS_MIB },
-        },
-        options.other,
-      ),
+      ...besideOther({ name: 'backup', outputs: [store], run: backUp, limits }, options.other),
       ...selectVariants(
         {
           'no-index': withFlag('--no-index'),
@@ -90,17 +89,22 @@ async function compareToDisk({ database, work, endpoint, bytes }: Source, option
   return withinLimits;
 }
 
+/** Makes a checked, compressed backup with the usual tools. */
+async function runScript(endpoint: string, plain: string, compressed: string): Promise<Run> {
+  return inSequence([
+    await saveSnapshot(endpoint, plain),
+    await measure(program('etcdutl', '3.6'), ['snapshot', 'status', plain]),
+    await measure(program('zstd'), ['-1', '-T2', '-q', '-f', plain, '-o', compressed]),
+  ]);
+}
+
 async function compareToS3(source: Source, { rounds }: ComparisonOptions): Promise<boolean> {
   await using gateway = await startGateway({ dataRoot: source.work, keepAlive: true });
   await gateway.createBucket('bench');
   using link = await startFarLink(gateway.endpoint);
   const { database } = source;
-  const near = { title: `backup to S3, ${database}`, gateway, ratio: LIMITS.s3ToChain };
-  const far = {
-    title: `backup to a far S3, ${database}`,
-    gateway: { ...gateway, endpoint: link.endpoint },
-    ratio: FAR_TO_CHAIN[database] ?? LIMITS.s3ToChain,
-  };
+  const near = { title: `backup to S3, ${database}`, gateway };
+  const far = { title: `backup to a far S3, ${database}`, gateway: { ...gateway, endpoint: link.endpoint } };
   const isNearWithinLimits = await compareToBucket(near, source, rounds);
   return (await compareToBucket(far, source, rounds)) && isNearWithinLimits;
 }
@@ -108,23 +112,20 @@ async function compareToS3(source: Source, { rounds }: ComparisonOptions): Promi
 interface Bucket {
   readonly title: string;
   readonly gateway: Gateway;
-  readonly ratio: Bound;
 }
 
-async function compareToBucket({ title, gateway, ratio }: Bucket, { work, endpoint }: Source, rounds: number): Promise<boolean> {
+async function compareToBucket({ title, gateway }: Bucket, { database, work, endpoint }: Source, rounds: number): Promise<boolean> {
   const { plain } = inputsIn(work);
   const upload = ['--endpoint-url', gateway.endpoint, 's3', 'cp', '--no-progress', `${plain}.zst`, 's3://bench/manual/db.zst'];
   const chain = async (): Promise<Run> =>
     inSequence([
-      await saveSnapshot(endpoint, plain),
-      await measure(program('etcdutl', '3.6'), ['snapshot', 'status', plain]),
-      await measure(program('zstd'), ['-1', '-T2', '-q', '-f', plain]),
+      await runScript(endpoint, plain, `${plain}.zst`),
       await measure(program('aws'), upload, { ...awsEnvironment(gateway), HOME: work }),
     ]);
   return await compare(
     title,
     {
-      name: 'snapshot save, snapshot status, zstd -1 -T2, aws s3 cp',
+      name: `${SCRIPT}, aws s3 cp`,
       outputs: [plain, `${plain}.zst`, join(gateway.root, 'bench/manual')],
       run: chain,
     },
@@ -133,7 +134,7 @@ async function compareToBucket({ title, gateway, ratio }: Bucket, { work, endpoi
         name: 'backup',
         outputs: [join(gateway.root, 'bench/ours')],
         run: () => measureBackup({ endpoint, to: 's3://bench/ours', gateway }),
-        limits: { ratio, rssMiB: BACKUP_RSS_MIB },
+        limits: { ratio: database === '170MiB' ? LIMITS.usualToScript : LIMITS.toScript, rssMiB: BACKUP_RSS_MIB },
       },
     ],
     rounds,

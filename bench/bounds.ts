@@ -1,4 +1,4 @@
-/** Evaluates a result. Exceeding a limit is a regression, which fails the benchmark. A missed goal is only reported. */
+/** Evaluates a result. Exceeding a limit is a miss, which fails the benchmark. A missed goal is only reported. */
 
 /** A number alone is a limit. */
 export type Bound = number | { readonly limit: number; readonly goal: number };
@@ -10,11 +10,11 @@ export function isWithin(value: number, bound: Bound | undefined): boolean {
   return bound === undefined || value <= limitOf(bound);
 }
 
-/** Formats a value with its limit, and says if it is a regression or misses its goal. */
+/** Formats a value with its limit, and says if it misses that, or its goal. */
 export function verdict(value: number, bound: Bound | undefined, unit = ''): string {
   const result = `${value.toFixed(2)}${unit}`;
   if (bound === undefined) return result;
-  if (!isWithin(value, bound)) return `${result} > ${limitOf(bound)}${unit}, REGRESSION`;
+  if (!isWithin(value, bound)) return `${result} > ${limitOf(bound)}${unit}, MISS`;
   const withLimit = `${result} <= ${limitOf(bound)}${unit}`;
   const missesGoal = typeof bound !== 'number' && value > bound.goal;
   return missesGoal ? `${withLimit}, misses the goal of ${bound.goal}${unit}` : withLimit;

@@ -90,7 +90,7 @@ export async function benchPointInTime({ rounds }: { readonly rounds: number }):
       name,
       ...[median, min, max].map((value) => value.toFixed(2)),
       summarize(runs[i]!.map(({ cpuSeconds }) => cpuSeconds)).median.toFixed(1),
-      `${Math.round(perSecond)}${name === BUILD_ONLY ? ` ${isFastEnough ? '>=' : 'REGRESSION, <'} ${LIMITS.perSecond}` : ''}`,
+      `${Math.round(perSecond)}${name === BUILD_ONLY ? ` ${isFastEnough ? '>=' : 'MISS, <'} ${LIMITS.perSecond}` : ''}`,
       verdict(rss, LIMITS.rssMiB),
     ];
   });

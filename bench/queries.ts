@@ -16,6 +16,7 @@ export async function benchQueries({ rounds, databases, keep, other }: Compariso
     for (const [name, ours, theirs] of [
       ['get', ['latest', KEY, '--raw'], ['get', KEY]],
       ['status', [endpoints], ['endpoint', 'status']],
+      ['list', [], ['member', 'list']],
     ] as const)
       await compare(
         `${name}, ${database}`,

@@ -88,7 +88,7 @@ async function measureRow(row: Row, usualInput: Input, tenfoldInput: Input): Pro
   try {
     const usual = await usualInput.measure(row, MAX_USUAL_CPU_SECONDS);
     const tenfold = await tenfoldInput.measure(row, 2 * GOAL * usual.cpuSeconds);
-    return { name, usual, tenfold, maxRatio: row.maxRatio };
+    return { name, usual, tenfold };
   } catch (error) {
     return { name, failure: (error as Error).message.slice(-FAILURE_CHARACTERS) };
   }

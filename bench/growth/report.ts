@@ -12,11 +12,11 @@ export interface Cost {
 }
 
 export type Result =
-  | { readonly name: string; readonly usual: Cost; readonly tenfold: Cost; readonly maxRatio?: number | undefined }
+  | { readonly name: string; readonly usual: Cost; readonly tenfold: Cost }
   | { readonly name: string; readonly failure: string };
 
 export function isWithinLimits(result: Result): boolean {
-  return !('failure' in result) && cpuRatioOf(result) <= (result.maxRatio ?? GOAL) && !hasTooManyRequests(result);
+  return !('failure' in result) && cpuRatioOf(result) <= GOAL && !hasTooManyRequests(result);
 }
 
 /** A row that failed is the worst. */

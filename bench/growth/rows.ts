@@ -31,8 +31,6 @@ export interface Row {
   readonly hasSecondStore?: boolean;
   /** The configuration names no cluster, and watches all. */
   readonly watches?: boolean;
-  /** The limit of a row that misses the goal. The decisions must say why. */
-  readonly maxRatio?: number;
 }
 
 type Call = string | Omit<Row, 'dimension' | 'store'>;
@@ -60,7 +58,7 @@ export const ROWS: readonly Row[] = [
     'keys latest',
     'get latest configmaps -A --yaml',
     'get FIRST /app/ --put-prefix --dry-run',
-    { call: 'diff FIRST latest --values', maxRatio: 16 },
+    'diff FIRST latest --values',
     'diff FIRST live',
   ]),
   ...inDirectory('keys', [

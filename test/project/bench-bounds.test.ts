@@ -11,6 +11,6 @@ test('a missed goal is reported, and does not fail the benchmark', () => {
   expect([isWithin(2.4, BOUND), verdict(2.4, BOUND)]).toEqual([true, '2.40 <= 3, misses the goal of 1']);
 });
 
-test.each([BOUND, 3])('a result above the limit %j fails as a regression', (bound) => {
-  expect([isWithin(3.1, bound), verdict(3.1, bound, ' s')]).toEqual([false, '3.10 s > 3 s, REGRESSION']);
+test.each([BOUND, 3])('a result above the limit %j fails as a miss', (bound) => {
+  expect([isWithin(3.1, bound), verdict(3.1, bound, ' s')]).toEqual([false, '3.10 s > 3 s, MISS']);
 });

@@ -37,11 +37,6 @@ test('ten times the input may take twelve times the CPU time and the requests, a
   expect(costs.map((cost) => isWithinLimits(resultWith('list', cost)))).toEqual([true, false, false]);
 });
 
-test('a row that misses the goal for a known reason has a limit of its own', () => {
-  const results = [8, 8.1].map((cpuSeconds) => ({ ...resultWith('diff', { cpuSeconds }), maxRatio: 16 }));
-  expect(results.map(isWithinLimits)).toEqual([true, false]);
-});
-
 test('a command that fails misses the goal', () => {
   expect(isWithinLimits({ name: 'list', failure: 'exited with SIGKILL' })).toBe(false);
 });
