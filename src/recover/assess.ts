@@ -1,39 +1,44 @@
 /** Prepares a rebuild: reads its source, and tries what its steps will need. Changes nothing. */
-import { scratchDirectory } from '../config/scratch-directory.ts';
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { describeLackingKeys } from '../backup/inventory/kept-keys.ts';
+import { scratchDirectory } from '../config/scratch-directory.ts';
+import { hasV2Data } from '../data-dir/v2-data.ts';
+import { readCertificateFile } from '../doctor/certificates/chain.ts';
 import { refused, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
+import { redactUser } from '../etcd/client/etcdctl.ts';
 import { isLoopback, parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import { hasV2Data } from '../data-dir/v2-data.ts';
-import { lacksV2Data } from '../restore/prepare/v2-data.ts';
-import type { Omission } from '../restore/loss/account/types.ts';
+import type { RootUser } from '../mvcc/auth.ts';
+import { configuredQuotaOf, fillsQuota } from '../platform/quota-setting.ts';
+import type { SnapshotSummary } from '../restore/build/snapshot-source.ts';
 import type { RankedSources } from '../restore/candidates/types.ts';
 import { findLeftOutNotes, previewPrepared } from '../restore/flows/preview.ts';
+import { valueCheckSentences } from '../restore/from-member/reconstruction.ts';
+import type { Omission } from '../restore/loss/account/types.ts';
 import { raftLogLossOf } from '../restore/loss/restore.ts';
 import type { PreparedRestore } from '../restore/prepare/prepare.ts';
+import { lacksV2Data } from '../restore/prepare/v2-data.ts';
 import type { Preview } from '../restore/preview/preview.ts';
 import { hostOf } from '../util/net/host.ts';
-import { valueCheckSentences } from '../restore/from-member/reconstruction.ts';
-import { fillsQuota, configuredQuotaOf } from '../platform/quota-setting.ts';
+import { command } from '../util/quote.ts';
 import type { RecoverContext } from './context.ts';
 import { type ControlPlaneOptions, ControlPlanePlanner, type PlannedControlPlane } from './control-plane.ts';
-import { sourceChoices } from './decide/history.ts';
+import { sourceChoices } from './decide/data.ts';
 import { hasMemberId, isRunning, lostHostsOf, othersOf } from './decide/members.ts';
 import { hasNamedSource } from './decide/progress.ts';
 import type { ConfirmedRebuild, GatheredFacts, OldCluster } from './decide/types.ts';
 import { checkHost } from './host/local-member.ts';
-import { readPrivateChanges } from './host/private-address.ts';
-import { alone, checkEdits, readMembershipChanges, serviceOf } from './host/service.ts';
-import { checkLogin } from './login.ts';
-import { checkQuota } from './quota.ts';
+import { alone, checkEdits, readMembershipChanges, readPrivateChanges, serviceOf } from './host/service.ts';
+import type { LocalMember } from './host/types.ts';
+import type { Rebuild } from './journal.ts';
 import { chooseRevisions, type Revisions } from './revisions.ts';
-import { checkDiskSpace, fullDatabaseWarning } from './room.ts';
+import { checkDiskSpace, checkQuota, fullDatabaseWarning } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
 import { chooseSource, type ChosenSource, newestBackupIn, type SourceRequest } from './source.ts';
-import type { LocalMember } from './host/types.ts';
-import type { Rebuild } from './types.ts';
+
+// § Prepares a rebuild: reads its source, and tries what its steps will need. Changes nothing.
 
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> &
@@ -303,4 +308,77 @@ async function describeOrigin({ current, stored, probe }: Situation, { summary, 
   const listed = isNeeded ? (summary?.members ?? []).map(listedFrom) : [];
   const { members } = await probe.describe(stored?.clusterId ?? current.clusterId ?? clusterId, listed);
   return { clusterId, members };
+}
+
+// § Checks the credentials against the users in the data. Without the root role, the new member could not be verified.
+
+type Login = Pick<ClusterAccess, 'user' | 'password' | 'tls'>;
+
+interface Mismatch {
+  readonly what: string;
+  readonly hint: string;
+}
+
+/** etcd's default cost is 10. Each step doubles the time, so a hash above 14 is left for etcd to compare. */
+const COMPARABLE_HASH = /^\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53}$/;
+const NAMED_USERS = 5;
+
+/**
+ * @param mayChange the new cluster may have other users, for example after the raft log has been applied
+ * @returns warnings
+ * @throws WardenError `refused`
+ */
+export async function checkLogin(
+  summary: Pick<SnapshotSummary, 'auth' | 'rootUsers'> | undefined,
+  login: Login,
+  { mayChange, ignoresCommonName = false }: { readonly mayChange: boolean; readonly ignoresCommonName?: boolean | undefined },
+): Promise<string[]> {
+  if (summary?.auth !== true) return [];
+  const mismatch = await compareLogin(summary.rootUsers, login, ignoresCommonName);
+  if (mismatch === undefined) return [];
+  if (mayChange) return [`the database ${mismatch.what}. Unless the recovered data differs in that, the new member cannot be verified`];
+  throw refused(`the data ${mismatch.what}, so the new member could not be verified`, mismatch.hint);
+}
+
+async function compareLogin(rootUsers: readonly RootUser[], login: Login, ignoresCommonName: boolean): Promise<Mismatch | undefined> {
+  const { user, tls } = login;
+  if (user !== undefined) return comparePassword(rootUsers, user, login);
+  const hint = 'add --user root and --password-file';
+  if (tls?.certFile === undefined) throw refused('the data has authentication enabled, so the new member could not be verified', hint);
+  if (ignoresCommonName)
+    throw refused(
+      'the data has authentication enabled, and without client-cert-auth etcd takes no user from a certificate, so the new member could not be verified',
+      hint,
+    );
+  return compareCertificate(rootUsers, tls.certFile);
+}
+
+function compareCertificate(rootUsers: readonly RootUser[], certFile: string): Mismatch | undefined {
+  // On a new host, kubeadm creates the file later.
+  const [certificate] = existsSync(certFile) ? readCertificateFile(certFile) : [];
+  if (certificate === undefined) return undefined;
+  // Unlike `subject`, this form has no escapes.
+  const name = [certificate.toLegacyObject().subject.CN].flat().at(-1) ?? '';
+  if (rootUsers.some((each) => each.name === name)) return undefined;
+  return { what: `has no user with the root role for ${certFile}, whose common name is "${name}"`, hint: adviseUsers(rootUsers) };
+}
+
+async function comparePassword(rootUsers: readonly RootUser[], user: string, { password }: Login): Promise<Mismatch | undefined> {
+  const hash = rootUsers.find(({ name }) => name === user)?.passwordHash();
+  if (hash === undefined) return { what: `has no user ${redactUser(user)} with the root role`, hint: adviseUsers(rootUsers) };
+  if (hash === '')
+    return { what: `has no password for user ${user}`, hint: 'remove --user, and use a client certificate whose common name is this user' };
+  if (password === undefined) return { what: `has a password for user ${user}, but none was given`, hint: 'add --password-file' };
+  if (!COMPARABLE_HASH.test(hash)) return undefined;
+  const { compare } = await import('bcryptjs');
+  if (await compare(password(), hash)) return undefined;
+  return {
+    what: `has a different password for user ${user}`,
+    hint: `use the password from the time of this data. If the cluster has a quorum, first set it there too: \`${command('etcdctl', 'user', 'passwd', user)}\``,
+  };
+}
+
+function adviseUsers(rootUsers: readonly RootUser[]): string {
+  const names = rootUsers.slice(0, NAMED_USERS).map(({ name }) => name);
+  return `use --user and --password-file, or a client certificate, for one of its users with that role: ${names.join(', ')}`;
 }

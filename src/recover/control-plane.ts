@@ -26,19 +26,18 @@ import { START_TIMEOUT_MS } from './host/service.ts';
 import { controlKubelet, findPodsObstacle, listLeftovers, locateManifest } from '../platform/service/static-pods.ts';
 import type { FixedSource } from '../restore/loss/stored.ts';
 import type { LocalMember } from './host/types.ts';
-import { copiesDirectoryOf, type Journal, keepOriginal, type RebuildJournal } from './journal.ts';
+import { copiesDirectoryOf, type Journal, keepOriginal, type NewControlPlane, type RebuildJournal } from './journal.ts';
 import { hasLostAddress } from './kubeadm/addresses.ts';
 import { urlOf } from './kubeadm/client.ts';
-import { dataReaderOf } from './kubeadm/cluster-data.ts';
+import { dataReaderOf } from './kubeadm/keys.ts';
 import { storedFileSets } from './kubeadm/file-sets.ts';
 import { installFiles, type PlannedFile, saveFiles, uninstallFiles } from './kubeadm/install.ts';
-import { KUBELET_CONFIG, KUBELET_KUBECONFIG, readNodeName } from './kubeadm/kubelet.ts';
+import { KUBELET_CONFIG, KUBELET_KUBECONFIG, readNodeName } from './kubeadm/kubeadm.ts';
 import { describePod, PODS } from './kubeadm/manifests.ts';
 import { checkKubelet } from './kubeadm/preflight.ts';
 import { PKI, planRebuild } from './kubeadm/rebuild.ts';
-import { registerControlPlane } from './kubeadm/register.ts';
+import { registerControlPlane } from './kubeadm/adapt.ts';
 import type { StepWork } from './run/runner.ts';
-import type { NewControlPlane } from './types.ts';
 
 export interface ControlPlaneOptions {
   readonly newCa: boolean;

@@ -1,47 +1,50 @@
 /** Stops the old member of this host, and adds it to the cluster that was recovered on another. */
 import { isIPv6 } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
+import { findJoinRefusal } from '../backup/succession/contest.ts';
+import { readSuccession } from '../backup/succession/in-etcd.ts';
+import { findFreshStartObstacle } from '../data-dir/data-dir.ts';
 import { asError, refused, usageError, WardenError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
+import { withMember } from '../etcd/client/member-client.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import { hex } from '../etcd/ids.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import type { Succession } from '../format/succession.ts';
-import { findFreshStartObstacle } from '../data-dir/data-dir.ts';
-import { lossLines } from '../restore/loss/account/account.ts';
-import type { LossAccount } from '../restore/loss/account/types.ts';
+import { findJoinObstacle, findOlderBinary } from '../member/join.ts';
 import type { StepNote } from '../member/procedure.ts';
 import { findObstacles } from '../member/replace/probe.ts';
 import { formatSurvivorArg, inspectDisk } from '../restore/candidates/collect.ts';
+import { lossLines } from '../restore/loss/account/account.ts';
+import type { LossAccount } from '../restore/loss/account/types.ts';
 import { type DataCopy, readAccount } from '../restore/loss/compare.ts';
 import { readDiskCopy, unreadableCopy } from '../restore/loss/copies.ts';
-import { findJoinRefusal } from '../backup/succession/contest.ts';
-import { readSuccession } from '../backup/succession/in-etcd.ts';
 import { pushAll } from '../util/arrays.ts';
+import { memberText } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';
-import { poll, AGAIN } from '../util/polling.ts';
+import { AGAIN, poll } from '../util/polling.ts';
 import { command } from '../util/quote.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
+import { checkLogin } from './assess.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { targetOf, unrelatedRefusal, waitedInVainHint, withoutParallel } from './decide/join.ts';
 import { joinOrder } from './decide/order.ts';
 import type { GatheredFacts, JoinDecision, OldMember, Target } from './decide/types.ts';
-import { checkJoinTarget } from './host/join-target.ts';
-import { readForeignData, readUnexpectedData } from './host/later-data.ts';
 import { checkHost, withHostOf } from './host/local-member.ts';
 import { locateOldData } from './host/old-data.ts';
-import { checkJoinEdits, managerOf } from './host/service.ts';
+import { checkJoinEdits, managerOf, serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { type JoinJournal, type SavedJournal, saveJournal } from './journal.ts';
-import { checkLogin } from './login.ts';
+import { readForeignData, readUnexpectedData } from './loss.ts';
 import { openLocalReplace } from './repair.ts';
-import type { Situation } from './situation.ts';
 import { type RecoveryStep, stepsOf } from './run/runner.ts';
+import type { Situation } from './situation.ts';
 import { hostWorkOf } from './steps.ts';
 import { storedSuccessions } from './succession.ts';
 import { isAnnounced } from './waiting.ts';
-import { memberText } from '../util/names.ts';
+
+// § Stops the old member of this host, and adds it to the cluster that was recovered on another.
 
 const POLL_MS = 500;
 const READ_TIMEOUT_MS = 3_000;
@@ -253,4 +256,28 @@ async function addAndPromote(journal: JoinJournal, context: RecoverContext): Pro
   } finally {
     await task.close();
   }
+}
+
+// § Compares this host with the member after `--join`. Old members that still run say nothing about the recovered cluster.
+
+/**
+ * A target that does not respond yet passes. It is checked again before this host is added to it.
+ * @throws WardenError `refused`
+ */
+async function checkJoinTarget({ member, joining: { endpoint } }: JoinJournal, context: RecoverContext): Promise<void> {
+  const { signal } = context;
+  const target = await withTimeout(READ_TIMEOUT_MS, signal, (limited) =>
+    withMember(accessAt(context, endpoint), endpoint, (client) =>
+      Promise.all([client.status(limited), client.memberList({ signal: limited })]),
+    ),
+  ).catch(() => undefined);
+  signal.throwIfAborted();
+  if (target === undefined) return;
+  const [status, { members }] = target;
+  const peerUrls = members.find(({ id }) => id === status.memberId)?.peerUrls ?? [];
+  // Of an old member that has yet to be recovered, only the binary stays.
+  const isOldMember = hex(status.clusterId) === member.identity?.clusterId;
+  const findObstacle = isOldMember ? findOlderBinary : findJoinObstacle;
+  const obstacle = await findObstacle(serviceOf(member), [{ status, peerUrls }], signal);
+  if (obstacle !== undefined) throw refused(obstacle.message, obstacle.hint);
 }

@@ -1,25 +1,27 @@
-/**
- * Records a recovery on this host, so that the same command continues it and `--undo` takes it back. root acts on its
- * content, so it is not in the state directory, which the daemon's user can write and anyone may delete.
- */
+/** Records a recovery on this host, so that the same command continues it and `--undo` takes it back. */
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../data-dir/files.ts';
+import { stampOf } from '../data-dir/moved-away.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Succession } from '../format/succession.ts';
 import type { RestoreRecord } from '../format/types.ts';
-import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../data-dir/files.ts';
-import { stampOf } from '../data-dir/moved-away.ts';
-import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
 import { JOURNAL_DIRECTORY, journalPathOf, readJournalFile, RETIRED_JOURNAL } from '../platform/attempts/journals.ts';
 import type { FileEdit } from '../platform/service/settings-text.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
+import type { LossAccount, Omission } from '../restore/loss/account/types.ts';
+import type { FixedSource } from '../restore/loss/stored.ts';
 import { isErrno } from '../util/errno.ts';
 import { othersOf } from './decide/members.ts';
 import { WAITING_STEP } from './decide/progress.ts';
-import type { PastJoin, PastRebuild, RunProgress } from './decide/types.ts';
+import type { ConfirmedRebuild, PastJoin, PastRebuild, RunProgress } from './decide/types.ts';
 import { listMovedData } from './host/old-data.ts';
 import type { LocalMember } from './host/types.ts';
-import type { Rebuild } from './types.ts';
+import type { Pod } from './kubeadm/manifests.ts';
+import type { RebuildFacts } from './kubeadm/rebuild.ts';
+
+// § Records a recovery on this host, so that the same command continues it and `--undo` takes it back. root acts on its
+// content, so it is not in the state directory, which the daemon's user can write and anyone may delete.
 
 const SCHEMA = 1;
 
@@ -164,4 +166,38 @@ export async function putFilesBack(journal: Journal, signal: AbortSignal): Promi
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {
   for (const directory of [JOURNAL_DIRECTORY, dirname(path)]) await makeDirectory(directory, 0o700);
   await writeAtomically(path, (temporary) => writeWithMode(temporary, text, mode));
+}
+
+// § What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings.
+
+export interface Rebuild extends ConfirmedRebuild {
+  readonly source: FixedSource;
+  /** The revision that the source reaches; an estimate for a raft log. Older journals lack it. */
+  readonly revision?: string;
+  /** The operator was told that the end of the raft log cannot be applied. */
+  readonly dropsLog: boolean;
+  /** The old cluster has data of the v2 API, which no source contains. */
+  readonly losesV2?: boolean;
+  readonly token: string;
+  /** The prefixes of `--only` and `--without`. */
+  readonly only: readonly string[];
+  readonly without: readonly string[];
+  /** Only in older journals: the leader keys that the operator was told to delete. */
+  readonly keysToDelete?: readonly string[];
+  readonly defragmented: boolean;
+  /** The source fills the quota, and after the bump etcd would refuse to compact until a client has written. */
+  readonly dropsBumpedHistory?: boolean;
+  readonly acceptSuspect: boolean;
+  readonly etcdVersion: string;
+  readonly kubernetes: boolean;
+  /** Set if the recovery also builds the kubeadm control plane of this host. */
+  readonly controlPlane?: NewControlPlane | undefined;
+}
+
+export interface NewControlPlane extends RebuildFacts {
+  readonly manifests: Readonly<Record<Pod, string>>;
+  /** The host had no etcd manifest, so there is nothing to stop, or to start again after an undo. */
+  readonly isNewHost: boolean;
+  /** The pods that such a host still has, or whose processes have not exited yet. */
+  readonly leftovers?: readonly string[];
 }

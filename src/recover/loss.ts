@@ -1,5 +1,11 @@
-/** Collects the histories that a rebuild gives up. Changes nothing. */
+/** Collects the histories that a rebuild, a join or an undo gives up. Changes nothing. */
+import { newestBackupOf } from '../changes/newest-point.ts';
 import type { DataPaths } from '../data-dir/data-dir.ts';
+import { ownKeys } from '../etcd/kv/own-keys.ts';
+import { keyOf } from '../mvcc/key-value.ts';
+import { encodeRevision } from '../mvcc/revision.ts';
+import { readAttempts } from '../platform/attempts/read.ts';
+import { inspectMemberData } from '../restore/from-member/inspect.ts';
 import type { Omission } from '../restore/loss/account/types.ts';
 import { compareCopies, type DataCopy } from '../restore/loss/compare.ts';
 import { memberCopyOf, readDiskCopy, unreadableCopy, withHistory } from '../restore/loss/copies.ts';
@@ -16,12 +22,18 @@ import {
 } from '../restore/loss/stored.ts';
 import type { Proposal } from './assess.ts';
 import type { RecoverContext } from './context.ts';
+import { listsOnly } from './decide/join.ts';
 import { locationOf, lostClusterIdsOf, othersOf } from './decide/members.ts';
+import type { Histories } from './decide/pods/types.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
+import { withRecords } from './history.ts';
+import { locateOldData } from './host/old-data.ts';
 import type { LocalMember } from './host/types.ts';
+import type { SavedJournal } from './journal.ts';
 import type { AddressProbe } from './old-cluster.ts';
 import type { Situation } from './situation.ts';
-import type { Histories } from './decide/pods/types.ts';
+
+// § Collects the histories that a rebuild gives up. Changes nothing.
 
 const V2_LOSS: Omission = {
   certainty: 'lost',
@@ -121,4 +133,65 @@ async function readOtherCopies(other: OldMember, { probe, successor }: RebuildSc
 
 function lostClustersOf([, ...further]: readonly OldCluster[]): DataCopy[] {
   return lostClusterIdsOf(further).map((clusterId) => unreadableCopy('cluster', clusterId, 'it is declared lost'));
+}
+
+// § Between two runs, an operator may have started the new member, or restored other data. A journal does not show that.
+
+/** Returns the data in the member's directory if it is neither the old data nor that of the run's cluster. */
+export async function readForeignData(journal: SavedJournal, { signal }: RecoverContext): Promise<DataCopy[]> {
+  const content = await identifyContent(journal);
+  const isDetached = content === 'new' && journal.mode === 'join' && (await isOnlyMember(journal, signal));
+  return content === 'foreign' || isDetached ? [await readDiskCopy(journal.member, signal)] : [];
+}
+
+async function isOnlyMember({ member }: SavedJournal, signal: AbortSignal): Promise<boolean> {
+  const disk = await inspectMemberData(member.dataDir, member.walDir, signal).catch(() => undefined);
+  signal.throwIfAborted();
+  return listsOnly(member.name, disk?.summary.members ?? []);
+}
+
+/** Returns what is given up if a run is taken back that has not opened its member to clients. */
+export async function readUnexpectedData(journal: SavedJournal, context: RecoverContext): Promise<DataCopy[]> {
+  return [...(await readUnexpectedDisk(journal, context)), ...(await readUnexpectedBackup(journal, context))];
+}
+
+/** The daemon backs up a new member that an operator has started. After the take-back, that backup no longer counts. */
+async function readUnexpectedBackup({ successor }: SavedJournal, { inputs, signal }: RecoverContext): Promise<DataCopy[]> {
+  const { catalog } = inputs;
+  if (catalog === undefined || successor === undefined) return [];
+  const backup = newestBackupOf(catalog, successor);
+  if (backup === undefined) return [];
+  return readStoredCopies(await listStoredData(catalog, inputs, signal), [backup], signal);
+}
+
+async function readUnexpectedDisk(journal: SavedJournal, context: RecoverContext): Promise<DataCopy[]> {
+  const content = await identifyContent(journal);
+  if (content === 'old') return [];
+  const disk = await readDiskCopy(journal.member, context.signal);
+  const builtAt = content === 'new' && journal.mode === 'rebuild' ? journal.restoreRecord?.revision : undefined;
+  if (builtAt !== undefined && (await hasNoClientWrite(disk, BigInt(builtAt), context))) return [];
+  return [disk];
+}
+
+/** `old`: the directory has the data that the run found, or none. */
+async function identifyContent(journal: SavedJournal): Promise<'old' | 'new' | 'foreign'> {
+  const { member, successor } = journal;
+  const { current } = await readAttempts(member);
+  if (current === undefined) return 'old';
+  if (successor !== undefined && current.clusterId === successor) return 'new';
+  return member.hasData && (await locateOldData(journal)) === undefined ? 'old' : 'foreign';
+}
+
+/** @returns false if that cannot be shown */
+async function hasNoClientWrite({ history, records }: DataCopy, after: bigint, { cluster, signal }: RecoverContext): Promise<boolean> {
+  if (records.kind !== 'database' || history.unapplied !== 0) return false;
+  const isOwn = ownKeys(cluster.keyPrefix);
+  const from = encodeRevision({ main: after + 1n, sub: 0n, tombstone: false });
+  const isUnused = await withRecords(records.path, signal, async (bucket) => {
+    for await (const batch of bucket.batches({ from, signal })) {
+      if (batch.some(({ value }) => !isOwn(keyOf(value)))) return false;
+    }
+    return true;
+  });
+  return isUnused === true;
 }

@@ -1,25 +1,25 @@
 /** The steps that are left to the operator after a recovery. Pure. */
-import { displayKey } from '../inspect/display/text.ts';
 import { parseEndpoint } from '../etcd/transport/endpoint.ts';
+import { displayKey } from '../inspect/display/text.ts';
 import { stopPods, unparkPods } from '../platform/static-pods.ts';
 import { joinCommand } from '../restore/plan/old-members.ts';
 import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/restart-caches.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
-import { hostOf } from '../util/net/host.ts';
 import { memberArgument } from '../util/names.ts';
-import { command } from '../util/quote.ts';
+import { hostOf } from '../util/net/host.ts';
 import { shortList } from '../util/plural.ts';
+import { command, operands } from '../util/quote.ts';
 import { sequence } from '../util/script.ts';
 import { locationOf, othersOf } from './decide/members.ts';
 import { hasApiServer } from './decide/order.ts';
 import type { OldMember } from './decide/types.ts';
 import type { LocalMember } from './host/types.ts';
-import { copiesDirectoryOf, type Journal, type RebuildJournal } from './journal.ts';
-import type { EndpointCheck } from './kubeadm/api-server.ts';
-import type { Health } from './kubeadm/health.ts';
-import { NEW_HOSTS_SUMMARY, newHostCommands } from './kubeadm/new-hosts.ts';
-import { stepsAfterNewControlPlane } from './kubeadm/rebuild-text.ts';
-import type { Rebuild } from './types.ts';
+import { copiesDirectoryOf, type Journal, type Rebuild, type RebuildJournal } from './journal.ts';
+import type { EndpointCheck, Health } from './kubeadm/api-server.ts';
+import { ADMIN_KUBECONFIG } from './kubeadm/client.ts';
+import { stepsAfterNewControlPlane } from './kubeadm/rebuild.ts';
+
+// § The steps that are left to the operator after a recovery. Pure.
 
 const MAX_NAMES = 10;
 
@@ -233,6 +233,54 @@ export function cleanUpSteps(journal: Journal, kept: readonly string[]): Step[] 
       why: '`recover --undo` needs it. It holds all data of the old cluster, unencrypted',
       where: 'this host',
       commands: [command('rm', '-rf', ...kept, ...(journal.files.length > 0 ? [copiesDirectoryOf(journal)] : []))],
+      decision: true,
+    },
+  ];
+}
+
+// § The steps that add a new control-plane host to a recovered kubeadm cluster.
+
+export interface NewHostOptions {
+  /** The recovered host, as a `where` of a step. */
+  readonly here: string;
+  /** The node names of the hosts that may never return. kubeadm gives their etcd members the same names. */
+  readonly lost: readonly string[];
+  /** Whether the cluster has a `controlPlaneEndpoint`. */
+  readonly hasEndpoint: boolean;
+}
+
+/** These steps are often needed days later, when the screen is gone, so the manual has them. */
+const NEW_HOSTS_SUMMARY = 'replace each host that will not return: docs/guides/recovery.md';
+
+export function newHostCommands({ here, lost, hasEndpoint }: NewHostOptions): Step[] {
+  const removal: Step = {
+    title: 'delete the Node object of each host that will not return',
+    why: 'kubeadm join refuses the name of a node that is still listed as ready, and the StatefulSet pods of a lost node move only once it is deleted.',
+    where: here,
+    commands: lost.map((name) =>
+      command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, 'delete', 'node', '--ignore-not-found', ...operands(name)),
+    ),
+    decision: true,
+  };
+  const removals = lost.length === 0 ? [] : [removal];
+  if (!hasEndpoint) return removals;
+  return [
+    ...removals,
+    {
+      title: 'upload the certificates, and print the join command for new control-plane hosts',
+      where: here,
+      commands: [
+        'key=$(kubeadm certs certificate-key)',
+        'kubeadm init phase upload-certs --upload-certs --certificate-key "$key" --skip-certificate-key-print',
+        'kubeadm token create --print-join-command --certificate-key "$key"',
+      ],
+      answer: 'a kubeadm join command, which is valid for two hours',
+    },
+    {
+      title: 'run that join command',
+      where: 'each new control-plane host, one at a time',
+      commands: [],
+      notes: ['first copy the files that kubeadm does not upload, such as the encryption configuration and the audit policy'],
       decision: true,
     },
   ];

@@ -20,20 +20,18 @@ import { type ControlPlaneOptions, INSTALL_STEP, REGISTER_STEP } from './control
 import { rebuildOrder } from './decide/order.ts';
 import { recordedIn } from './decide/progress.ts';
 import { listOldData, type MovedData, putOldDataBack } from './host/old-data.ts';
-import { enterPrivateAddress, leavePrivateAddress } from './host/private-address.ts';
-import { alone, configure, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
+import { alone, configure, enterPrivateAddress, leavePrivateAddress, serviceOf, START_TIMEOUT_MS, startAndWait } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
-import { type RebuildJournal, saveJournal } from './journal.ts';
+import { type Rebuild, type RebuildJournal, saveJournal } from './journal.ts';
 import { makeRoom } from './room.ts';
 import { fixedOptionsOf, type SourceRequest } from './source.ts';
 import { type RecoveryStep, stepsOf } from './run/runner.ts';
 import { hostWorkOf } from './steps.ts';
 import { backUpSuccessor, publishSuccessions, recordSuccession } from './succession.ts';
-import type { Rebuild } from './types.ts';
 import { startWithoutRival, waitForOthers } from './waiting.ts';
 import { countOwnKeys, listApiServers } from './writes.ts';
 import { memberText } from '../util/names.ts';
-import type { RecoveryStepName } from './decide/step-names.ts';
+import type { RecoveryStepName } from './decide/types.ts';
 
 export interface RebuildRequest extends SourceRequest {
   /** The flags that a command on another host needs. */

@@ -1,9 +1,14 @@
-/** Replaces the member of this host in a cluster that has a quorum, as `member replace` does. */
+/** What `recover` does in a cluster that has a quorum: replaces this host's member, or checks that the cluster was not rolled back. */
+import { findWritesLeftBehind } from '../doctor/backups/left-behind.ts';
 import { openReplace, type ReplacePreview, type ReplaceRequest, type ReplaceTask } from '../member/replace/replace.ts';
+import { command } from '../util/quote.ts';
 import { type RecoverContext, withCluster } from './context.ts';
 import type { GatheredFacts } from './decide/types.ts';
 import { managerOf } from './host/service.ts';
 import type { Journal } from './journal.ts';
+import type { Situation } from './situation.ts';
+
+// § Replaces the member of this host in a cluster that has a quorum, as `member replace` does.
 
 const POLL_MS = 250;
 
@@ -49,4 +54,16 @@ export async function openLocalReplace(
   };
   const reaching = withCluster(context, { ...cluster, endpoints, discover: true });
   return { request, task: await openReplace(request, reaching, { timing: { pollMs: POLL_MS } }) };
+}
+
+// § A cluster that was rolled back looks healthy, so `recover` runs the comparison of `doctor` before it says so.
+
+export async function describeWritesLeftBehind({ quorum }: Pick<Situation, 'quorum'>, context: RecoverContext): Promise<string[]> {
+  const { stores, catalog } = context.inputs;
+  if (quorum === undefined || catalog === undefined) return [];
+  const subject = { cluster: context.cluster, view: quorum.view, access: quorum.access, context };
+  const findings = await findWritesLeftBehind(subject, { stores, catalog }, 'full');
+  return findings.map(({ measured, newerData }) =>
+    newerData === undefined ? measured : `${measured}. To go back there, add ${command(...newerData.args)}`,
+  );
 }

@@ -1,33 +1,40 @@
 /** Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing. */
+import { join } from 'node:path';
+import { withFile } from '../archive/file-access.ts';
+import type { KeyOptions } from '../backup/succession/in-etcd.ts';
+import type { MemberResponse } from '../backup/succession/member-responses.ts';
+import { openBolt } from '../boltdb/bolt.ts';
 import { isNewestAcceptedUnconfirmed, newestAcceptedBackup, newestFor } from '../catalog/choice.ts';
 import { chosenClusterIds } from '../catalog/generations/chosen-clusters.ts';
 import { acceptedClusterIds } from '../catalog/generations/cluster-ids.ts';
 import type { Backup, Catalog } from '../catalog/types.ts';
+import { findMemberDirectory } from '../data-dir/moved-away.ts';
 import { refuseUntrustedDataLinks } from '../data-dir/paths.ts';
 import { WardenError } from '../errors.ts';
 import { isListed } from '../etcd/cluster/split.ts';
+import { ownKey } from '../etcd/kv/own-keys.ts';
 import type { ListedMember } from '../etcd/types.ts';
 import { differenceIn } from '../format/history-comparison.ts';
-import { mergeSuccessions, type Succession } from '../format/succession.ts';
 import { graphOf } from '../format/succession-graph.ts';
-import type { StoredMember } from '../mvcc/members.ts';
+import { decodeSuccessions, mergeSuccessions, type Succession } from '../format/succession.ts';
+import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
+import { readNewestValue } from '../mvcc/newest-value.ts';
 import { settingOf } from '../platform/settings.ts';
+import { parseInitialCluster } from '../restore/build/identity.ts';
 import { type DataDirectory, endsBefore, inspectMemberData } from '../restore/from-member/inspect.ts';
 import { traceMembers } from '../restore/from-member/member-traces.ts';
-import { parseInitialCluster } from '../restore/build/identity.ts';
-import { openBase } from '../restore/prepare/open-member.ts';
-import type { MemberResponse } from '../backup/succession/member-responses.ts';
-import { maxOf } from '../util/values.ts';
 import { EMPTY_REVISION } from '../restore/loss/account/account.ts';
+import { openBase } from '../restore/prepare/open-member.ts';
+import { maxOf } from '../util/values.ts';
 import type { RecoverContext } from './context.ts';
-import { lateListIn, possibleJoinersOf } from './decide/late-members.ts';
-import { othersOf } from './decide/members.ts';
+import { lateListIn, othersOf, possibleJoinersOf } from './decide/members.ts';
 import type { DiskFacts, OldCluster, OldMember, PastRun, SituationFacts, StoredCluster } from './decide/types.ts';
 import { compareWithBackup } from './history.ts';
 import { serviceOf } from './host/service.ts';
-import { readSuccessionsOnDisk } from './host/stopped-database.ts';
 import type { LocalMember } from './host/types.ts';
 import { AddressProbe, listedOf, type Reads, type Recorded } from './old-cluster.ts';
+
+// § Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing.
 
 export interface Situation extends SituationFacts, Reads {
   readonly member: LocalMember;
@@ -338,4 +345,34 @@ function chooseCluster(
   const hasPeers = own !== undefined && own.members.length > 1;
   if (hasPeers || isSuperseded(identity.clusterId)) return own;
   return listingThisHost ?? own;
+}
+
+// § Reads from a member's database what the member would report if it were running. A damaged database shows nothing.
+
+/** Returns the succession records that concern this cluster. This reads the whole file. */
+export async function readSuccessionsOnDisk(
+  database: string | undefined,
+  clusterId: string,
+  { keyPrefix, signal }: KeyOptions,
+): Promise<Succession[]> {
+  if (database === undefined) return [];
+  const key = Buffer.from(ownKey(keyPrefix, 'succession'));
+  try {
+    const value = await withFile(database, async (file) => readNewestValue(await openBolt(file, signal), key, signal));
+    return value === undefined ? [] : graphOf(decodeSuccessions(value)).familyOf(clusterId).records;
+  } catch {
+    signal.throwIfAborted();
+    return [];
+  }
+}
+
+export async function readMembersIn(dataDir: string, signal: AbortSignal): Promise<readonly StoredMember[]> {
+  try {
+    const database = join(findMemberDirectory(dataDir), 'snap', 'db');
+    const { members } = await withFile(database, async (file) => readStoredMembers(await openBolt(file, signal), signal));
+    return members;
+  } catch {
+    signal.throwIfAborted();
+    return [];
+  }
 }

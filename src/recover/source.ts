@@ -22,14 +22,13 @@ import type { DatabaseSink } from '../restore/build/types.ts';
 import { provesDamage } from '../verify/verify.ts';
 import type { FixedSource } from '../restore/loss/stored.ts';
 import type { RecoverContext } from './context.ts';
-import { sourceChoices } from './decide/history.ts';
-import { findNewerMember, type LocalLog, newerElsewhere } from './decide/newer-data.ts';
+import { findNewerMember, type LocalLog, newerElsewhere, sourceChoices } from './decide/data.ts';
 import { hasNamedSource } from './decide/progress.ts';
 import { Refusal } from './decide/refusal.ts';
 import { alone } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Situation } from './situation.ts';
-import type { Rebuild } from './types.ts';
+import type { Rebuild } from './journal.ts';
 
 export interface SourceRequest {
   /** As the flags of `restore` give them. */

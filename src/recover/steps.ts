@@ -3,7 +3,7 @@ import { asError, errorDetails, ERRORS, WardenError } from '../errors.ts';
 import { probePort } from '../etcd/cluster/address-probes.ts';
 import { runHostCommand } from '../platform/start/tools.ts';
 import { controlKubelet, locateManifest } from '../platform/service/static-pods.ts';
-import type { HostStepName } from './decide/step-names.ts';
+import type { HostStepName } from './decide/types.ts';
 import { hasChangedHost } from './decide/progress.ts';
 import { Refusal } from './decide/refusal.ts';
 import { serviceOf, START_TIMEOUT_MS, startClients, stopClients } from './host/service.ts';

@@ -13,9 +13,8 @@ import { newSuccession } from '../backup/succession/record.ts';
 import type { Store } from '../store/types.ts';
 import { wait } from '../util/waiting.ts';
 import { hasConfiguredStore, type RecoverContext, withCluster } from './context.ts';
-import { withRestoredOrigins } from './decide/ancestors.ts';
+import { recordedIn, withRestoredOrigins } from './decide/progress.ts';
 import { allMembersOf } from './decide/members.ts';
-import { recordedIn } from './decide/progress.ts';
 import { type RebuildJournal, saveJournal } from './journal.ts';
 import { listedOf } from './old-cluster.ts';
 

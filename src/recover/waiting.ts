@@ -1,30 +1,42 @@
 /** Waits until the other members have stopped, and starts the new member only if no other host recovers the same cluster. */
+import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
 import { WardenError } from '../errors.ts';
 import { withMember } from '../etcd/client/member-client.ts';
+import { hex } from '../etcd/ids.ts';
 import { openMaintenanceClient } from '../etcd/kv/maintenance-client.ts';
 import { ownKey } from '../etcd/kv/own-keys.ts';
+import type { ListedMember } from '../etcd/types.ts';
 import { type Claim, CLAIM_SCHEMA } from '../format/claim.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import type { Store } from '../store/types.ts';
-import { listRecoveries, publishClaim } from '../backup/succession/claims.ts';
 import { pushAll } from '../util/arrays.ts';
 import { plural } from '../util/plural.ts';
-import { poll, AGAIN } from '../util/polling.ts';
+import { AGAIN, poll } from '../util/polling.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
-import { serveClaim } from './claim-port.ts';
 import { accessAt, type RecoverContext } from './context.ts';
-import { claimedBy } from './decide/ancestors.ts';
 import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
-import { locationOf, othersOf, ownClusterOf } from './decide/members.ts';
-import { hasChangedHost, recordedIn } from './decide/progress.ts';
+import {
+  addsHosts,
+  evaluateLateList,
+  type LateMember,
+  locationOf,
+  othersOf,
+  ownClusterOf,
+  possibleJoinersOf,
+  withLateMembers,
+} from './decide/members.ts';
+import { claimedBy, hasChangedHost, recordedIn } from './decide/progress.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
+import { locateOldData } from './host/old-data.ts';
 import { serviceOf, startAndWait } from './host/service.ts';
 import { type RebuildJournal, retireJournal, saveJournal } from './journal.ts';
-import { addLateMembers, addReportedMembers } from './late-members.ts';
 import { joinCommandOf } from './next-steps.ts';
-import { AddressProbe, type Recorded } from './old-cluster.ts';
+import { AddressProbe, type Recorded, serveClaim } from './old-cluster.ts';
+import { listedFrom, readMembersIn } from './situation.ts';
+
+// § Waits until the other members have stopped, and starts the new member only if no other host recovers the same cluster.
 
 const POLL_MS = 500;
 const KEY_TIMEOUT_MS = 3_000;
@@ -213,4 +225,56 @@ export async function isAnnounced(endpoint: string, clusterId: string, context: 
     withMember(accessAt(context, endpoint), endpoint, (client) => client.page(request, limited)),
   ).catch(() => undefined);
   return page?.records.some((record) => parseKeyValue(record).value.toString() === clusterId) === true;
+}
+
+// § Adds to a rebuild the members that have joined its old cluster since the confirmation. Each function returns the names
+// of the members that the rebuild now has to wait for, and refuses if others have to be declared lost.
+
+/** Reads the member list of the old data, and asks the hosts of earlier clusters. */
+async function addLateMembers(journal: RebuildJournal, context: RecoverContext): Promise<string[]> {
+  const { member, rebuild } = journal;
+  const probe = new AddressProbe(member, context);
+  const wasMember = member.identity?.clusterId === ownClusterOf(rebuild).clusterId;
+  const oldData = wasMember ? await locateOldData(journal) : undefined;
+  const onDisk = oldData === undefined ? [] : await readMembersIn(oldData.dataDir, context.signal);
+  const listed = await addMemberList(journal, onDisk.map(listedFrom), probe);
+  return [...listed, ...(await addRespondingJoiners(journal, probe))];
+}
+
+/** Fetches the member list from each old member that has responded to the probe. */
+async function addReportedMembers(journal: RebuildJournal, probe: AddressProbe): Promise<string[]> {
+  const { clusterId } = ownClusterOf(journal.rebuild);
+  const responding = (await probe.responses()).filter((each) => each.clusterId === clusterId && each.status !== undefined);
+  const lists = await Promise.all(responding.map((each) => probe.fetchMembers(each)));
+  const names: string[] = [];
+  for (const list of lists) pushAll(names, await addMemberList(journal, list, probe));
+  return names;
+}
+
+async function addMemberList(journal: RebuildJournal, members: readonly ListedMember[], probe: AddressProbe): Promise<string[]> {
+  const { rebuild } = journal;
+  const identities = members.map(({ id, peerUrls }) => ({ id: hex(id), peerUrls }));
+  if (!addsHosts(identities, rebuild.clusters)) return [];
+  const list = await probe.describe(ownClusterOf(rebuild).clusterId, members);
+  const { running, refusal } = evaluateLateList(list, rebuild);
+  if (running.length === 0 && refusal === undefined) return [];
+  rebuild.clusters = [...rebuild.clusters, list];
+  await saveJournal(journal);
+  if (refusal !== undefined) throw refusal;
+  return running;
+}
+
+async function addRespondingJoiners({ rebuild, earlier }: RebuildJournal, probe: AddressProbe): Promise<string[]> {
+  const found = await Promise.all(
+    possibleJoinersOf(rebuild.clusters, earlier).map(async (former): Promise<LateMember[]> => {
+      const clientUrls = probe.clientUrlsOf(former);
+      const response = await probe.responseAt(clientUrls);
+      return response === undefined ? [] : [{ clusterId: response.clusterId, member: { ...former, id: response.memberId, clientUrls } }];
+    }),
+  );
+  const known = othersOf(rebuild.clusters);
+  rebuild.clusters = withLateMembers(rebuild.clusters, found.flat());
+  return othersOf(rebuild.clusters)
+    .filter((other) => !known.includes(other))
+    .map(({ name }) => name);
 }

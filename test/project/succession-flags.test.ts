@@ -12,7 +12,7 @@ const ALLOWED = {
   'format/succession.ts': 'the codec, which also merges and marks records',
   'format/claim.ts': 'the codec of claims, which have a `withdrawn` of their own',
   'recover/waiting.ts': 'withdraws a claim',
-  'recover/statefulset/surroundings.ts': 'withdraws a claim',
+  'recover/statefulset/tasks.ts': 'withdraws a claim',
 };
 
 test('only the graph, the codecs and the writers use `withdrawn` and `contested`', () => {

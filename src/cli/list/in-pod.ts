@@ -1,7 +1,7 @@
 /** Implements `list --statefulset` and `list --cronjob`: prints what `list` prints in a pod. */
 import { usageError } from '../../errors.ts';
 import { parseReference, type WorkloadReference } from '../../platform/statefulset/workload.ts';
-import { listInPod } from '../../recover/listing/list.ts';
+import { listInPod } from '../../recover/list-in-pod.ts';
 import type { CommandResult, Invocation } from '../command.ts';
 import { flagOf } from '../options.ts';
 import { printNote } from '../output/terminal.ts';

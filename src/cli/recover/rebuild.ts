@@ -5,7 +5,7 @@ import { recordedIn } from '../../recover/decide/progress.ts';
 import type { Command, RebuildDecision } from '../../recover/decide/types.ts';
 import { finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import type { RebuildJournal } from '../../recover/journal.ts';
-import type { Health } from '../../recover/kubeadm/health.ts';
+import type { Health } from '../../recover/kubeadm/api-server.ts';
 import { cleanUpSteps, evictionTimeOf, namesText, overdueNodesOf, stepsAfterRebuild } from '../../recover/next-steps.ts';
 import type { RebuildRequest } from '../../recover/rebuild.ts';
 import { prepareRebuild, prepareResume, type Rebuilt } from '../../recover/run/rebuild.ts';

@@ -16,12 +16,12 @@ import type { Command, CommandMode, JoinDecision, NothingToDo, RepairDecision, U
 import { staleLeaderWarningsOf } from '../../recover/decide/undo.ts';
 import { finishedNotes, finishedRebuildOf, rerunWarnings } from '../../recover/earlier-attempts.ts';
 import { serviceOf } from '../../recover/host/service.ts';
-import { describeWritesLeftBehind } from '../../recover/left-behind.ts';
+import { describeWritesLeftBehind } from '../../recover/repair.ts';
 import { cleanUpSteps, restartSteps } from '../../recover/next-steps.ts';
 import { gathered, type PlanRequest, planRun } from '../../recover/plan.ts';
 import { findHost, type HostRequest, withHost } from '../../recover/run/host.ts';
 import { type PreparedJoin, prepareJoin } from '../../recover/run/join.ts';
-import { prepareRepair } from '../../recover/run/repair.ts';
+import { prepareRepair } from '../../recover/run/perform.ts';
 import { prepareUndo, readBumpConsent, readWaysFurtherBack } from '../../recover/run/undo.ts';
 import { HELPER_VARIABLE } from '../../recover/statefulset/protocol.ts';
 import { lineOf } from '../../step.ts';

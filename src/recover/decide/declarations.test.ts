@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { advising, clusterOf, rebuildRun, saying } from '../../../test/support/recovery-facts.ts';
 import { findUndeclared, isDeclared, lostAfterResume, resolveLost } from './members.ts';
-import { findNewerMember } from './newer-data.ts';
+import { findNewerMember } from './data.ts';
 
 const cluster = clusterOf(['self', 'stopped', 'unknown', 'responds']);
 

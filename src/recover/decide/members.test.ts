@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { findUndeclared, lostHostsOf, mustBeDeclared, resolveLost } from './members.ts';
-import { hasNewerLog } from './newer-data.ts';
+import { hasNewerLog } from './data.ts';
 import type { OldCluster, OldMember } from './types.ts';
 
 function clusterOf(...states: (OldMember['state'] | 'learner')[]): OldCluster {

@@ -1,8 +1,7 @@
 /** The order of the steps. */
 import { hasChangedHost, RECORD_STEP, WAITING_STEP } from './progress.ts';
 import { othersOf } from './members.ts';
-import type { JoinStepName, RebuildStepName, UndoStepName } from './step-names.ts';
-import type { ConfirmedRebuild, PastRun } from './types.ts';
+import type { ConfirmedRebuild, JoinStepName, PastRun, RebuildStepName, UndoStepName } from './types.ts';
 
 export interface HostShape {
   readonly hasData: boolean;

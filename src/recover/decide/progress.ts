@@ -1,7 +1,12 @@
-/** What a journal says about the state of its host. */
+/** What a journal says about the state of its host, and which earlier recoveries a recovery must name. */
+import { MAX_PREDECESSORS } from '../../format/claim.ts';
+import { graphOf } from '../../format/succession-graph.ts';
+import { mergeSuccessions, type Succession } from '../../format/succession.ts';
 import { command } from '../../util/quote.ts';
 import { Refusal } from './refusal.ts';
-import type { Command, HostFacts, PastRun } from './types.ts';
+import type { Command, HostFacts, PastRebuild, PastRun } from './types.ts';
+
+// § What a journal says about the state of its host.
 
 /** After this step, the new cluster has taken the place of the old one. */
 export const RECORD_STEP = 'record';
@@ -82,4 +87,32 @@ export function overtakenRefusal({ dataDir }: HostFacts): Refusal {
     `an interrupted recovery cannot continue, because ${dataDir} no longer has the data that it built`,
     'end it with `etcd-warden recover --undo`, which leaves that directory as it is',
   );
+}
+
+// § Finds the earlier recoveries that a recovery must name.
+
+/** Returns the clusters that this recovery replaces, and then those that the earlier ones have replaced. */
+export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): string[] {
+  const ids = rebuild.clusters.flatMap(({ clusterId }) => clusterId ?? []);
+  const graph = graphOf(records);
+  const earlier = ids.flatMap((id) => graph.ancestryOf(id).links.toReversed());
+  return [...new Set([...ids, ...earlier.map(({ predecessor }) => predecessor)])];
+}
+
+/**
+ * Adds the recoveries that have led to the old clusters, if only the restored data knows them: a backup can reach a store
+ * that the record of its recovery has missed.
+ */
+export function withRestoredOrigins({ rebuild }: PastRebuild, known: readonly Succession[], restored: readonly Succession[]): Succession[] {
+  const graph = graphOf(restored);
+  const origins = new Set(rebuild.clusters.flatMap(({ clusterId }) => graph.ancestryOf(clusterId).records));
+  const unknown = [...origins].filter(({ id }) => known.every((each) => each.id !== id));
+  // Without its withdrawal, an undone recovery of an added cluster would become a rival.
+  const undone = unknown.length === 0 ? [] : graph.linksIn('undone').map(({ record }) => record);
+  return mergeSuccessions([...unknown, ...undone, ...known]);
+}
+
+/** A claim names the ancestors too, because a host and the stores may both have missed the recoveries in between. */
+export function claimedBy(run: PastRebuild, records: readonly Succession[]): string[] {
+  return ancestorsOf(run, records).slice(0, MAX_PREDECESSORS);
 }

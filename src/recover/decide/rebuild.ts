@@ -1,8 +1,7 @@
 /** Decides whether a rebuild may start or continue, which clusters it supersedes, and which members have to stop. */
 import { command as commandOf } from '../../util/quote.ts';
 import { findReturnedQuorum, yieldsToQuorum } from './gates.ts';
-import { findContradictedBackup, findOtherHistory, sourceChoices } from './history.ts';
-import { findFaultBesideData, isOnlyStopped } from './intact-data.ts';
+import { findContradictedBackup, findFaultBesideData, findOtherHistory, isOnlyStopped, sourceChoices } from './data.ts';
 import {
   hasMemberId,
   isDeclared,
@@ -28,10 +27,10 @@ import type {
   OldMember,
   PastRebuild,
   RebuildDecision,
+  RecoveryStepName,
   SituationFacts,
 } from './types.ts';
 import { memberText } from '../../util/names.ts';
-import type { RecoveryStepName } from './step-names.ts';
 
 type Outcome = Gather | Refusal | RebuildDecision;
 

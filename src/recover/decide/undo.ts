@@ -3,7 +3,7 @@ import { graphOf } from '../../format/succession-graph.ts';
 import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
-import { ancestorsOf } from './ancestors.ts';
+import { ancestorsOf, isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import {
   isDeclared,
   isNamedIn,
@@ -17,7 +17,6 @@ import {
   quorumOf,
   wordsOf,
 } from './members.ts';
-import { isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type {
   BumpReversal,

@@ -9,7 +9,7 @@ import type { Command } from '../../step.ts';
 import { createCa } from '../../../test/support/network/certificates.ts';
 import { checkEndpoint, waitForApiServer } from './api-server.ts';
 import { endpointUrlOf } from './client.ts';
-import { newHostCommands } from './new-hosts.ts';
+import { newHostCommands } from '../next-steps.ts';
 
 const { signal } = new AbortController();
 const ca = createCa();

@@ -10,12 +10,11 @@ import { configurationText, encryptedValue, type TestKey, testKey } from '../../
 import { createCa } from '../../../test/support/network/certificates.ts';
 import { writeTar } from '../../archive/tar.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
-import { dataReaderOf } from './cluster-data.ts';
+import { dataReaderOf } from './keys.ts';
 import { type FileSet, readArchive } from './file-sets.ts';
 import { evaluatePreflight, type Rendered, type RenderRequest } from './kubeadm.ts';
 import { describePod, PODS, withAddress, withEncryption, withFlags } from './manifests.ts';
-import { planRebuild, type Rebuild } from './rebuild.ts';
-import { stepsAfterNewControlPlane } from './rebuild-text.ts';
+import { planRebuild, type Rebuild, stepsAfterNewControlPlane } from './rebuild.ts';
 
 type Files = Record<string, string>;
 

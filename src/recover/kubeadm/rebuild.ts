@@ -3,23 +3,33 @@ import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import { basename, dirname } from 'node:path';
 import { refused } from '../../errors.ts';
-import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
 import { isObject, listOf, partOf, textOf } from '../../kubernetes/json.ts';
 import type { JsonObject } from '../../kubernetes/types.ts';
+import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { parseYaml } from '../../platform/settings.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
+import { memberLocation, type Step } from '../../step.ts';
+import { command } from '../../util/quote.ts';
 import { advertisedIn, chooseAddress, describeOldNetwork, obsoleteUrlOf, refuseOtherFamily } from './addresses.ts';
-import { KUBERNETES_DIRECTORY, urlOf } from './client.ts';
-import type { ClusterData, DataReader } from './cluster-data.ts';
+import { ADMIN_KUBECONFIG, KUBERNETES_DIRECTORY, urlOf } from './client.ts';
 import { describeApiServer, type FileSet, generatedText, type LazyFileSet, readHostFiles, textIn, THIS_HOST } from './file-sets.ts';
 import type { PlannedFile } from './install.ts';
-import { chooseEncryption, chooseKeys, isForeign, type KeyName } from './keys.ts';
-import { checkVersions, render, type RenderRequest } from './kubeadm.ts';
-import { KUBELET_FLAGS, KUBELET_KUBECONFIG, planKubeletAddress, planKubeletCredentials, readNodeName } from './kubelet.ts';
+import { chooseEncryption, chooseKeys, type ClusterData, costsOf, type DataReader, isForeign, type KeyName } from './keys.ts';
+import {
+  checkVersions,
+  KUBELET_FLAGS,
+  KUBELET_KUBECONFIG,
+  planKubeletAddress,
+  planKubeletCredentials,
+  readNodeName,
+  render,
+  type RenderRequest,
+} from './kubeadm.ts';
 import type { Pod } from './manifests.ts';
-import { type PlannedPods, planStaticPods } from './static-pods.ts';
-import type { NewNode, OldControlPlane, RecoveredCluster } from './types.ts';
+import { type NewNode, type OldControlPlane, type PlannedPods, planStaticPods, type RecoveredCluster } from './static-pods.ts';
+
+// § Plans a control plane for a new host, or for one whose address has changed. Planning changes nothing on the host.
 
 export interface RebuildRequest {
   readonly readData: DataReader;
@@ -257,4 +267,67 @@ function withNames(cluster: JsonObject, oldCertificate: string | undefined): Jso
   }
   const apiServer = isObject(cluster['apiServer']) ? cluster['apiServer'] : {};
   return { ...cluster, apiServer: { ...apiServer, certSANs: [...new Set([...listOf(apiServer['certSANs']), ...names])] } };
+}
+
+// § What the operator reads about a rebuilt control plane: before the question, and at the end.
+
+/** Returns sentences without a period. */
+export function describeRebuild({ name, address, server, version, endpoint, oldServer, filesFrom, createdKeys }: RebuildFacts): string[] {
+  const sources = filesFrom.length === 0 ? '' : `, and the keys and files of ${filesFrom.join(' and ')}`;
+  return [
+    `builds a control plane of Kubernetes ${version} on ${memberLocation(name, address)}, with new certificates${sources}`,
+    ...(createdKeys.length === 0
+      ? []
+      : [`creates ${createdKeys.map((key) => `${key}.key`).join(', ')}: ${costsOf(createdKeys).join('; ')}`]),
+    ...(endpoint === undefined || endpoint === server ? [] : [`the cluster's endpoint ${endpoint} must point to ${server}`]),
+    ...(oldServer === undefined ? [] : [describeMove(oldServer, server)]),
+  ];
+}
+
+export function describeMove(oldServer: string, server: string): string {
+  return `changes ${oldServer} to ${server} in this host's kubeconfigs, and in the ConfigMaps kubeadm-config, cluster-info and kube-proxy. Each worker then needs a command`;
+}
+
+export function stepsAfterNewControlPlane(facts: Pick<RebuildFacts, 'name' | 'address' | 'server' | 'oldServer' | 'createdKeys'>): Step[] {
+  const { name, address, server, oldServer, createdKeys } = facts;
+  // The workers of kubespray use a proxy of their own, which has all API servers.
+  const edit = `/localhost\\|127.0.0.1/!s|server: .*|server: ${server}|`;
+  const here = memberLocation(name, address);
+  const kubectl = (...args: string[]): string => command('kubectl', '--kubeconfig', ADMIN_KUBECONFIG, ...args);
+  const isNewCa = createdKeys.includes('ca');
+  const steps: (Step | false)[] = [
+    oldServer !== undefined &&
+      !isNewCa && {
+        title: 'point the kubelet to the new address',
+        where: 'each worker',
+        commands: [command('sed', '-i.before-recover', edit, KUBELET_KUBECONFIG), 'systemctl restart kubelet'],
+      },
+    isNewCa && {
+      title: 'print a join command, and run it on each worker after `kubeadm reset`',
+      why: 'the workers do not trust the new CA. Do not reset an old control-plane host before you have copied its etcd data',
+      where: here,
+      commands: ['kubeadm token create --print-join-command'],
+    },
+    oldServer !== undefined && {
+      title: 'restart kube-proxy, if the cluster has it',
+      why: 'it reads the address only when it starts. So does a network plugin that has the address in its own settings, such as Cilium',
+      where: here,
+      commands: [kubectl('-n', 'kube-system', 'delete', 'pods', '--selector=k8s-app=kube-proxy', '--wait=false')],
+    },
+    createdKeys.includes('sa') && {
+      title: 'restart all pods, and create the Secrets of long-lived service account tokens again',
+      why: 'the old key signed their tokens',
+      where: here,
+      commands: [kubectl('get', 'secrets', '--all-namespaces', '--field-selector=type=kubernetes.io/service-account-token')],
+      decision: true,
+    },
+    (isNewCa || oldServer !== undefined) && {
+      title: isNewCa
+        ? `replace all other kubeconfigs, such as ~/.kube/config, starting from ${ADMIN_KUBECONFIG}`
+        : `change the server to ${server} in all other kubeconfigs, such as ~/.kube/config`,
+      commands: [],
+      decision: true,
+    },
+  ];
+  return steps.filter((step) => step !== false);
 }

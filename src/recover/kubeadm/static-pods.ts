@@ -1,10 +1,11 @@
 /** Plans the static pods of a new control plane: their manifests, and the files that they read. */
 import { join } from 'node:path';
-import { isWithin } from '../../util/mounts.ts';
 import { refused } from '../../errors.ts';
+import type { JsonObject } from '../../kubernetes/types.ts';
 import { exists } from '../../platform/instances/files.ts';
 import { manifestPathOf, MANIFESTS } from '../../platform/static-pods.ts';
-import type { ClusterData, DataReader } from './cluster-data.ts';
+import { isWithin } from '../../util/mounts.ts';
+import type { OldNetwork } from './addresses.ts';
 import {
   describeApiServer,
   type FileContent,
@@ -16,10 +17,11 @@ import {
   textIn,
   THIS_HOST,
 } from './file-sets.ts';
-import { isForeign, tryEncryption } from './keys.ts';
-import { KUBELET_KUBECONFIG } from './kubelet.ts';
+import { type ChosenKeys, type ClusterData, type DataReader, type EncryptionFile, isForeign, tryEncryption } from './keys.ts';
+import { KUBELET_KUBECONFIG } from './kubeadm.ts';
 import { describePod, ENCRYPTION_FLAG, type Pod, PODS, withAddress, withEncryption, withFlags } from './manifests.ts';
-import type { NewNode, OldControlPlane, RecoveredCluster } from './types.ts';
+
+// § Plans the static pods of a new control plane: their manifests, and the files that they read.
 
 type Manifests = Record<Pod, string>;
 
@@ -138,4 +140,38 @@ async function checkUnusedEncryption(
   const { fault } = await tryEncryption({ path, text, from: THIS_HOST }, readData);
   if (fault !== undefined)
     throw refused(`the API server could not read the data: ${fault}`, `put a corrected configuration at ${path}, and run the same command`);
+}
+
+// § The results of the phases that plan a control plane.
+
+/** What the data to recover says about its Kubernetes cluster. */
+export interface RecoveredCluster {
+  readonly data: ClusterData;
+  /** Undefined if the data is not encrypted at rest. */
+  readonly encryption: EncryptionFile | undefined;
+  /** kubeadm's ClusterConfiguration. */
+  readonly configuration: JsonObject;
+  readonly version: string;
+  readonly certificatesDir: string;
+}
+
+/** What this host and the backups still have of the old control plane. */
+export interface OldControlPlane extends OldNetwork {
+  readonly keys: ChosenKeys;
+  /** The files of one control-plane host. The set is empty if none were found. */
+  readonly host: FileSet;
+}
+
+/** This host as a control-plane node. */
+export interface NewNode {
+  readonly name: string;
+  /** The host is a node of the cluster already, so its kubelet keeps its settings. */
+  readonly hasJoined: boolean;
+  readonly address: string;
+  /** The URL of its API server. */
+  readonly server: string;
+  /** The files that kubeadm has generated for it. */
+  readonly generated: FileSet;
+  /** From kubeadm's preflight checks. */
+  readonly warnings: readonly string[];
 }

@@ -1,18 +1,31 @@
 /** Finds the member of this host, how to connect to it, and what an earlier run has left. */
+import { probeAddresses } from '../../backup/succession/member-responses.ts';
 import type { ClusterConfig } from '../../config/types.ts';
+import { isHttp, votersInSettings } from '../../doctor/host/addresses.ts';
 import { refused, WardenError } from '../../errors.ts';
+import { accessOf, withoutLogin } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
+import { isServing } from '../../platform/service/start.ts';
 import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../control-plane.ts';
 import { hasStoppedHost, isUnfinished } from '../decide/progress.ts';
 import type { HostFacts } from '../decide/types.ts';
-import { chooseInstance, findConnection, isManaged, readLocalMember, refuseMaskedUnit, withLocalTls } from '../host/local-member.ts';
-import { withLoginEndpoints } from '../host/login-endpoints.ts';
-import type { LocalMember } from '../host/types.ts';
+import {
+  chooseInstance,
+  findConnection,
+  isManaged,
+  readLocalMember,
+  refuseMaskedUnit,
+  withHostOf,
+  withLocalTls,
+} from '../host/local-member.ts';
 import { withHostLock } from '../host/lock.ts';
+import type { LocalMember } from '../host/types.ts';
 import { readJournal, type SavedJournal } from '../journal.ts';
 import { HostStateError, withHostState } from '../steps.ts';
 import type { HostRun } from './perform.ts';
+
+// § Finds the member of this host, how to connect to it, and what an earlier run has left.
 
 type Connection = Awaited<ReturnType<typeof findConnection>>['connection'];
 
@@ -125,4 +138,24 @@ function refuseWithoutReset(error: unknown, dataDir: string): void {
   if (!(error instanceof WardenError) || error.code !== 'refused') return;
   const warning = `Do not reset this node: kubeadm would delete ${dataDir}, which may have the newest data. Copy that directory first`;
   throw refused(error.message, [error.hint, warning].filter(Boolean).join('. '));
+}
+
+// § Finds where to log in while this host's member is down, if the operator has given a password but no endpoints.
+
+/**
+ * Only configured endpoints get the password. The hosts in etcd's own `initial-cluster` count as such, but that setting
+ * can be out of date. So a host must first present a certificate from the CA, and the cluster ID of this host's data.
+ */
+async function withLoginEndpoints(cluster: ClusterConfig, instance: EtcdInstance, signal: AbortSignal): Promise<ClusterConfig> {
+  const [localUrl = ''] = cluster.endpoints;
+  const verifiesHosts = localUrl.startsWith('https:') && !cluster.tls.insecureSkipVerify;
+  if (cluster.user === undefined || !verifiesHosts || (await isServing(localUrl, signal))) return cluster;
+  const peers = votersInSettings(instance).filter(({ name }) => name !== instance.effective.name);
+  const urls = peers.flatMap(({ peerUrls }) => peerUrls.filter((url) => isHttp(url))).map((url) => withHostOf(url, localUrl));
+  const anonymous = withoutLogin(accessOf(cluster));
+  const memberResponses = await probeAddresses(anonymous, urls, { keyPrefix: cluster.keyPrefix, signal });
+  // A member without data has no cluster ID. Then the hosts must agree on one.
+  const clusterId = instance.identity?.clusterId ?? memberResponses[0]?.clusterId;
+  if (memberResponses.some((each) => each.clusterId !== clusterId)) return cluster;
+  return { ...cluster, endpoints: [...cluster.endpoints, ...memberResponses.map(({ endpoint }) => endpoint)] };
 }

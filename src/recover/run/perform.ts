@@ -1,15 +1,22 @@
-/** Runs the confirmed steps on this host, and keeps its journal. */
+/** Runs the confirmed steps of a recovery or a repair on this host, and keeps its journal. */
 import type { DataPaths } from '../../data-dir/data-dir.ts';
-import type { LossAccount } from '../../restore/loss/account/types.ts';
+import { errorDetails } from '../../errors.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
+import type { ReplaceTask } from '../../member/replace/replace.ts';
+import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { saveWarningsOf } from '../../restore/loss/copies.ts';
+import { maximum } from '../../util/arrays.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
+import { checkHost } from '../host/local-member.ts';
 import type { LocalMember } from '../host/types.ts';
 import { retireJournal, type SavedJournal, saveJournal } from '../journal.ts';
-import type { Readings } from '../plan.ts';
-import { withHostState } from '../steps.ts';
-import { type RecoveryStep, runSteps } from './runner.ts';
+import { gathered, type Readings } from '../plan.ts';
+import type { Replacement } from '../repair.ts';
+import { describeEtcdState, HostStateError, withHostState } from '../steps.ts';
+import { despiteHangup, type RecoveryStep, runSteps } from './runner.ts';
+
+// § Runs the confirmed steps on this host, and keeps its journal.
 
 /** One run of `recover` on this host, after its decision. */
 export interface HostRun {
@@ -63,4 +70,35 @@ export function withSaveCommand(
   keptData = 'the recovered data',
 ): ProcedureOutcome {
   return { ...outcome, warnings: [...outcome.warnings, ...saveWarningsOf(loss.givenUp, moved, keptData)] };
+}
+
+// § Prepares the repair of this host's member, in a cluster that has a quorum.
+
+/** The caller closes the task. */
+export async function prepareRepair({
+  context,
+  member,
+  journal,
+  readings,
+}: HostRun): Promise<Replacement & { readonly warnings: readonly string[] }> {
+  const { request, task } = gathered(readings, 'replacement');
+  const { quorum, memberResponses } = gathered(readings, 'situation');
+  const sizes = (quorum?.view.members ?? []).map(({ status }) => status?.dbSize ?? 0);
+  const warnings = await checkHost(member, { joins: true, databaseBytes: maximum([0, ...sizes]), memberResponses }, context).catch(
+    async (error: unknown) => {
+      await task.close();
+      throw error;
+    },
+  );
+  const run: ReplaceTask['run'] = async (events) => {
+    const outcome = await despiteHangup(() => task.run(events), context.signal).catch(async (error: unknown) => {
+      // A member that was removed cannot return, so a repair has no undo.
+      const { code, message, hint = 'run the same command again to continue' } = errorDetails(error);
+      throw new HostStateError(code, `${message}; ${await describeEtcdState(member)}`, { hint, cause: error });
+    });
+    // The member of the last run is gone, so that run cannot be undone any more.
+    if (journal !== undefined) await retireJournal(journal);
+    return outcome;
+  };
+  return { request, task: { ...task, run }, warnings };
 }

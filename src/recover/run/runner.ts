@@ -4,8 +4,7 @@ import { type DueStep, type ProcedureOutcome, runProcedure, type StepNote } from
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import type { RecoverContext } from '../context.ts';
 import { WAITING_STEP } from '../decide/progress.ts';
-import type { RunProgress } from '../decide/types.ts';
-import type { RecoveryStepName } from '../decide/step-names.ts';
+import type { RecoveryStepName, RunProgress } from '../decide/types.ts';
 
 export interface StepWork<Journal, Context = RecoverContext> {
   /** In the imperative, for the screen. */

@@ -18,7 +18,7 @@ import { majorityOf } from '../decide/members.ts';
 import { START_TIMEOUT_MS } from '../host/service.ts';
 import { verdictOf } from '../rebuild.ts';
 import { makeRoom, type RoomContext } from '../room.ts';
-import type { Rebuild } from '../types.ts';
+import type { Rebuild } from '../journal.ts';
 
 /** With a quorum, the recovery goes on without a member that is this late. */
 const LATE_MEMBER_MS = 120_000;

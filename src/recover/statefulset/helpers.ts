@@ -13,8 +13,16 @@ import type { PodMember } from '../../restore/plan/statefulset/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { version } from '../../version.ts';
 import { Refusal } from '../decide/refusal.ts';
-import { assumedOwnerOf, HELPER_LABEL, type HelperImage, type HelperInput, type Placement, runsAsImageUser } from './helper-manifest.ts';
-import { startHelperPod, UnfitImage } from './helper-pod.ts';
+import {
+  assumedOwnerOf,
+  HELPER_LABEL,
+  type HelperImage,
+  type HelperInput,
+  type Placement,
+  runsAsImageUser,
+  startHelperPod,
+  UnfitImage,
+} from './helper-pod.ts';
 import { recreatePod } from './pods.ts';
 import { DEFAULT_BASE_IMAGE, NODE_ARCHITECTURE, ProgramSender, THIS_PROGRAM } from './program.ts';
 import {

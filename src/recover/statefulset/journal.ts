@@ -16,7 +16,7 @@ import { omissionsOf } from '../../restore/loss/stored.ts';
 import { poll, AGAIN } from '../../util/polling.ts';
 import type { Histories, PastPodRun } from '../decide/pods/types.ts';
 import type { BuiltCluster } from '../succession.ts';
-import type { Rebuild } from '../types.ts';
+import type { Rebuild } from '../journal.ts';
 import type { BuiltDatabase } from './protocol.ts';
 
 export const JOURNAL_SCHEMA = 1;

@@ -1,18 +1,21 @@
 /** Sends this program into a helper pod whose image lacks it. That needs a shell, coreutils and gzip there. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { readFile, realpath } from 'node:fs/promises';
+import { readdir, readFile, realpath } from 'node:fs/promises';
 import { machine } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isSea } from 'node:sea';
 import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
+import { exists } from '../../data-dir/files.ts';
 import { refused, WardenError } from '../../errors.ts';
 import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
+import { pushAll } from '../../util/arrays.ts';
 import { UnfitImage } from './helper-pod.ts';
-import { listInstalledFiles } from './installation.ts';
+
+// § Sends this program into a helper pod whose image lacks it. That needs a shell, coreutils and gzip there.
 
 /** The single executable needs only glibc and libstdc++. With Node in the image, the npm package runs on any architecture. */
 export const DEFAULT_BASE_IMAGE = isSea() ? 'docker.io/library/debian:13-slim' : 'docker.io/library/node:24-slim';
@@ -149,4 +152,64 @@ async function run(exec: Exec, argv: readonly string[], input?: Buffer): Promise
   if (input !== undefined) child.stdin.write(input);
   const [output, error] = await Promise.all([text(child.stdout).catch(() => ''), failure]);
   return error ?? output;
+}
+
+// § Lists the files that an installation needs in order to run on another host with Node.
+
+/** Types, tests, source maps, documents, and the builds for bundlers and browsers. */
+const NEVER_LOADED = /\.(?:d\.[cm]?ts|test\.ts|map|md)$|^(?:dist-types|react-native)$/;
+
+type Manifest = Partial<Record<'dependencies' | 'optionalDependencies' | 'peerDependencies', Record<string, string>>>;
+
+/**
+ * The npm package is a bundle. A checkout and an installation from git run the source, which needs its dependencies.
+ * @returns absolute paths
+ * @throws WardenError `refused` if a dependency is missing
+ */
+async function listInstalledFiles(root: string): Promise<string[]> {
+  const bin = await listFiles(join(root, 'bin'));
+  if (!(await exists(join(root, 'src')))) return [...bin, ...(await listFiles(join(root, 'dist')))];
+  const files = [...bin, join(root, 'package.json'), ...(await listFiles(join(root, 'src')))];
+  // The loop also visits the packages that it adds.
+  const packages = new Set(await findDependencies(root));
+  for (const directory of packages) {
+    pushAll(files, await listFiles(directory));
+    for (const dependency of await findDependencies(directory)) packages.add(dependency);
+  }
+  return files;
+}
+
+async function listFiles(directory: string): Promise<string[]> {
+  const files: string[] = [];
+  for (const entry of await readdir(directory, { withFileTypes: true })) {
+    if (entry.name === 'node_modules' || NEVER_LOADED.test(entry.name)) continue;
+    const path = join(directory, entry.name);
+    if (entry.isDirectory()) pushAll(files, await listFiles(path));
+    else if (entry.isFile()) files.push(path);
+  }
+  return files;
+}
+
+async function findDependencies(directory: string): Promise<string[]> {
+  const manifest = JSON.parse(await readFile(join(directory, 'package.json'), 'utf8')) as Manifest;
+  const optional = { ...manifest.optionalDependencies, ...manifest.peerDependencies };
+  const found: string[] = [];
+  for (const name of Object.keys({ ...manifest.dependencies, ...optional })) {
+    const path = await findPackage(name, directory);
+    if (path !== undefined) found.push(path);
+    else if (!(name in optional))
+      throw refused(
+        `this installation cannot be sent into the helper pods: the package ${name}, which ${directory} needs, is not installed`,
+        'use the single executable or the npm package, or name an image with --image',
+      );
+  }
+  return found;
+}
+
+/** Searches as Node does. `require.resolve` fails for a package that does not export its package.json. */
+async function findPackage(name: string, from: string): Promise<string | undefined> {
+  const path = join(from, 'node_modules', name);
+  if (await exists(join(path, 'package.json'))) return path;
+  const parent = dirname(from);
+  return parent === from ? undefined : findPackage(name, parent);
 }

@@ -1,10 +1,10 @@
-/** What the steps do that rebuild the cluster of a StatefulSet, and those that take that back. `decide/pods/order.ts` orders them. */
+/** What the steps do that rebuild the cluster of a StatefulSet, and those that take that back. `decide/pods/progress.ts` orders them. */
 import { WardenError } from '../../errors.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { StepNote } from '../../member/procedure.ts';
 import { yieldsToQuorum } from '../decide/gates.ts';
-import type { PodRebuildStepName, PodUndoStepName } from '../decide/step-names.ts';
+import type { PodRebuildStepName, PodUndoStepName } from '../decide/types.ts';
 import { contentOf } from '../decide/pods/progress.ts';
 import type { VolumeBefore } from '../decide/pods/types.ts';
 import { findOvertaker, needsNewPvc } from '../decide/pods/volumes.ts';

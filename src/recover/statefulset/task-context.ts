@@ -10,7 +10,7 @@ import type { LocalMember } from '../host/types.ts';
 import type { SourceRequest } from '../source.ts';
 import { configuredQuotaOf } from '../../platform/quota-setting.ts';
 import { type Channel, HELPER_DIRECTORY, type TaskRequest } from './protocol.ts';
-import { volumeService } from './volume-service.ts';
+import { volumeService } from './hold.ts';
 
 /** A helper in etcd's own image has no such copy, and finds the binary on its PATH. */
 const ETCD = `${HELPER_DIRECTORY}/etcd`;

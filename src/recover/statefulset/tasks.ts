@@ -2,20 +2,20 @@
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { withFile } from '../../archive/file-access.ts';
+import { listClaims, listRecoveries, publishClaim } from '../../backup/succession/claims.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { takeFingerprints } from '../../catalog/history/fingerprints.ts';
+import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';
+import { exists } from '../../data-dir/files.ts';
+import { databaseOf } from '../../data-dir/paths.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
-import { asWithdrawn } from '../../format/succession.ts';
+import { type Claim, CLAIM_SCHEMA } from '../../format/claim.ts';
 import { graphOf } from '../../format/succession-graph.ts';
+import { asWithdrawn, mergeSuccessions } from '../../format/succession.ts';
 import type { RestoreRecord } from '../../format/types.ts';
-import { type DataPaths, hasData, walDirectoryOf } from '../../data-dir/data-dir.ts';
-import { exists } from '../../data-dir/files.ts';
-import { databaseOf } from '../../data-dir/paths.ts';
-import { isWithin } from '../../util/mounts.ts';
-import type { LossAccount } from '../../restore/loss/account/types.ts';
 import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
@@ -23,12 +23,19 @@ import { readIdentity } from '../../platform/instances/list.ts';
 import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
+import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';
+import { listStoredData, readStoredCopies } from '../../restore/loss/stored.ts';
+import { isWithin } from '../../util/mounts.ts';
+import { AGAIN, poll } from '../../util/polling.ts';
 import { withCluster } from '../context.ts';
 import { historyMarkOf } from '../decide/pods/progress.ts';
-import type { PodFacts, Volume, VolumeBefore } from '../decide/pods/types.ts';
+import { findRivalAtStart } from '../decide/pods/recover.ts';
+import type { PodFacts, Surroundings, Volume, VolumeBefore } from '../decide/pods/types.ts';
+import { claimedBy } from '../decide/progress.ts';
 import { compareWithBackup, withRecords } from '../history.ts';
 import { detectDeletedOldData, listMovedData, listOldData, locateOldData, type MovedData, putOldDataBack } from '../host/old-data.ts';
 import type { LocalMember } from '../host/types.ts';
+import type { Rebuild } from '../journal.ts';
 import { AddressProbe } from '../old-cluster.ts';
 import { buildMember } from '../rebuild.ts';
 import { checkDiskSpace } from '../room.ts';
@@ -40,7 +47,6 @@ import {
   withdrawSuccessions,
   writeRecords,
 } from '../succession.ts';
-import type { Rebuild } from '../types.ts';
 import { readWritten } from '../undo.ts';
 import { countOwnKeys } from '../writes.ts';
 import { checkMembers } from './check.ts';
@@ -48,9 +54,10 @@ import { holdVolume, releaseVolume, setRemovalLogAside } from './hold.ts';
 import { builtOf, type PodJournal } from './journal.ts';
 import { type BuiltDatabase, RECEIVED_DATABASE } from './protocol.ts';
 import { exportData, listOlderVersions, locateNewData, locateReplacedData, readDigest } from './set-aside.ts';
-import { claim, observe } from './surroundings.ts';
 import { readQuota, type TaskContext } from './task-context.ts';
 import { FINGERPRINT_SALT, readVerdict, startReplace } from './verdict.ts';
+
+// § The work that a helper pod does: on the volume of one member, on the running members, and on the stores.
 
 interface Move extends Pick<MovedData, 'stamp' | 'successor'> {
   readonly before: VolumeBefore;
@@ -271,4 +278,63 @@ async function build({ rebuild, ...move }: Move & { readonly rebuild: Rebuild },
 
 function owing({ owesStores = false }: BuiltCluster, notes: StepNote[]): { readonly owesStores: boolean; readonly notes: StepNote[] } {
   return { owesStores, notes };
+}
+
+// § In a helper pod: finds other recoveries of the same cluster, and announces this one to them.
+
+const RIVAL_POLL_MS = 500;
+/** A rival that gives way needs a round of probes, and a write to its stores. */
+const GIVE_WAY_MS = 30_000;
+
+export async function observe(journal: PodJournal, context: TaskContext): Promise<Surroundings> {
+  const { inputs, cluster, member } = context;
+  const probe = new AddressProbe(member, context);
+  const [clusters, { claims }, stored] = await Promise.all([
+    probe.describeAgain(journal.rebuild.clusters),
+    listClaims(inputs.stores, cluster.name, context),
+    readStoredWrites(journal, context),
+  ]);
+  const successions = [...journal.earlier, ...storedSuccessions(context)];
+  return { ...(await probe.observe(clusters, [], { claims, successions })), stored };
+}
+
+async function readStoredWrites({ restoreRecord }: PodJournal, { inputs, signal }: TaskContext): Promise<OtherHistory[]> {
+  const { catalog } = inputs;
+  if (catalog === undefined || restoreRecord === undefined) return [];
+  const backup = catalog.backups.findLast(({ manifest }) => manifest.clusterId === restoreRecord.clusterId);
+  const copies = await readStoredCopies(await listStoredData(catalog, inputs, signal), backup === undefined ? [] : [backup], signal);
+  return copies.map(({ history }) => ({ ...history, evidence: { kind: 'forked', after: restoreRecord.revision } }));
+}
+
+/** @throws Refusal if a rival stays. The claim is then withdrawn, unless clients may have written to its cluster */
+export async function claim(
+  { journal, serial }: { readonly journal: PodJournal; readonly serial: number },
+  context: TaskContext,
+): Promise<void> {
+  const { inputs, cluster, member, now, signal } = context;
+  const own: Claim = {
+    schema: CLAIM_SCHEMA,
+    successor: builtOf(journal).restoreRecord.clusterId,
+    predecessors: claimedBy(journal, journal.earlier),
+    serial,
+    time: now().toISOString(),
+    clientUrl: member.clientUrl,
+  };
+  const stores = await publishClaim(inputs.stores, cluster.name, own, context);
+  let stored: Awaited<ReturnType<typeof listRecoveries>> | undefined;
+  return poll({ timeoutMs: GIVE_WAY_MS, intervalMs: RIVAL_POLL_MS, signal }, async ({ isOverdue }) => {
+    const latest = await listRecoveries(stores, cluster.name, context);
+    // A store that no longer responds has not withdrawn anything.
+    if (stored === undefined || latest.isComplete) stored = latest;
+    const successions = mergeSuccessions([...journal.earlier, ...stored.successions]);
+    const claims = stored.claims.map((each) => ({ ...each, isLive: false }));
+    const rival = findRivalAtStart({ claims, successions }, journal);
+    if (rival === undefined) return;
+    if (!rival.mayGiveWay || isOverdue()) {
+      if (journal.mayHaveServed !== true)
+        await publishClaim(stores, cluster.name, { ...own, serial: serial + 1, withdrawn: true }, context);
+      throw rival.refusal;
+    }
+    return AGAIN;
+  });
 }

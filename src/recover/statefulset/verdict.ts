@@ -22,12 +22,11 @@ import type { LocalMember } from '../host/types.ts';
 import { readRebuildHistories } from '../loss.ts';
 import { planRun } from '../plan.ts';
 import type { Situation } from '../situation.ts';
-import type { Rebuild } from '../types.ts';
+import type { Rebuild } from '../journal.ts';
 import { fullDatabaseWarning } from '../room.ts';
 import { fillsQuota } from '../../platform/quota-setting.ts';
-import { setRemovalLogAside } from './hold.ts';
+import { setRemovalLogAside, VolumeReady } from './hold.ts';
 import { readQuota, type RebuildTexts, type TaskContext } from './task-context.ts';
-import { VolumeReady } from './volume-service.ts';
 
 export const FINGERPRINT_SALT = 'pods';
 const START_TITLE = 'write the new member ID to its volume, and start its pod';

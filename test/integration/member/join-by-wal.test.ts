@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect, test } from 'vitest';
-import { VolumeReady, volumeService } from '../../../src/recover/statefulset/volume-service.ts';
+import { VolumeReady, volumeService } from '../../../src/recover/statefulset/hold.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { until } from '../../support/processes.ts';

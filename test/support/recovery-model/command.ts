@@ -4,7 +4,7 @@ import { graphOf } from '../../../src/format/succession-graph.ts';
 import { decide, type Plan } from '../../../src/recover/decide/decide.ts';
 import { joinHostOf, joinStartOf } from '../../../src/recover/decide/join.ts';
 import { findUndeclared, lostAfterResume, othersOf, resolveLost } from '../../../src/recover/decide/members.ts';
-import { findNewerMember } from '../../../src/recover/decide/newer-data.ts';
+import { findNewerMember } from '../../../src/recover/decide/data.ts';
 import { joinOrder, rebuildOrder, takeBackOrder, undoOrder } from '../../../src/recover/decide/order.ts';
 import { hasStoppedHost, mayBeInUse, WAITING_STEP } from '../../../src/recover/decide/progress.ts';
 import type { Command, Facts, GatheredFacts, OldCluster, OldMember, RebuildDecision } from '../../../src/recover/decide/types.ts';

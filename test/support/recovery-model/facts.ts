@@ -2,7 +2,7 @@
 import { standingClaimsOf } from '../../../src/format/claim.ts';
 import { mergeSuccessions, type Succession } from '../../../src/format/succession.ts';
 import { graphOf } from '../../../src/format/succession-graph.ts';
-import { lateListIn } from '../../../src/recover/decide/late-members.ts';
+import { lateListIn } from '../../../src/recover/decide/members.ts';
 import { isTakenBack } from '../../../src/recover/decide/progress.ts';
 import type { Observation, OldCluster, OldMember, SituationFacts } from '../../../src/recover/decide/types.ts';
 import type { ModelCatalog } from './catalog.ts';

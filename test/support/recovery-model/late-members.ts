@@ -1,6 +1,5 @@
 /** How a modelled rebuild finds the members that have joined its old cluster since the confirmation. */
-import { addsHosts, evaluateLateList, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/late-members.ts';
-import { othersOf } from '../../../src/recover/decide/members.ts';
+import { addsHosts, evaluateLateList, othersOf, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/members.ts';
 import { describe, responds } from './facts.ts';
 import { type Data, type Host, type ModelRebuild, reaches, type World } from './world.ts';
 

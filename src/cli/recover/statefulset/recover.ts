@@ -9,12 +9,18 @@ import { bumpConsentOf, staleLeaderWarningsOf } from '../../../recover/decide/un
 import { keptLeaderWarnings, restartSteps } from '../../../recover/next-steps.ts';
 import { type AbandonedData, abandonedDataOf, exportFromVolume, type ExportRequest } from '../../../recover/statefulset/export.ts';
 import { builtOf, type PodJournal } from '../../../recover/statefulset/journal.ts';
-import { checkNewPvcs } from '../../../recover/statefulset/permissions.ts';
+import { checkNewPvcs, type Session, withSession } from '../../../recover/statefulset/session.ts';
 import { journalOf, planSetRun, podNamed, type Readings, verdictOf } from '../../../recover/statefulset/plan.ts';
 import { type ExaminedPod, type PodState, statusOf } from '../../../recover/statefulset/pod-state.ts';
-import { abandonedByRepair, repairPod } from '../../../recover/statefulset/repair.ts';
-import { type Confirmation, perform, type PreparedRun, prepareRebuild, prepareUndo } from '../../../recover/statefulset/run.ts';
-import { type Session, withSession } from '../../../recover/statefulset/session.ts';
+import {
+  abandonedByRepair,
+  type Confirmation,
+  perform,
+  type PreparedRun,
+  prepareRebuild,
+  prepareUndo,
+  repairPod,
+} from '../../../recover/statefulset/run.ts';
 import { waitUntilReady } from '../../../recover/statefulset/start-watch.ts';
 import { hasUncheckedValues } from '../../../restore/from-member/reconstruction.ts';
 import type { Step } from '../../../step.ts';

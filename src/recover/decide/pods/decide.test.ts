@@ -20,10 +20,9 @@ import {
 import { lossLines, unreadable } from '../../../restore/loss/account/account.ts';
 import type { OtherHistory } from '../../../restore/loss/account/types.ts';
 import { decide } from '../decide.ts';
-import { reopened } from './journal.ts';
+import { contentOf, reopened } from './progress.ts';
 import { NO_LOSS } from './loss.ts';
-import { contentOf } from './progress.ts';
-import { findRivalAtStart } from './rivals.ts';
+import { findRivalAtStart } from './recover.ts';
 import type { PastPodRun, PodFacts, RebuildVerdict, SetCommand, SetFacts, SetResume, SetUndo, Surroundings, Verdict } from './types.ts';
 
 const AROUND: Surroundings = { clusters: CONFIRMED.rebuild.clusters, reads: [], running: [], successions: [], claims: [], stored: [] };

@@ -1,8 +1,12 @@
-/** Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run. */
+/** Compares the journal of a StatefulSet with what its volumes have now, and orders the steps that are left. */
 import { parseFingerprint } from '../../../format/fingerprint.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
-import type { HistoryMark, PastPodRun, PodFacts, Volume, VolumeBefore } from './types.ts';
-import { diskOf, hasWrites } from './volumes.ts';
+import { pushAll } from '../../../util/arrays.ts';
+import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../types.ts';
+import type { HistoryMark, PastPodRun, PodFacts, SetResume, SetShape, SetUndo, Volume, VolumeBefore } from './types.ts';
+import { diskOf, hasWrites, needsNewPvc } from './volumes.ts';
+
+// § Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run.
 
 /**
  * `new`: the data that the run has built. `old`: the data that it found. `advanced`: that data, with later raft entries.
@@ -76,4 +80,64 @@ export function hasChangedSettings({ paused, retention }: Pick<PastPodRun, 'paus
 /** Whether the run has moved the old data of this pod aside, and it is still there. */
 export function hasOldDataAside({ name, moved }: PodFacts, { oldData }: PastPodRun): boolean {
   return moved.some((path) => oldData[name]?.includes(path));
+}
+
+// § The order of the steps in a StatefulSet.
+
+/** While the pods have to stay stopped, every run repeats these steps, because anyone may have started them since. */
+export const STOP_STEPS: readonly PodStopName[] = ['pause-gitops', 'keep-claims', 'stop-etcd'];
+export const RELEASE_ORDER: readonly PodUndoStepName[] = ['undo-resume-gitops'];
+
+export function rebuildOrder(set: SetShape, pods: readonly PodFacts[], run: PastPodRun): PodRebuildStepName[] {
+  const order: PodRebuildStepName[] = [];
+  if (run.mayHaveServed !== true) {
+    pushAll(order, stopOrder(set));
+    if (pods.some(needsNewPvc)) order.push('replace-claims');
+  }
+  order.push('restore');
+  if (pods.length > 1) order.push('copy');
+  order.push('start-etcd', 'check', 'record');
+  if (run.hasStores) order.push('publish');
+  if (changesSettings(set, run)) order.push('resume-gitops');
+  if (run.hasStores) order.push('backup');
+  return order;
+}
+
+/** An undo leaves the pods alone if they run on volumes that the recovery has not touched. */
+export function undoStops({ replicas }: SetShape, { before, done, state }: PastPodRun): boolean {
+  if (state === 'undone' || done.includes('undo-restore')) return false;
+  return before !== undefined || replicas === 0;
+}
+
+export function undoOrder(set: SetShape, run: PastPodRun): PodUndoStepName[] {
+  if (run.state === 'undone') return ['undo-withdraw'];
+  const stops = undoStops(set, run);
+  const order: PodUndoStepName[] = [];
+  if (stops) pushAll(order, [...stopOrder(set).map((name) => `undo-${name}` as const), 'undo-restore']);
+  // The daemons must not take the old cluster for a superseded one when it starts.
+  if (run.hasStores && run.restoreRecord !== undefined) order.push('undo-withdraw');
+  // Pods that an operator has started keep running.
+  if (stops || set.replicas === 0) order.push('undo-start-etcd');
+  if (changesSettings(set, run)) order.push('undo-resume-gitops');
+  return order;
+}
+
+function stopOrder({ hasGitOps, deletesPvcs }: SetShape): PodStopName[] {
+  const order: PodStopName[] = [];
+  if (hasGitOps) order.push('pause-gitops');
+  if (deletesPvcs) order.push('keep-claims');
+  return [...order, 'stop-etcd'];
+}
+
+function changesSettings(set: SetShape, run: PastPodRun): boolean {
+  return set.hasGitOps || set.deletesPvcs || hasChangedSettings(run);
+}
+
+// § How a plan changes the journal of a StatefulSet before its first step.
+
+/** Returns a copy, so that a plan that is not confirmed changes nothing. */
+export function reopened<Run extends PastPodRun>(run: Run, plan: SetResume | SetUndo): Run {
+  const done = run.done.filter((name) => !plan.again.includes(name));
+  if (plan.action === 'undo') return { ...run, done, state: 'undoing', owesStores: false, undoLoss: plan.loss };
+  return { ...run, done, resumeLoss: plan.loss, rebuild: { ...run.rebuild, clusters: plan.clusters } };
 }

@@ -1,13 +1,16 @@
-/** Decides between a resume, a repair and a rebuild of a StatefulSet. */
+/** Decides between a resume, a repair and a rebuild of a StatefulSet, and decides its undo. */
+import { evaluateOthers } from '../gates.ts';
+import { lostCluster } from '../members.ts';
 import { isUnfinished, RECORD_STEP, unfinishedRefusal } from '../progress.ts';
 import { Refusal } from '../refusal.ts';
-import { lossOf, rebuildHistoriesOf, repairLossOf, resumeLossOf } from './loss.ts';
-import { STOP_STEPS } from './order.ts';
-import { contentOf, findOvertaking, hasChangedSettings, podsWith } from './progress.ts';
-import { settleRivals } from './rivals.ts';
-import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan } from './types.ts';
+import { isDeclaredLost, isLeftRunning, rivalRefusal, rivalsOf } from '../rivals.ts';
+import type { Observation, OldCluster, PodUndoStepName, RecoveryStepName } from '../types.ts';
+import { lossOf, newestBuiltOf, NO_LOSS, rebuildHistoriesOf, repairLossOf, resumeLossOf, undoLossOf } from './loss.ts';
+import { contentOf, findOvertaking, hasChangedSettings, hasOldDataAside, podsWith, STOP_STEPS, undoStops } from './progress.ts';
+import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan, SetRelease } from './types.ts';
 import { findTwoHistories, hasStartableData, haveParted, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
-import type { RecoveryStepName } from '../step-names.ts';
+
+// § Decides between a resume, a repair and a rebuild of a StatefulSet.
 
 type Outcome = SetGather | Refusal | SetPlan;
 
@@ -162,4 +165,92 @@ function decideRebuild(
     loss: lossOf(histories),
     startMaySuffice: set.replicas === 0 && isIntact && !isUnfinished(journal),
   };
+}
+
+// § Decides `recover --statefulset --undo`.
+
+export function decideSetUndo({ command, set, journal: run, pods, surroundings, written }: SetFacts): SetGather | Refusal | SetPlan {
+  if (run === undefined)
+    return new Refusal(
+      'nothing-to-undo',
+      `no recovery of the StatefulSet ${set.name} is recorded`,
+      'the replacement of one member has no undo, and ends that of an earlier recovery',
+    );
+  if (run.state === 'undone' && run.owesStores !== true) return { action: 'none', why: 'undone' };
+  if (pods === undefined) return { action: 'gather', fact: 'pods' };
+
+  const overtaking = findOvertaking(run, pods);
+  if (overtaking !== undefined) return declineUndo(run, overtaking);
+  const stops = undoStops(set, run);
+  const touched = stops ? pods : [];
+  const replaced = touched.filter((pod) => hadOldData(pod, run));
+  const cleaned = replaced.filter((pod) => !hasOldData(pod, run));
+  const isAllGone = cleaned.length > 0 && cleaned.length === replaced.length;
+  // An undo that has begun must be able to end.
+  if (isAllGone && run.state !== 'undoing' && run.mayHaveServed === true) return declineUndo(run, 'the old data is gone from the PVCs');
+
+  if (surroundings === undefined) return { action: 'gather', fact: 'surroundings' };
+  const startsPods = stops || set.replicas === 0;
+  const clusters = startsPods ? settleRivals(surroundings, run, command.lost) : [];
+  if (clusters instanceof Refusal) return clusters;
+
+  const again = STOP_STEPS.map((name): PodUndoStepName => `undo-${name}`);
+  if (run.owesStores === true) again.push('undo-withdraw');
+  const hasSeenBump = run.mayHaveServed === true && run.rebuild.bump !== undefined && replaced.length > 0;
+  const reversal = run.state === 'finished' ? 'optional' : 'under-way';
+  const plan = { action: 'undo', clusters, touched, cleaned, again, revertsBump: hasSeenBump ? reversal : undefined } as const;
+  const movesData = stops && run.before !== undefined;
+  if (!movesData) return { ...plan, loss: run.undoLoss ?? NO_LOSS };
+  const newest = run.mayHaveServed === true ? newestBuiltOf(run, pods) : undefined;
+  if (newest !== undefined && written === undefined) return { action: 'gather', fact: 'written', member: newest.name };
+  return { ...plan, loss: undoLossOf(run, pods, surroundings.stored, written ?? { kind: 'unknown' }) };
+}
+
+function declineUndo(run: PastPodRun, reason: string): SetRelease | Refusal {
+  if (hasChangedSettings(run)) return { action: 'release', reason, touched: [], loss: NO_LOSS };
+  return new Refusal('nothing-to-undo', `the last recovery cannot be undone: ${reason}`, 'to go back, name a backup or a time');
+}
+
+function hadOldData(pod: PodFacts, { oldData, before }: PastPodRun): boolean {
+  const paths = oldData[pod.name];
+  if (paths === undefined || needsNewPvc(pod)) return false;
+  // The build records no path for old data that was deleted between two runs.
+  return paths.length > 0 || before?.[pod.name]?.isEmpty === false;
+}
+
+/** An interrupted undo may have put it back already. */
+function hasOldData(pod: PodFacts, run: PastPodRun): boolean {
+  return hasOldDataAside(pod, run) || ['old', 'advanced'].includes(contentOf(pod, run));
+}
+
+// § Applies the rules about rivals to a StatefulSet. A pod has no host to join from, so the advice differs.
+
+/**
+ * @param lost the values of `--lost`
+ * @returns the clusters of the run, and the rivals that are declared lost. It supersedes them too, so that their return is noticed
+ */
+function settleRivals(observed: Observation, run: PastPodRun, lost: readonly string[]): OldCluster[] | Refusal {
+  const rivals = rivalsOf(observed, run.successor).filter((each) => !isLeftRunning(each));
+  const rival = rivals.find((each) => !isDeclaredLost(each, lost));
+  if (rival === undefined) return [...run.rebuild.clusters, ...rivals.map(lostCluster)];
+  const { clusterId } = rival;
+  return new Refusal(
+    'rival',
+    rivalRefusal(rival).message,
+    `to keep cluster ${clusterId}, keep this StatefulSet at 0 replicas. If that cluster is off and stays off, add --lost ${clusterId}`,
+  );
+}
+
+/**
+ * Decides whether the pods may start on the new data, after the claim of the run was published.
+ * @returns `mayGiveWay` if all rivals will withdraw when they see that claim
+ */
+export function findRivalAtStart(
+  recorded: Pick<Observation, 'claims' | 'successions'>,
+  run: PastPodRun,
+): { readonly refusal: Refusal; readonly mayGiveWay: boolean } | undefined {
+  const observed = { ...recorded, clusters: run.rebuild.clusters, reads: [], running: [] };
+  const refusal = settleRivals(observed, run, []);
+  if (!(refusal instanceof Refusal)) return undefined;
+  return { refusal, mayGiveWay: evaluateOthers(observed, run, []).action === 'await-withdrawal' };
 }

@@ -1,8 +1,7 @@
 /** The facts from which `recover --statefulset` decides, and its decisions. They are plain data, and IDs are in hex. */
 import type { Evidence, History, LossAccount, Omission, OtherHistory } from '../../../restore/loss/account/types.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
-import type { BumpReversal, Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild } from '../types.ts';
-import type { RecoveryStepName } from '../step-names.ts';
+import type { BumpReversal, Command, ConfirmedRebuild, Observation, OldCluster, PastRebuild, RecoveryStepName } from '../types.ts';
 
 export interface VolumeData {
   readonly kind: 'data';

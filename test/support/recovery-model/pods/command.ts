@@ -3,8 +3,7 @@ import type { GivenUp, LossAccount } from '../../../../src/restore/loss/account/
 import { decide } from '../../../../src/recover/decide/decide.ts';
 import { resolveLost } from '../../../../src/recover/decide/members.ts';
 import { declarationsOf } from '../../../../src/recover/decide/pods/declarations.ts';
-import { reopened } from '../../../../src/recover/decide/pods/journal.ts';
-import { rebuildOrder, RELEASE_ORDER, undoOrder } from '../../../../src/recover/decide/pods/order.ts';
+import { rebuildOrder, RELEASE_ORDER, reopened, undoOrder } from '../../../../src/recover/decide/pods/progress.ts';
 import type { SetChange, SetCommand, SetFacts, SetPlan, SetRebuild, Verdict } from '../../../../src/recover/decide/pods/types.ts';
 import { isUnfinished } from '../../../../src/recover/decide/progress.ts';
 import { readPods, readSurroundings, readVerdict, shapeOf } from './facts.ts';

@@ -5,7 +5,7 @@ import type { PodFacts, SetCommand, SetShape, Surroundings, Verdict, Volume } fr
 import { Refusal } from '../../../../src/recover/decide/refusal.ts';
 import { type Data, type ModelRun, type Pod, revisionOf, type SetWorld, FIRST_ID } from './world.ts';
 import type { ModelCatalog } from '../catalog.ts';
-import { findEmptiedQuorum } from '../../../../src/recover/decide/history.ts';
+import { findEmptiedQuorum } from '../../../../src/recover/decide/data.ts';
 
 export function shapeOf({ replicas, deletesPvcs, hasGitOps }: SetWorld): SetShape {
   return { name: 'etcd', replicas, deletesPvcs, hasGitOps };

@@ -1,9 +1,9 @@
 /** What each step does to a modelled StatefulSet. At each `yield`, clients write, and the command can be killed. */
 import { WardenError } from '../../../../src/errors.ts';
 import { yieldsToQuorum } from '../../../../src/recover/decide/gates.ts';
-import type { PodRebuildStepName, PodUndoStepName } from '../../../../src/recover/decide/step-names.ts';
+import type { PodRebuildStepName, PodUndoStepName } from '../../../../src/recover/decide/types.ts';
 import { historyMarkOf } from '../../../../src/recover/decide/pods/progress.ts';
-import { findRivalAtStart } from '../../../../src/recover/decide/pods/rivals.ts';
+import { findRivalAtStart } from '../../../../src/recover/decide/pods/recover.ts';
 import type { PodFacts, VolumeBefore } from '../../../../src/recover/decide/pods/types.ts';
 import { findOvertaker, needsNewPvc } from '../../../../src/recover/decide/pods/volumes.ts';
 import { readPods, readSurroundings, volumeOf } from './facts.ts';

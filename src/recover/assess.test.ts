@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
 import { afterAll, expect, test } from 'vitest';
 import { writeCertificates } from '../../test/support/network/certificates.ts';
-import { checkLogin } from './login.ts';
+import { checkLogin } from './assess.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'login-'));
 afterAll(() => rmSync(directory, { recursive: true }));

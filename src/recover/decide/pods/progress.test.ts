@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ABSENT, CONFIRMED, FINISHED, pod, STARTED, withData } from '../../../../test/support/recovery-model/pods/samples.ts';
-import { rebuildOrder, undoOrder } from './order.ts';
+import { rebuildOrder, undoOrder } from './progress.ts';
 
 const PLAIN = { name: 'etcd', replicas: 3, deletesPvcs: false, hasGitOps: false };
 const PODS = [withData(0), pod(1, ABSENT)];

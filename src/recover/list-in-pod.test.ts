@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import type { Pod } from '../../kubernetes/objects.ts';
-import { readManifests } from '../../kubernetes/read-yaml.ts';
-import type { WardenContainer } from '../../restore/plan/statefulset/types.ts';
-import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
-import { listingPodOf, storeFlagsOf } from './pod.ts';
+import type { Pod } from '../kubernetes/objects.ts';
+import { readManifests } from '../kubernetes/read-yaml.ts';
+import type { WardenContainer } from '../restore/plan/statefulset/types.ts';
+import { findWardenContainer } from '../restore/plan/statefulset/warden-container.ts';
+import { listingPodOf, storeFlagsOf } from './list-in-pod.ts';
 
 function readWarden(...files: readonly string[]): WardenContainer {
   const objects = files.flatMap((file) =>
-    readManifests(readFileSync(new URL(`../../../deploy/kubernetes/${file}`, import.meta.url), 'utf8'), file),
+    readManifests(readFileSync(new URL(`../../deploy/kubernetes/${file}`, import.meta.url), 'utf8'), file),
   );
   return findWardenContainer(objects, { object: {}, namespace: undefined })!;
 }

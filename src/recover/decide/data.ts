@@ -1,10 +1,14 @@
-/** Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that. */
+/** The rules about the data of a recovery: whether it has the right history, is the newest, or is intact and needs no recovery. */
 import { describeSplit, howToEndSplit } from '../../etcd/cluster/split.ts';
 import { memberArgument, memberText } from '../../util/names.ts';
+import { hostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
 import { isRunning, ownClusterOf } from './members.ts';
+import { effectiveRunOf, isUnfinished } from './progress.ts';
 import { Refusal } from './refusal.ts';
-import type { GatheredFacts, HostFacts, SituationFacts } from './types.ts';
+import type { Facts, Gather, GatheredFacts, HostFacts, SituationFacts } from './types.ts';
+
+// § Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that.
 
 type NamedHost = Pick<HostFacts, 'name' | 'dataDir' | 'isPod'>;
 
@@ -86,4 +90,85 @@ function keepOwnData(found: string, host: NamedHost): Refusal {
 /** Says how the operator gives up the data of this member. */
 export function toReplace({ name, isPod }: NamedHost): string {
   return isPod === true ? `add ${command('--lost', name)}` : `use \`${command('etcd-warden', 'member', 'replace', memberArgument(name))}\``;
+}
+
+// § The rules for a member that is down although its data is intact.
+
+/**
+ * Refuses to replace the data if something else keeps etcd down. New data fixes no wrong flag, and a member that is
+ * removed for it never returns.
+ * @param toGoOn how the operator overrules the refusal
+ */
+export function findFaultBesideData(facts: Facts, toGoOn: string): Gather | Refusal | undefined {
+  const { host, diagnosis } = facts;
+  if (!canUseOwnData(facts)) return undefined;
+  if (diagnosis === undefined) return { action: 'gather', fact: 'diagnosis' };
+  const { fault } = diagnosis;
+  if (fault === undefined) return undefined;
+  const seeDoctor = host.isPod === true ? '' : '`etcd-warden doctor` shows all steps. ';
+  return new Refusal(
+    'data-intact',
+    `the data of ${memberText(host.name)} is intact, but ${fault.message}`,
+    `${fault.fix}. ${seeDoctor}To replace the data anyway, ${toGoOn}`,
+  );
+}
+
+/** Whether it is safe, and may be enough, to start etcd. */
+export function isOnlyStopped(facts: Facts): boolean {
+  const { host, journal, diagnosis } = facts;
+  if (!canUseOwnData(facts) || diagnosis?.isDataGone === true) return false;
+  // With `--force-new-cluster`, a start would remove all other members.
+  if (host.forcesNewCluster) return false;
+  if (isUnfinished(effectiveRunOf(journal))) return false;
+  return !host.isStarted;
+}
+
+function canUseOwnData({ host, situation }: Facts): boolean {
+  const isIntact = situation?.own?.isIntact === true && host.hasDamagedFiles !== true;
+  return isIntact && host.controlPlane === undefined;
+}
+
+// § Keeps a recovery from using older data than a running member has.
+
+export interface RunningMember {
+  readonly name: string;
+  readonly endpoint: string;
+  readonly revision: bigint;
+  readonly raftTerm: bigint;
+  /** Its commit index. */
+  readonly raftIndex: bigint;
+}
+
+export interface LocalLog {
+  /** The term and index of the last entry. */
+  readonly term: bigint;
+  readonly index: bigint;
+  /** The highest index that the member knows to be committed. */
+  readonly commit: bigint;
+}
+
+/**
+ * A status shows the current term and the commit index, not the last entry. Terms rise with every failed election, so
+ * they alone would make two survivors send the operator to each other. A later term only means that the uncommitted end
+ * of the local log may have been overwritten.
+ */
+export function hasNewerLog({ raftTerm, raftIndex }: Pick<RunningMember, 'raftTerm' | 'raftIndex'>, local: LocalLog): boolean {
+  return raftIndex > local.index || (raftTerm > local.term && raftIndex > local.commit);
+}
+
+/** @param own the log of this host's member if that is the source, else the revision of the source */
+export function findNewerMember(others: readonly RunningMember[], own: LocalLog | bigint): Refusal | undefined {
+  const newer = others.filter((other) => (typeof own === 'bigint' ? other.revision > own : hasNewerLog(other, own)));
+  const [newest] = newer.toSorted((a, b) => Number(b.raftIndex - a.raftIndex));
+  if (newest === undefined) return undefined;
+  const { name, raftIndex, raftTerm, endpoint } = newest;
+  return newerElsewhere(`${name}, at index ${raftIndex} in term ${raftTerm},`, `${name} (${hostOf(endpoint)})`);
+}
+
+export function newerElsewhere(what: string, host: string): Refusal {
+  return new Refusal(
+    'newer-elsewhere',
+    `${what} has newer data than this host`,
+    `run \`etcd-warden recover\` on ${host}. To use older data anyway, name it: a backup ID, --at, or --from-data-dir`,
+  );
 }

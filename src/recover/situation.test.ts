@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { boltFile } from '../../../test/support/database/bolt-file.ts';
-import { type Change, recordsOf } from '../../../test/support/database/records.ts';
-import { newSuccession } from '../../backup/succession/record.ts';
-import { encodeSuccessions, type Succession } from '../../format/succession.ts';
-import { readMembersIn, readSuccessionsOnDisk } from './stopped-database.ts';
+import { boltFile } from '../../test/support/database/bolt-file.ts';
+import { type Change, recordsOf } from '../../test/support/database/records.ts';
+import { newSuccession } from '../backup/succession/record.ts';
+import { encodeSuccessions, type Succession } from '../format/succession.ts';
+import { readMembersIn, readSuccessionsOnDisk } from './situation.ts';
 
 const { signal } = new AbortController();
 const KEY = Buffer.from('/warden/succession');
