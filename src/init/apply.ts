@@ -1,23 +1,28 @@
-/**
- * Carries out a plan of `init`. The configuration is written last, so after a failure the next run starts afresh, with
- * the same or other flags.
- */
-import { rename } from 'node:fs/promises';
+/** Carries out a plan of `init`. The configuration is written last, so after a failure the next run starts afresh, with the same keys. */
+import { lstat, rename, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { BackupResult } from '../backup/backup.ts';
 import { backUpTo } from '../backup/without-daemon.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
+import type { JobContext } from '../context.ts';
+import { changeOwner, type Owner } from '../data-dir/files.ts';
+import { makeDirectory } from '../disk/atomic-write.ts';
+import { syncDirectory } from '../disk/directories.ts';
+import { asError } from '../errors.ts';
+import { accessOf } from '../etcd/client/access.ts';
+import { MemberClient } from '../etcd/client/member-client.ts';
 import { STEPS } from '../store/connection-test.ts';
 import { withStores } from '../store/stores.ts';
 import { pushAll } from '../util/arrays.ts';
-import { IDENTITY } from './encryption.ts';
-import { checkExistingKey } from './existing-key.ts';
+import { checkExistingKey, IDENTITY } from './encryption.ts';
 import { createFile } from './files.ts';
 import { giveToService, isClosedToRoot } from './handover.ts';
 import type { InitContext, InitPlan } from './plan.ts';
-import { readServiceUser, USER } from './service-user.ts';
-import { layOutStateDirectories } from './state-directories.ts';
-import { requireWorkingStores } from './stores.ts';
-import { testWithoutBackup } from './without-backup.ts';
+import { asServiceUser, readServiceUser, USER } from './service-user.ts';
+import { requireWorkingStores, withoutState } from './stores.ts';
+
+// § Carries out a plan of `init`. The configuration is written last, so after a failure the next run starts afresh, with
+// the same or other flags.
 
 export interface InitResult {
   /** Undefined if only the service can write to a store, or nothing had to change. */
@@ -93,4 +98,89 @@ export async function takeFirstBackup(plan: InitPlan, first: FirstBackup, initCo
     return (await backUpTo(stores, request, { prune: false, afterLock }, context)).result;
   });
   return { backup, warnings };
+}
+
+// § Lays out the state directories as systemd does for `DynamicUser=`. systemd would convert what root has created, but the
+// SELinux policy of RHEL lets it neither move such a directory nor change the owner of its files.
+
+const PARENT = '/var/lib';
+const NAMES = ['etcd-warden', 'etcd-warden-changes'];
+
+/**
+ * @param user the static user of the service, if it has one
+ * @returns warnings
+ */
+async function layOutStateDirectories(user: Owner | undefined): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const name of NAMES) {
+    try {
+      await layOut(name, user);
+    } catch (error) {
+      warnings.push(`the service may not start until ${join(PARENT, name)} is a link to private/${name}: ${asError(error).message}`);
+    }
+  }
+  return warnings;
+}
+
+async function layOut(name: string, user: Owner | undefined): Promise<void> {
+  // systemd accepts only this relative link.
+  const target = join('private', name);
+  const link = join(PARENT, name);
+  const directory = join(PARENT, target);
+  const found = await lstat(link).catch(() => undefined);
+  // This directory belongs to a service whose drop-in turns DynamicUser= off.
+  if (found?.isDirectory() === true && found.uid !== 0) return;
+
+  if (found?.isSymbolicLink() !== true) {
+    await makeDirectory(dirname(directory), 0o700);
+    if (found === undefined) await makeDirectory(directory, 0o700);
+    else await rename(link, directory);
+    await symlink(target, link);
+    await syncDirectory(PARENT);
+  }
+  const { uid } = await lstat(directory);
+  if (user !== undefined && uid === 0) await changeOwner(directory, user, undefined);
+}
+
+// § Replaces the first backup where only the service can write: tests the store as its user, and the snapshot as root.
+
+/** The step `reach` calls access(2), which checks the real user ID: that is still root's. */
+const STEPS_AS_USER = ['write', 'read', 'list', 'delete'] as const;
+
+/**
+ * @param closedToRoot the directories in which only the service can write
+ * @returns warnings
+ */
+async function testWithoutBackup(plan: InitPlan, closedToRoot: readonly string[], given: JobContext): Promise<string[]> {
+  const context = withoutState(given);
+  const { config, logger } = context;
+  const user = (await readServiceUser())!;
+  const warnings: string[] = [];
+  for (const store of Object.values(config.stores)) {
+    const needsUser = store.type === 'local' && closedToRoot.includes(store.path);
+    const steps = needsUser ? STEPS_AS_USER : STEPS;
+    const test = (): Promise<string[]> =>
+      withStores(config, [store.name], logger, (stores) => requireWorkingStores(stores, context, steps));
+    pushAll(warnings, await (needsUser ? asServiceUser(user, test) : test()));
+  }
+  await testSnapshot(plan, context.signal);
+  return [
+    ...warnings,
+    `root cannot write to ${closedToRoot.join(', ')} for the service, as on an NFS export with root_squash. The user ${USER} can, so the service takes the first backup when it starts`,
+    `commands that read the backups need \`sudo -u ${USER}\`. To restore as root, \`export\` a backup as that user first, or use no_root_squash`,
+  ];
+}
+
+/** Reads the start of a snapshot, which needs etcd's root role. */
+async function testSnapshot({ config, draft, view }: InitPlan, signal: AbortSignal): Promise<void> {
+  const access = accessOf(config.clusters[draft.cluster]!);
+  const voter = view.members.find(({ status, learner }) => status !== undefined && !learner);
+  const client = new MemberClient(access, voter?.status?.endpoint ?? access.endpoints[0]!);
+  const snapshot = client.snapshot({ signal });
+  try {
+    await snapshot.next();
+  } finally {
+    await snapshot.return();
+    client.close();
+  }
 }

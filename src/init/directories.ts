@@ -1,17 +1,22 @@
 /** Examines the directories that the service uses. */
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { refused, WardenError } from '../errors.ts';
-import { listNames } from '../platform/instances/files.ts';
-import { readMountFacts } from '../platform/start/storage.ts';
 import { registerDisk, withDiskTimeout } from '../disk/disk-timeout.ts';
 import { readNearestFreeBytes } from '../disk/free-space.ts';
-import { command } from '../util/quote.ts';
+import { refused, WardenError } from '../errors.ts';
+import { parseKey, RUNS_DIRECTORY } from '../format/object-keys.ts';
+import { listNames } from '../platform/instances/files.ts';
+import { readMountFacts } from '../platform/start/storage.ts';
+import { parseRecordKey } from '../runs/format.ts';
+import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
+import { CLUSTER_TEMPORARY_DIRECTORY } from '../store/local/temporary-directory.ts';
 import { isDenied } from '../util/permission.ts';
+import { command } from '../util/quote.ts';
 import { isClosedToRoot } from './handover.ts';
-import { findForeignEntry } from './own-store.ts';
 import { ADD_USER, readServiceUser, USER } from './service-user.ts';
 import type { UsedPath } from './units.ts';
+
+// § Examines the directories that the service uses.
 
 /** systemd gives these directories to the service user at each start. */
 export function isStateDirectory(path: string): boolean {
@@ -87,4 +92,34 @@ async function requireOwnFilesOnly(path: string): Promise<void> {
     `${path} is not empty${example} and belongs to uid ${found.uid}, so the service could not write there`,
     `choose a new directory such as ${join(path, USER)}. If it holds only backups of etcd-warden, run \`${fix}\` (for NFS, on the server)`,
   );
+}
+
+// § Recognizes a directory that holds nothing but a store of etcd-warden.
+
+const IGNORED: ReadonlySet<string> = new Set([TEMPORARY_DIRECTORY, CLUSTER_TEMPORARY_DIRECTORY, 'lost+found']);
+
+/** @returns the first entry that etcd-warden has not written, relative to `root` */
+export async function findForeignEntry(root: string, directory = ''): Promise<string | undefined> {
+  const entries = await readdir(join(root, directory), { withFileTypes: true });
+  // Pruning can leave empty directories of checks, changes and runs. Any other may be another application's.
+  const mayBeEmpty = directory === '' || isInRecord(directory) || /^[^/]+\/(?:checks|changes)(?:\/|$)/.test(directory);
+  if (entries.length === 0 && !mayBeEmpty) return directory;
+  for (const entry of entries) {
+    const key = join(directory, entry.name);
+    if (entry.isFile() && isOwnKey(key)) continue;
+    if (!entry.isDirectory()) return key;
+    if (IGNORED.has(entry.name)) continue;
+    const foreign = await findForeignEntry(root, key);
+    if (foreign !== undefined) return foreign;
+  }
+  return undefined;
+}
+
+function isOwnKey(key: string): boolean {
+  const parsed = isInRecord(key) ? parseRecordKey(key) : parseKey(key);
+  return parsed !== undefined;
+}
+
+function isInRecord(path: string): boolean {
+  return path.split('/', 1)[0] === RUNS_DIRECTORY;
 }

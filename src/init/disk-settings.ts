@@ -10,7 +10,7 @@ import { maximum, pushAll } from '../util/arrays.ts';
 import { addRetention } from './add-retention.ts';
 import { resolveLinks } from './directories.ts';
 import type { Draft } from './draft.ts';
-import type { EarlierChoices } from './earlier-choices.ts';
+import type { EarlierChoices } from './retention.ts';
 import type { IdentitySource } from './encryption.ts';
 import type { ChosenEtcd } from './local-etcd.ts';
 

@@ -8,7 +8,7 @@ import { mountOf, readMounts } from '../util/mounts.ts';
 import { withTimeout } from '../util/timeouts.ts';
 import { orAbort } from '../util/waiting.ts';
 import { readUsedPath } from './directories.ts';
-import { DISKS_UNIT, diskUnitsOf } from './disk-units.ts';
+import { DISKS_UNIT, diskUnitsOf } from './units.ts';
 import { createFile, exists, type NewFile, readState } from './files.ts';
 import { APPLY_DROP_INS, dropInPathsOf, UNIT_DIRECTORY } from './installed-service.ts';
 import { isHiddenFromService } from '../platform/sandbox.ts';

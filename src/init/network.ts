@@ -8,9 +8,8 @@ import { CA_VARIABLES, lackingNetworkVariablesOf, NETWORK_VARIABLES, pickVariabl
 import { readUsedPath } from './directories.ts';
 import type { Draft } from './draft.ts';
 import { DAEMON_UNIT, UNIT_DIRECTORY } from './installed-service.ts';
-import { proxyWarningsOf } from './saved-proxy.ts';
+import { ENVIRONMENT_FILE, proxyWarningsOf, readUnitEnvironment, type UnitEnvironment } from './unit-environment.ts';
 import type { StoreAccess } from './store-access.ts';
-import { ENVIRONMENT_FILE, readUnitEnvironment, type UnitEnvironment } from './unit-environment.ts';
 import { isHiddenBySandbox } from './units.ts';
 
 export interface ServiceAccess extends StoreAccess {

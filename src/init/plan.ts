@@ -5,36 +5,38 @@ import { realFiles } from '../config/load/file-access.ts';
 import { mergeGiven } from '../config/load/given-values.ts';
 import { storeWordsOf } from '../config/load/store-selection.ts';
 import { OPTIONS } from '../config/options/table.ts';
-import type { Config } from '../config/types.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
+import { withDiskTimeout } from '../disk/disk-timeout.ts';
+import { refuseSpecialFile } from '../disk/special-file.ts';
 import { refused, usageError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';
 import { probeCluster } from '../etcd/cluster/probe.ts';
 import type { ClusterView } from '../etcd/types.ts';
+import { isSameFile } from '../platform/instances/files.ts';
+import { findInServicePath, isScript, type UnitBinary } from '../platform/instances/units.ts';
+import { probeIsExposedBeforeUse, readableShareError } from '../store/local/network-share.ts';
 import { pushAll } from '../util/arrays.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { borrowNetworkVariables } from '../util/net/environment.ts';
-import { describeCompaction } from './compaction.ts';
+import { formatHistory } from '../util/units.ts';
 import { agreeOnCluster, clusterNamesIn, optionsIn, recordOf } from './config-text.ts';
 import { requireResponsiveDisk } from './directories.ts';
 import { addDiskSettings } from './disk-settings.ts';
-import { readDraft, type Draft, type ExistingFile } from './draft.ts';
-import { addDrillBinary } from './drill-binary.ts';
-import { earlierChoicesOf } from './earlier-choices.ts';
-import { addEncryption, IDENTITY, type IdentitySource } from './encryption.ts';
-import { chooseEndpoints } from './endpoints.ts';
+import { type Draft, type ExistingFile, readDraft } from './draft.ts';
+import { addEncryption, checkExistingKey, IDENTITY, type IdentitySource } from './encryption.ts';
 import { planRecord } from './etcd-record.ts';
-import { checkExistingKey } from './existing-key.ts';
-import { exists, moveAsideCommandOf, readState, type NewFile } from './files.ts';
-import { chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
+import { exists, moveAsideCommandOf, type NewFile, readState } from './files.ts';
+import { chooseEndpoints, chooseEtcd, type ChosenEtcd, type InitRequest } from './local-etcd.ts';
 import { addNetworkAccess, readSavedEnvironment, type ServiceAccess } from './network.ts';
 import { clusterFlagsOf, isEncrypted, readExistingFile, refuseSecondName, shareKeys, shareStores } from './other-clusters.ts';
 import { isExample } from './packaged-files.ts';
+import { earlierChoicesOf } from './retention.ts';
 import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
-import { refuseSpecialFile } from '../disk/special-file.ts';
-import { refuseReadableStores } from './readable-stores.ts';
+
+// § Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing.
 
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';
 
@@ -252,4 +254,47 @@ async function readExisting(
     );
   const files = others.map((file, index) => ({ ...file, exists: states[index] === 'same' }));
   return { files: [...files, { path, content: draft.renderOwn(), exists: isSame }], movesExampleTo: movesExample ? aside : undefined };
+}
+
+// § Says that the service will discard etcd's history, which an operator who sets up backups may not expect.
+
+/** @returns sentences for the screen and for the configuration file; none if the service does not compact regularly */
+export function describeCompaction({ maintenance }: ClusterConfig): string[] {
+  const { enabled, compaction, keep } = maintenance;
+  if (!enabled || compaction === 'off') return [];
+  const kept = formatHistory(keep).replace(/^\d+$/, '$& revisions');
+  const condition = compaction === 'auto' ? ', unless etcd or Kubernetes already compacts' : '';
+  return [
+    `The service compacts etcd's history to the last ${kept} (maintenance.keep)${condition}.`,
+    'Near the quota it keeps less, whoever compacts. Older revisions can then be neither read nor watched.',
+    'NOSPACE recovery can remove all history. To keep it, set maintenance.compaction to off.',
+  ];
+}
+
+// § Lets the service's drills start the etcd binary of this host.
+
+/**
+ * Names the unit's binary, unless the service finds it on its PATH. The drop-in then gives access to it.
+ * @returns warnings
+ */
+async function addDrillBinary(draft: Draft, binary: UnitBinary | undefined): Promise<string[]> {
+  const option = draft.option('drill.etcd');
+  if (binary === undefined || draft.decides('drill.etcd') || (await isScript(binary.path))) return [];
+  const onPath = await findInServicePath('etcd');
+  if (onPath !== undefined && (await isSameFile('/', onPath, binary.path))) return [];
+  if (!binary.isTrusted)
+    return [`drills will not start ${binary.path}, because another user may change it: make root its only writer, or set drill.etcd`];
+  draft.set(option, binary.path, "the binary of etcd's unit");
+  return [];
+}
+
+// § Finds out before `init` writes anything that a store would refuse the plain backups.
+
+/** @throws WardenError `refused` if other users could read the backups in a directory */
+async function refuseReadableStores({ stores }: Pick<Config, 'stores'>, signal: AbortSignal): Promise<void> {
+  for (const store of Object.values(stores)) {
+    if (store.type !== 'local' || store.readable === true) continue;
+    const isExposed = await withDiskTimeout(store.path, () => probeIsExposedBeforeUse(store.path), { signal });
+    if (isExposed) throw readableShareError(store.path, '--encrypt');
+  }
 }

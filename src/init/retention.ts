@@ -1,10 +1,13 @@
-/** Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs. */
+/** Chooses retention rules whose backups fit on the disk, and reads what an earlier `init` chose. */
 import { isDeepStrictEqual } from 'node:util';
 import { keptCountOf } from '../retention/forecast.ts';
 import { NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy } from '../retention/rules.ts';
 import type { KeepRules } from '../retention/types.ts';
 import { formatBytes, formatDuration, HOUR_MS } from '../util/units.ts';
+import { optionsIn, recordOf } from './config-text.ts';
+
+// § Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs.
 
 const SMALLEST: KeepRules = { ...NO_RULES, keepLast: 3, keepDaily: 2 };
 /** Longest first. */
@@ -23,7 +26,7 @@ export interface RetentionChoice {
 }
 
 /** Returns the rules that `retentionFor()` chooses for some size of the disk, if they have these options. */
-export function choiceWith(options: unknown): KeepRules | undefined {
+function choiceWith(options: unknown): KeepRules | undefined {
   return CHOICES.find((rules) => isDeepStrictEqual(optionsOf(rules), options));
 }
 
@@ -45,4 +48,35 @@ export function retentionFor(databaseBytes: number, freeBytes: number, intervalM
     `The last backup before a mistake can be removed after ${limit}`,
   ];
   return { rules, warning: sentences.join('. ') };
+}
+
+// § Reads what an earlier `init` chose by measuring the cluster and the disks. These change, but the same command must
+// write the same configuration. A file that differs in anything else is still refused.
+
+export interface EarlierChoices {
+  readonly endpoints: readonly string[];
+  /** Undefined if the rules are none that `init` chooses. */
+  readonly retention: KeepRules | undefined;
+  /** The same for each store, by its name. */
+  readonly storeRetention: ReadonlyMap<string, KeepRules | undefined>;
+  readonly hasDrills: boolean;
+}
+
+/** @returns undefined unless the file has this cluster */
+export function earlierChoicesOf(text: string, cluster: string): EarlierChoices | undefined {
+  const file = optionsIn(text);
+  const { endpoints, retention, drill } = recordOf(recordOf(file['clusters'])[cluster]);
+  if (!Array.isArray(endpoints)) return undefined;
+  const stores = Object.entries(recordOf(file['stores']));
+  return {
+    endpoints: endpoints.map(String),
+    retention: choiceIn(retention),
+    storeRetention: new Map(stores.map(([name, store]) => [name, choiceIn(recordOf(store)['retention'])])),
+    hasDrills: recordOf(drill)['schedule'] !== 'off',
+  };
+}
+
+function choiceIn(retention: unknown): KeepRules | undefined {
+  const keepOptions = Object.entries(recordOf(retention)).filter(([name]) => name.startsWith('keep'));
+  return choiceWith(Object.fromEntries(keepOptions));
 }

@@ -1,18 +1,22 @@
-/**
- * Lets the services run while the mount of one of several stores is away. systemd resolves each path of the sandbox
- * before a start, which fails or hangs with the mount. A path inside the mount would also keep the old mount after a
- * remount. So the sandbox opens the parent of the mount point, and a separate unit waits for the mount.
- */
-import { stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+/** Chooses what to mount into the service: its stores, and host files in the directories that its sandbox hides. */
+import { lstat, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { selectFiles } from '../backup/files/selection.ts';
+import type { ClusterConfig } from '../config/types.ts';
 import type { Owner } from '../data-dir/files.ts';
-import { isInHome, isWholeTmp } from '../platform/sandbox.ts';
+import { readText } from '../platform/instances/files.ts';
+import { isHiddenFromService, isInHome, isWholeTmp } from '../platform/sandbox.ts';
 import { showUnits } from '../platform/start/tools.ts';
 import { maximum } from '../util/arrays.ts';
 import { isShare, isWithin, type Mount } from '../util/mounts.ts';
 import { parseDuration } from '../util/units.ts';
-import { isWholeHome } from './host-files.ts';
+import { resolveLinks } from './directories.ts';
+import { exists } from './files.ts';
 import { fileOf, word } from './units.ts';
+
+// § Lets the services run while the mount of one of several stores is away. systemd resolves each path of the sandbox
+// before a start, which fails or hangs with the mount. A path inside the mount would also keep the old mount after a
+// remount. So the sandbox opens the parent of the mount point, and a separate unit waits for the mount.
 
 export const MOUNTS_UNIT = 'etcd-warden-mounts.service';
 const MOUNT_WAIT_SECONDS = 30;
@@ -142,4 +146,61 @@ function startLineOf(mountPoints: ReadonlySet<string>, seconds: number): string[
   // A unit has its own syntax for quoting, which differs from that of a shell.
   const start = ['timeout', seconds, 'systemctl', 'start', ...paths];
   return paths.length === 0 ? [] : [`ExecStart=-${start.join(' ')}`];
+}
+
+// § Chooses what to mount into the service for host files in the directories that its sandbox hides.
+
+/** The paths to mount, by the directory that holds them. Most directories are mounted themselves. */
+type HostFileMounts = ReadonlyMap<string, readonly string[]>;
+
+const USUAL_HOME = /^\/(root|(home|run\/user)(\/[^/]+)?)$/;
+
+export async function listHostFiles({ backup, endpoints }: ClusterConfig, signal: AbortSignal): Promise<readonly string[]> {
+  return backup.files.length === 0 ? [] : (await selectFiles(backup.files, endpoints, signal)).paths;
+}
+
+/**
+ * A file is mounted with its directory, because a mount of the file would keep the old content after a rename. In a
+ * personal directory that is not itself backed up, it is mounted alone. A symbolic link also needs its target.
+ */
+export async function listHostFileMounts(paths: readonly string[]): Promise<HostFileMounts> {
+  const targets = await Promise.all(paths.map(resolveLinks));
+  const hidden = [...new Set([...paths, ...targets])].filter(isHiddenFromService);
+  const mounts = new Map<string, string[]>();
+  for (const path of hidden) {
+    const directory = await findMountFor(path);
+    const isRequested = hidden.some((each) => isWithin(directory, each));
+    const isMountedAlone = !isRequested && (await isPersonal(directory));
+    mounts.set(directory, isMountedAlone ? [...(mounts.get(directory) ?? []), path] : [directory]);
+  }
+  return mounts;
+}
+
+/** Whether this is a home directory, or the parent of all. Users of a directory service have theirs in /home/DOMAIN. */
+async function isWholeHome(directory: string): Promise<boolean> {
+  if (!isInHome(directory)) return false;
+  if (USUAL_HOME.test(directory) || (await exists(join(directory, '.ssh')))) return true;
+  return ((await readText('/etc/passwd')) ?? '').includes(`:${directory}:`);
+}
+
+/** A home directory, or one such as its .ssh or .aws. */
+async function isPersonal(directory: string): Promise<boolean> {
+  return isWholeHome(basename(directory).startsWith('.') ? dirname(directory) : directory);
+}
+
+async function findMountFor(path: string): Promise<string> {
+  const directory = await findDeepestDirectory(path);
+  // The service writes to its own /tmp, which must not be replaced.
+  return isWholeTmp(directory) ? resolveLinks(path) : directory;
+}
+
+/** Follows the path up to its first part that is a file, a symbolic link or missing. */
+async function findDeepestDirectory(path: string): Promise<string> {
+  let directory = '/';
+  for (const name of path.split('/')) {
+    const stats = await lstat(join(directory, name)).catch(() => undefined);
+    if (stats?.isDirectory() !== true) break;
+    directory = join(directory, name);
+  }
+  return directory;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keysUnitsOf } from './api-server-keys.ts';
+import { keysUnitsOf } from './drop-ins.ts';
 import { dropInOf } from './units.ts';
 
 const OWN = 'LoadCredential=age-identity:/etc/credstore/etcd-warden.age-identity';

@@ -1,7 +1,7 @@
 /** Derives the unit of a probe from that of a service: the same user, sandbox, environment and credentials, and nothing that acts. */
 import { basename } from 'node:path';
 import { flagOptions } from '../config/options/flags.ts';
-import { DISKS_UNIT } from '../init/disk-units.ts';
+import { DISKS_UNIT } from '../init/units.ts';
 import { MOUNTS_UNIT } from '../init/store-mounts.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { directivesOf } from '../platform/instances/unit-files.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Flags } from '../config/load/given-values.ts';
 import { loadConfig } from '../config/load/load.ts';
-import { describeCompaction } from './compaction.ts';
+import { describeCompaction } from './plan.ts';
 
 function textOf(flags: Flags): string {
   const { clusters } = loadConfig({ flags: { to: '/srv/backups', ...flags }, env: {} }).config;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { RecordedEtcd } from '../platform/record/record.ts';
-import { recordProblemsOf } from './stale-record.ts';
+import { recordProblemsOf } from './setup-warnings.ts';
 
 const DIRECTORIES = { dataDir: '/data', realDatabaseDir: '/data/member/snap', realWalDir: '/data/member/wal' };
 const URLS = { peerUrls: [], clientUrls: [], listenClientUrls: [] };

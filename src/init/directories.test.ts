@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../test/support/watchdog.ts';
 import { batchKey, bundleKey } from '../runs/format.ts';
-import { findForeignEntry } from './own-store.ts';
+import { findForeignEntry } from './directories.ts';
 
 const BACKUP = 'default/20261222T100003120Z-k3f9qa';
 
