@@ -11,7 +11,7 @@ import { withStores } from '../store/stores.ts';
 import { raceTimeout } from '../util/timeouts.ts';
 import { proofHistory } from '../verify/proof/history.ts';
 import type { ClusterState, RevisionMark } from './planner/types.ts';
-import { withoutRolledBack } from './record/marks.ts';
+import { withoutRolledBack } from './record-entries.ts';
 import type { Samples } from './types.ts';
 
 /** Planning works without the stores, so it waits no longer than this for them. */

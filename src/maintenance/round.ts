@@ -5,17 +5,23 @@
  */
 import { errorDetails } from '../errors.ts';
 import type { ClusterLock } from '../etcd/coordination/cluster-lock.ts';
+import { maximum } from '../util/arrays.ts';
 import { wait } from '../util/waiting.ts';
+import { predictedPauseMs } from './planner/defrag-rate.ts';
+import { PARTITION_CERTAIN_MS } from './planner/gates-members.ts';
 import { plan } from './planner/plan.ts';
 import type { Action, ClusterState, Plan, Policy, RoundRequest, Rule } from './planner/types.ts';
-import type { MaintenanceRecordStore } from './record/maintenance-record.ts';
-import { RoundWaits } from './round-waits.ts';
+import type { MaintenanceRecordStore } from './record.ts';
 import { awaitCompaction, awaitSnapshot, compact } from './steps/compact.ts';
-import { defragment } from './steps/defrag.ts';
+import { defragment, OVERDUE_FACTOR } from './steps/defrag.ts';
 import { disarm } from './steps/disarm.ts';
 import { moveLeader } from './steps/move-leader.ts';
-import { nameOf, settle, unexpectedResult, type StepOutcome, type StepContext } from './steps/step-context.ts';
-import type { ActionResult, RoundResult, Observation } from './types.ts';
+import { nameOf, settle, type StepContext, type StepOutcome, unexpectedResult } from './steps/step-context.ts';
+import type { ActionResult, Observation, RoundResult } from './types.ts';
+
+// § One round of maintenance: probe the cluster, plan, run one step, and probe again. Each step may change the cluster,
+// so every plan is used for one step only. The round ends when nothing is left to do, when a rule refuses, or when a
+// step has an unexpected result.
 
 export interface RoundOptions {
   readonly cluster: string;
@@ -255,4 +261,55 @@ async function recordFailure(
   if (isClusterProblem && request.kind !== 'cut')
     await record.note({ kind: 'failed', atMs: context.now().getTime(), rule: code, reason: message }, context.signal);
   return { cluster, outcome: 'failed', actions, plan: last, failure: { code, message, hint } };
+}
+
+// § Tracks how long a round waits for an obstacle to clear, and for the members to settle. All times are `performance.now()`.
+
+class RoundWaits {
+  readonly #timings: StepContext['timings'];
+  #obstacleDeadline = performance.now();
+  #settledAt = performance.now();
+  /** Undefined unless another process is defragmenting a member. */
+  #foreignDefragDeadline: number | undefined;
+  #partitionDeadline: number | undefined;
+
+  constructor(timings: StepContext['timings']) {
+    this.#timings = timings;
+  }
+
+  get mayWaitForObstacle(): boolean {
+    return performance.now() < this.#obstacleDeadline;
+  }
+
+  get settleLeftMs(): number {
+    return Math.max(0, this.#settledAt - performance.now());
+  }
+
+  restartObstacleTimeout(): void {
+    this.#obstacleDeadline = performance.now() + this.#timings.obstacleTimeoutMs;
+  }
+
+  startSettling(settleMs: number): void {
+    this.#settledAt = performance.now() + settleMs;
+  }
+
+  /** Extends the wait until a voter that is cut off from its peers counts as down. */
+  followPartition({ noSpace }: Plan, { members }: ClusterState): void {
+    const isUncertain = members.some(({ partitioned, stopped }) => partitioned === true && !stopped);
+    if (!noSpace || !isUncertain) return;
+    this.#partitionDeadline ??= performance.now() + PARTITION_CERTAIN_MS;
+    if (performance.now() < this.#partitionDeadline) this.restartObstacleTimeout();
+  }
+
+  /** Extends the wait while another process defragments a member, until that is overdue. */
+  followForeignDefrag({ frozenElsewhere }: Plan, { members }: ClusterState): void {
+    if (frozenElsewhere !== true) {
+      this.#foreignDefragDeadline = undefined;
+      return;
+    }
+    const pausesMs = members.filter(({ reachable }) => reachable).map(predictedPauseMs);
+    const overdueMs = Math.max(this.#timings.overdueMs, OVERDUE_FACTOR * maximum([0, ...pausesMs]));
+    this.#foreignDefragDeadline ??= performance.now() + overdueMs;
+    if (performance.now() < this.#foreignDefragDeadline) this.restartObstacleTimeout();
+  }
 }

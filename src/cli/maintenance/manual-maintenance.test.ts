@@ -5,7 +5,7 @@ import { recordedOutput, type RecordedOutput } from '../../../test/support/recor
 import { loadConfig } from '../../config/load/load.ts';
 import { WardenError } from '../../errors.ts';
 import type { Plan } from '../../maintenance/planner/types.ts';
-import { RECOVERY, type ManualWork } from '../../maintenance/planner/recovery-commands.ts';
+import { RECOVERY, type ManualWork } from '../../maintenance/planner/plan.ts';
 import type { MaintainRequest, Observation, RoundResult } from '../../maintenance/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { render } from '../output/text.ts';

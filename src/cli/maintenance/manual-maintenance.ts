@@ -6,7 +6,7 @@ import { maintain, policyOf, previewMaintenance } from '../../maintenance/mainta
 import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { noticeText } from '../../maintenance/obstacles.ts';
 import { hasNoHistory, historyBytesOf } from '../../maintenance/planner/live-data.ts';
-import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
+import { type ManualWork, recoveryAdviceOf } from '../../maintenance/planner/plan.ts';
 import type { ClusterState, Plan, Policy, Refusal } from '../../maintenance/planner/types.ts';
 import { isWorthWaiting, totalSettleMs } from '../../maintenance/round.ts';
 import type { ActionResult, MaintainRequest, Observation, RoundResult } from '../../maintenance/types.ts';

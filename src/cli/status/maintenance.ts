@@ -1,8 +1,7 @@
 /** Reports the next maintenance step and the quota forecast for `status`. */
 import { memberText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
-import { CRITICAL_RULES } from '../../maintenance/planner/defragmentation.ts';
-import { FRAGMENTATION_ALERT } from '../../maintenance/planner/fragmentation-alert.ts';
+import { CRITICAL_RULES, FRAGMENTATION_ALERT } from '../../maintenance/planner/defragmentation.ts';
 import type { Action, ClusterState, Plan, Refusal } from '../../maintenance/planner/types.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import { actionText, planJson, refusalsText, actionJson } from '../maintenance/plan.ts';

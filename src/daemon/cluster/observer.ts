@@ -16,9 +16,8 @@ import {
   statusesOf,
 } from '../../etcd/cluster/cluster-view.ts';
 import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
-import { FileGrowthTracker } from '../../maintenance/planner/file-growth.ts';
+import { FileGrowthTracker, forecast, soonest } from '../../maintenance/planner/forecast.ts';
 import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
-import { forecast, soonest } from '../../maintenance/planner/forecast.ts';
 import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
 import { PartitionTimer } from '../../maintenance/partition-timer.ts';
 import type { SamplesFile } from '../../maintenance/samples.ts';

@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
-import { quotaOf } from '../../maintenance/observe/quota.ts';
+import { quotaOf } from '../../maintenance/observe/metrics-parser.ts';
 import type { Quota } from '../../maintenance/planner/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 

@@ -1,5 +1,5 @@
 /** Advice for NOSPACE recovery. Each command is checked with the maintenance planner first. */
-import { type OperatorDecision, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
+import { type OperatorDecision, recoveryAdviceOf } from '../../maintenance/planner/plan.ts';
 import { learnerSteps } from './members.ts';
 import type { Adviser } from './types.ts';
 

@@ -1,18 +1,18 @@
 /** Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance. */
 import { keepsFreePages } from '../../maintenance/planner/free-pages.ts';
-import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/learners.ts';
-import { quotaText } from '../../maintenance/planner/limit-texts.ts';
-import { historyBytesOf, largestText } from '../../maintenance/planner/live-data.ts';
-import { isLimitedByQuota } from '../../maintenance/planner/quota/pressure.ts';
+import { isBloatedLearner, learnerRemedy } from '../../maintenance/planner/defragmentation.ts';
 import {
   ALMOST_FULL,
   freeBytes,
   isNearQuota,
   quotaShareOf,
+  quotaText,
   shareText,
   sizesOf,
   staysAboveLoweredShare,
 } from '../../maintenance/planner/thresholds.ts';
+import { historyBytesOf, largestText } from '../../maintenance/planner/live-data.ts';
+import { isLimitedByQuota } from '../../maintenance/planner/quota/pressure.ts';
 import type { MemberState, QuotaWarning, Refusal, Rule } from '../../maintenance/planner/types.ts';
 import { type FindingCode, FINDINGS } from '../../telemetry/findings/findings.ts';
 import { memberText } from '../../util/names.ts';

@@ -1,6 +1,6 @@
 /** Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised. */
 import { historyBytesOf } from '../../maintenance/planner/live-data.ts';
-import { argsOf, hasEffect, type ManualWork, RECOVERY, recoveryAdviceOf } from '../../maintenance/planner/recovery-commands.ts';
+import { argsOf, hasEffect, type ManualWork, RECOVERY, recoveryAdviceOf } from '../../maintenance/planner/plan.ts';
 import { freeBytes, isNearQuota, isRelievedByDefrag, safeLimitOf, sizesOf, wouldFill } from '../../maintenance/planner/thresholds.ts';
 import type { MemberState } from '../../maintenance/planner/types.ts';
 import { maximum } from '../../util/arrays.ts';

@@ -1,18 +1,19 @@
 /** Observes one member: its status, its metrics, and whether it is compacting. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asError } from '../../errors.ts';
-import { hex } from '../../etcd/ids.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { type PortState, probePort } from '../../etcd/cluster/address-probes.ts';
-import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
 import { isStopped } from '../../etcd/cluster/cluster-view.ts';
-import { rateOf } from '../planner/defrag-rate.ts';
-import type { MemberState, MaintenanceHistory } from '../planner/types.ts';
-import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
-import type { MetricsReader } from './metrics.ts';
-import type { MetricsReading } from './metrics-parser.ts';
-import { quotaOf } from './quota.ts';
 import { isDropped, isHang, isUnknown, REACH_HINT, reachHint, unknownText } from '../../etcd/cluster/voters.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterAccess, ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
+import { minimum } from '../../util/arrays.ts';
+import { rateOf } from '../planner/defrag-rate.ts';
+import type { MaintenanceHistory, MemberGauges, MemberState } from '../planner/types.ts';
+import { type MetricsReading, quotaOf } from './metrics-parser.ts';
+import type { MetricsReader } from './metrics.ts';
+
+// § Observes one member: its status, its metrics, and whether it is compacting.
 
 export interface MemberProbeContext {
   readonly access: ClusterAccess;
@@ -214,3 +215,50 @@ const ABSENT = {
   revision: 0n,
   leader: 0n,
 } as const;
+
+// § Interprets consecutive readings of one member's /metrics.
+
+/** etcd always keeps one read transaction open. */
+const BASELINE_OPEN_READS = 1;
+
+/** @param readings at least one, oldest first, some 250 ms apart */
+export function gaugesOf(readings: readonly MetricsReading[]): MemberGauges {
+  const last = readings.at(-1);
+  if (last === undefined) throw new RangeError('no reading');
+  const { hashCalls, defragInflight, defragmentCalls, snapshotsApplied, snapshotsSent, snapshotsReceived, startedSeconds } = last;
+  return {
+    snapshotStreams: streamsOf(readings),
+    hashCalls,
+    // Only the call count includes calls that are queued behind another defragmentation.
+    defragInflight: anyPositive(defragInflight, defragmentCalls),
+    raftSnapshotInflight: anyPositive(snapshotsApplied, snapshotsSent, snapshotsReceived),
+    startedMs: startedSeconds === undefined ? undefined : startedSeconds * 1000,
+  };
+}
+
+export function needsAnotherReading(readings: readonly MetricsReading[]): boolean {
+  return readings.every(({ snapshotCalls, openReads = 0 }) => snapshotCalls === undefined && openReads > BASELINE_OPEN_READS);
+}
+
+/** After a member restarts, both counters start from zero with the next compaction. */
+export function isCompactionRunning({ compactionsBegun, compactionsEnded }: MetricsReading): boolean | undefined {
+  return compactionsBegun === undefined || compactionsEnded === undefined ? undefined : compactionsBegun > compactionsEnded;
+}
+
+/**
+ * The Snapshot call count is exact. etcd versions without it expose only the open read transactions, which etcd counts
+ * at each commit. Without writes that gauge is stale: 3.4.23 showed a stream that had finished, and 3.6.16 missed one
+ * until it finished. Clients that read large ranges raise it too (measured with 10 000 keys: 2 or 3 for several
+ * seconds). The lowest of several readings is therefore used.
+ */
+function streamsOf(readings: readonly MetricsReading[]): number | undefined {
+  const calls = readings.at(-1)?.snapshotCalls;
+  if (calls !== undefined) return calls;
+  const open = readings.flatMap(({ openReads }) => openReads ?? []);
+  return open.length === 0 ? undefined : Math.max(0, minimum(open) - BASELINE_OPEN_READS);
+}
+
+function anyPositive(...counts: readonly (number | undefined)[]): boolean | undefined {
+  const known = counts.filter((one) => one !== undefined);
+  return known.length === 0 ? undefined : known.some((one) => one > 0);
+}

@@ -2,8 +2,13 @@
  * Extracts about twenty values from the 2 000 lines of a member's /metrics as they stream in.
  * test/integration/maintenance/observation.test.ts checks which etcd version has which series.
  */
+import { createMetricsParser, type MetricsParser } from '../../etcd/client/metrics-page.ts';
+import type { MemberStatus } from '../../etcd/types.ts';
+import { DEFAULT_QUOTA, quotaBytesOf } from '../../platform/quota-setting.ts';
+import type { Quota } from '../planner/types.ts';
 
-import { type MetricsParser, createMetricsParser } from '../../etcd/client/metrics-page.ts';
+// § Extracts about twenty values from the 2 000 lines of a member's /metrics as they stream in.
+// test/integration/maintenance/observation.test.ts checks which etcd version has which series.
 
 /** Each value is the sum over its series, or undefined if the member has no such series. */
 type MetricValues = Readonly<Record<(typeof SERIES_FIELDS)[number][1], number | undefined>>;
@@ -64,4 +69,28 @@ export function metricsParser(): MetricsParser<MetricsReading> {
 /** @param labels the labels of the `etcd_server_id` series */
 export function serverIdIn(labels: string): string | undefined {
   return /server_id="([0-9a-f]+)"/.exec(labels)?.[1];
+}
+
+/**
+ * Returns a member's quota from the best available source.
+ * @param status reports the quota since 3.6.6
+ * @param metrics report it in every version; 0 until the member has applied its default
+ * @param configured the fallback for members that report it in neither
+ */
+export function quotaOf(
+  status: Pick<MemberStatus, 'dbSizeQuota'> | undefined,
+  metrics: Pick<MetricsReading, 'quotaBytes'> | undefined,
+  configured: number | undefined,
+): Quota {
+  const reported = status?.dbSizeQuota;
+  if (reported !== undefined) return { bytes: bytesOf(reported), source: 'status' };
+  if (metrics?.quotaBytes !== undefined) return { bytes: bytesOf(metrics.quotaBytes), source: 'metrics' };
+  if (configured !== undefined) return { bytes: bytesOf(configured), source: 'configured' };
+  return { bytes: DEFAULT_QUOTA, source: 'default' };
+}
+
+/** @returns undefined if the quota is off */
+function bytesOf(flag: number): number | undefined {
+  const bytes = quotaBytesOf(flag);
+  return bytes === Infinity ? undefined : bytes;
 }

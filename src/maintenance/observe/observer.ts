@@ -2,32 +2,37 @@
  * Observes everything that the planner needs to know about a cluster. A probe changes nothing. Each call has a deadline
  * of at most two seconds, so that a blocked member shows up as slow instead of delaying the probe.
  */
-import type { ClusterConfig } from '../../config/types.ts';
 import { windowAt } from '../../config/time-window.ts';
+import type { ClusterConfig } from '../../config/types.ts';
 import { asError } from '../../errors.ts';
 import { interruption } from '../../etcd/client/call-errors.ts';
-import { probeCluster } from '../../etcd/cluster/probe.ts';
-import { hex } from '../../etcd/ids.ts';
-import { withMember } from '../../etcd/client/member-client.ts';
-import { type RecordedDifference, unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
-import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
-import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
+import { type MemberClient, withMember } from '../../etcd/client/member-client.ts';
 import { divergenceText, namesIn, notesOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { probeCluster } from '../../etcd/cluster/probe.ts';
+import { type RecordedDifference, unrepaired } from '../../etcd/hashkv/recorded-difference.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { MaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
+import { ownKey, ownRange } from '../../etcd/kv/own-keys.ts';
+import type { Alarm, ClusterAccess, ClusterView } from '../../etcd/types.ts';
+import { parseKeyValue } from '../../mvcc/key-value.ts';
 import type { Logger } from '../../telemetry/logger.ts';
+import { minimum } from '../../util/arrays.ts';
 import { abortAfter } from '../../util/timeouts.ts';
+import { PartitionTimer } from '../partition-timer.ts';
 import { hasBacklog, isKubernetesCompacting } from '../planner/compactor.ts';
 import { pausesWholeCluster } from '../planner/free-pages.ts';
+import { partitionedAmong, withoutPartitioned } from '../planner/gates-members.ts';
 import { isLimitedByQuota, needsLiveCount } from '../planner/quota/pressure.ts';
-import { partitionedAmong, withoutPartitioned } from '../planner/partition.ts';
-import { PartitionTimer } from '../partition-timer.ts';
-import { readAutoCompaction } from './auto-compaction.ts';
-import { fetchLeases } from './leases.ts';
+import { isFragmented, isNearQuota, sizesOf } from '../planner/thresholds.ts';
 import type { AlarmState, ClusterState, MaintenanceHistory, MemberState, RevisionMark } from '../planner/types.ts';
 import type { Observation } from '../types.ts';
+import { readAutoCompaction } from './auto-compaction.ts';
+import type { ReadDisks } from './local-members.ts';
 import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
-import type { ReadDisks } from './disks.ts';
-import { isFragmented, isNearQuota, sizesOf } from '../planner/thresholds.ts';
+
+// § Observes everything that the planner needs to know about a cluster. A probe changes nothing. Each call has a deadline
+// of at most two seconds, so that a blocked member shows up as slow instead of delaying the probe.
 
 export interface ObserverOptions {
   readonly cluster: ClusterConfig;
@@ -218,4 +223,42 @@ async function readKubernetesKey(
 
 function newest(revisions: readonly (bigint | undefined)[]): bigint | undefined {
   return revisions.reduce((max, one) => (one !== undefined && (max === undefined || one > max) ? one : max), undefined);
+}
+
+// § Finds the shortest lease of the cluster's clients, which limits how long the whole cluster may pause.
+
+/** The leader lists the leases in the order of their expiry (Leases in lease/lessor.go), so the short ones come first. */
+const MAX_LEASES = 100;
+
+/** @returns undefined if the leases cannot be read */
+export async function fetchLeases(
+  access: ClusterAccess,
+  keyPrefix: string,
+  { members }: Pick<ClusterState, 'members'>,
+  signal: AbortSignal,
+): Promise<ClusterState['leases']> {
+  const leader = members.find((member) => member.id === member.leader);
+  if (leader === undefined) return undefined;
+  try {
+    return await withMember(access, leader.endpoint, async (client) => {
+      const ids = await client.leases(MAX_LEASES, signal);
+      const own = await fetchOwnLeases(client, keyPrefix, signal);
+      const leases = await Promise.all(ids.filter((id) => !own.has(id)).map((id) => client.leaseTtl(id, signal)));
+      const ttlsMs = leases.filter(({ left }) => left >= 0n).map(({ granted }) => Number(granted) * 1000);
+      return { shortestTtlMs: ttlsMs.length === 0 ? undefined : minimum(ttlsMs) };
+    });
+  } catch {
+    signal.throwIfAborted();
+    return undefined;
+  }
+}
+
+/** The lock's lease is chosen to outlast the pause, and a daemon that loses its lease campaigns again. */
+async function fetchOwnLeases(client: MemberClient, prefix: string, signal: AbortSignal): Promise<ReadonlySet<bigint>> {
+  const [key, rangeEnd] = ownRange(prefix, 'leader');
+  const pages = await Promise.all([
+    client.page({ key: Buffer.from(ownKey(prefix, 'lock')) }, signal),
+    client.page({ key, rangeEnd, limit: BigInt(MAX_LEASES) }, signal),
+  ]);
+  return new Set(pages.flatMap(({ records }) => records.map((record) => parseKeyValue(record).lease)));
 }

@@ -1,17 +1,13 @@
 /** Decides whether to compact the history and how far: routinely, on request, or to recover from NOSPACE. */
 import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { checkOf, isRefused, refusedCheck, unlessRefused, type RuleCheck, type Decision } from './check.ts';
+import { checkOf, type Decision, isCompacted, isRefused, refusedCheck, type RuleCheck, unlessRefused, type View } from './view.ts';
 import { compactionWaitOf, compacting } from './defragmentation.ts';
-import { gatesFor } from './gates.ts';
-import { newestRevisionWarnings } from './gates-versions.ts';
-import { sameRevision, backedUp } from './gates-degraded.ts';
+import { backedUp, gatesFor, newestRevisionWarnings, sameRevision } from './gates.ts';
 import { compactWithin, emergencyTargetOf, keepText } from './compaction-target.ts';
 import { compactorOf, kubernetesText, MIN_REVISIONS } from './compactor.ts';
-import { emergencyKeepText } from './limit-texts.ts';
-import { isTooFullInRecovery } from './thresholds.ts';
+import { emergencyKeepText, isTooFullInRecovery } from './thresholds.ts';
 import type { Action, Keep, Policy } from './types.ts';
-import { isCompacted, type View } from './view.ts';
 
 const MIN_FRACTION_DIVISOR = 10n;
 

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { clusterOf, HOUR_MS, MINUTE_MS, ROUTINE, POLICY, TIDY } from '../../../test/support/maintenance/planner.ts';
 import { EMPTY_PAST, NOW_MS } from '../../../test/support/maintenance/plans.ts';
-import { withChange } from '../record/entries.ts';
-import { changesBeforeRound } from '../record/observations.ts';
+import { changesBeforeRound, withChange } from '../record-entries.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, Keep } from './types.ts';
 

@@ -2,10 +2,9 @@
 import { maximum } from '../../util/arrays.ts';
 import { DAY_MS, formatDurationShort, HOUR_MS } from '../../util/units.ts';
 import { maxOf } from '../../util/values.ts';
-import { refusedCheck, type RuleCheck } from './check.ts';
+import { refusedCheck, type RuleCheck, type View } from './view.ts';
 import { keepText, revisionBefore } from './compaction-target.ts';
 import type { ClusterState, ForeignCompaction, Keep } from './types.ts';
-import type { View } from './view.ts';
 
 /** A compaction reads the whole index on every member, which is not worthwhile for fewer revisions. */
 export const MIN_REVISIONS = 1000n;

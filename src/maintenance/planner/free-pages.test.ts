@@ -4,7 +4,7 @@ import { violatedInvariants } from '../../../test/support/maintenance/planner-in
 import { actionText, clusterOf, MIB, MINUTE_MS, POLICY, ROUTINE, stepsOf } from '../../../test/support/maintenance/planner.ts';
 import { EMPTY_PAST, NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { obstaclesOf } from '../obstacles.ts';
-import { FileGrowthTracker } from './file-growth.ts';
+import { FileGrowthTracker } from './forecast.ts';
 import { plan } from './plan.ts';
 import { noticesOf } from './quota/notices.ts';
 import type { ClusterState } from './types.ts';

@@ -1,11 +1,25 @@
 /** Rules about the state of the members, and about tasks that other clients run on them. */
-import { BLOCKED_HINT, MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { BLOCKED_HINT, isLeftBehind, MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { memberText } from '../../util/names.ts';
 import { formatDurationShort } from '../../util/units.ts';
-import { checkOf, isRefused, passedCheck, refusedCheck, asWarning, type RuleCheck, type Purpose } from './check.ts';
-import { PARTITION_CERTAIN_MS } from './partition.ts';
 import type { MemberGauges, MemberState } from './types.ts';
-import { lagOf, mayBeDefragmenting, memberCommand, namesOf, type View, whyDegraded } from './view.ts';
+import {
+  asWarning,
+  checkOf,
+  isRefused,
+  lagOf,
+  mayBeDefragmenting,
+  memberCommand,
+  namesOf,
+  passedCheck,
+  type Purpose,
+  refusedCheck,
+  type RuleCheck,
+  type View,
+  whyDegraded,
+} from './view.ts';
+
+// § Rules about the state of the members, and about tasks that other clients run on them.
 
 interface GaugeRule {
   readonly rule: RuleCheck['rule'];
@@ -53,7 +67,7 @@ export function taskGates(purpose: Purpose, view: View): readonly RuleCheck[] {
   const hashes = gaugeRule(FOREIGN_HASH, view);
   // A snapshot only delays the reuse of the space that a compaction frees. NOSPACE recovery waits for it to finish (nospace-recovery.ts).
   if (purpose === 'compaction') return [...defrag, ...[...snapshots, ...hashes].map(asWarning)];
-  // NOSPACE recovery skips only the member that is being read (candidates.ts).
+  // NOSPACE recovery skips only the member that is being read (defragmentation.ts).
   const snapshotChecks = view.recovering ? snapshots.map(asWarning) : snapshots;
   return [...defrag, ...snapshotChecks, ...hashes];
 }
@@ -213,4 +227,42 @@ function learners(view: View): readonly RuleCheck[] {
       hint: unknown?.hint ?? 'wait until it has caught up and promote it, or remove it',
     });
   });
+}
+
+// § A voter that is cut off from its peers still responds to Status, with the size and the revision that it had then. It
+// adds nothing to the quorum, and applies no compaction. Maintenance treats it like a member that does not respond.
+
+/** No election takes this long while the other voters have a leader. */
+export const PARTITION_CERTAIN_MS = 30_000;
+
+/**
+ * Returns the voters that do not follow the leader, if another voter proves the quorum with a linearizable read.
+ * Counting responses would fail through a tunnel.
+ */
+export function partitionedAmong(members: readonly MemberState[]): MemberState[] {
+  const voters = members.filter(({ voter, reachable }) => voter && reachable);
+  const inQuorum = voters.filter(({ readMs }) => readMs !== undefined);
+  const others = voters.filter(({ readMs }) => readMs === undefined);
+  return others.filter((voter) => isLeftBehind(voter, inQuorum, ({ leader }) => leader !== ''));
+}
+
+/** @param partitionedMsOf for how long a voter has been seen in this state */
+export function withoutPartitioned(members: readonly MemberState[], partitionedMsOf: (id: string) => number): readonly MemberState[] {
+  const partitioned = partitionedAmong(members);
+  return members.map((member) => (partitioned.includes(member) ? disregarded(member, partitionedMsOf(member.id)) : member));
+}
+
+function disregarded(member: MemberState, partitionedMs: number): MemberState {
+  const isCertain = partitionedMs >= PARTITION_CERTAIN_MS;
+  const duration = isCertain ? `for ${formatDurationShort(partitionedMs)} ` : '';
+  return {
+    ...member,
+    reachable: false,
+    partitioned: true,
+    stopped: isCertain,
+    compacting: false,
+    error: `it has not followed a leader ${duration}while the other voters have quorum`,
+    dbSize: 0,
+    dbSizeInUse: 0,
+  };
 }

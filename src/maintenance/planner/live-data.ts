@@ -2,11 +2,11 @@
 import { maximum, minimum } from '../../util/arrays.ts';
 import { count } from '../../util/plural.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
-import { refusedCheck, type ManualCommands, type RuleCheck } from './check.ts';
-import { safeLimitText } from './limit-texts.ts';
-import { isTooFullInRecovery, sizesInRecovery } from './thresholds.ts';
+import { isTooFullInRecovery, safeLimitText, sizesInRecovery } from './thresholds.ts';
 import type { ClusterState, MemberState } from './types.ts';
-import { namesOf, type View } from './view.ts';
+import { type ManualCommands, namesOf, refusedCheck, type RuleCheck, type View } from './view.ts';
+
+// § Determines whether live keys or their history fill a cluster. Compaction removes only history.
 
 type LiveData = NonNullable<ClusterState['live']>;
 
@@ -126,4 +126,35 @@ export function contentText({ live, members, revision, compactRevision, marks, n
   const historyBytes = historyBytesOf(inUse, live);
   const history = historyBytes === undefined ? 'an unknown amount of history' : `about ${formatBytes(historyBytes)} of history`;
   return `${used}, and ${history} (${count(changes, 'revision')}, ${age})`;
+}
+
+// § Estimates the average size of a member's records, which etcd does not report. A record is one version of one key.
+
+/** The default of --max-txn-ops. */
+const MAX_RECORDS_PER_REVISION = 128;
+/** A record with an empty value still has a revision, a key and an entry in its page. */
+const MIN_RECORD_BYTES = 50;
+
+export function withRecordSizes(state: ClusterState): ClusterState {
+  const members = state.members.map((member) => {
+    const records = recordsOf(member, state);
+    if (!member.reachable || records <= 0) return member;
+    return { ...member, bytesPerRecord: Math.max(MIN_RECORD_BYTES, Math.round(member.dbSizeInUse / records)) };
+  });
+  return { ...state, members };
+}
+
+/** Each key and each revision has at least one record. */
+function recordsOf(
+  { keys = 0, dbSizeInUse }: MemberState,
+  { revision, compactRevision = revision, live, kubernetes }: ClusterState,
+): number {
+  const revisions = Number(revision - compactRevision);
+  const liveBytes = live === undefined ? 0 : storedBytesOf(live);
+  if (live === undefined || liveBytes === 0) return Math.max(keys, revisions);
+
+  // A transaction can write many keys in one revision, so old records are assumed to be as large as live ones.
+  const oldRecordsBySize = (Math.max(0, dbSizeInUse - liveBytes) * live.keys) / liveBytes;
+  const recordsPerRevision = kubernetes === true ? 1 : MAX_RECORDS_PER_REVISION;
+  return Math.max(keys, revisions, live.keys + Math.min(oldRecordsBySize, revisions * recordsPerRevision));
 }

@@ -7,31 +7,37 @@ import { memberText } from '../../util/names.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import {
   checkOf,
+  type Decision,
+  happenedWithin,
+  isStreaming,
+  isZeroId,
+  type ManualCommands,
+  memberCommand,
   mergeChecks,
   passedCheck,
   refusalAmong,
   refusedCheck,
-  unlessRefused,
-  type ManualCommands,
   type RuleCheck,
-  type Decision,
-} from './check.ts';
+  unlessRefused,
+  type View,
+} from './view.ts';
 import { configuredHistory, emergencyCompaction } from './compaction.ts';
 import { defragmentation } from './defragmentation.ts';
 import { gatesFor } from './gates.ts';
 import { freeSpaceHint } from './live-data.ts';
-import { quotaShareText, quotaText, safeLimitText } from './limit-texts.ts';
 import {
   DEFAULT_THRESHOLDS,
   isNearQuota,
   isTooFullInRecovery,
   quotaShareOf,
+  quotaShareText,
+  quotaText,
   safeLimitOf,
+  safeLimitText,
   shareText,
   sizesForDisarming,
 } from './thresholds.ts';
 import type { AlarmState } from './types.ts';
-import { isZeroId, isStreaming, happenedWithin, memberCommand, type View } from './view.ts';
 
 /** Measured from the start of the round. A stalled reader must not block recovery forever. */
 export const SNAPSHOT_WAIT_TIMEOUT_MS = 2 * 60_000;

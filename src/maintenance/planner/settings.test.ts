@@ -19,9 +19,8 @@ import {
 import { EMPTY_PAST, memberState, NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { loadConfig } from '../../config/load/load.ts';
 import { compactWithin } from './compaction-target.ts';
-import { isBloatedLearner } from './learners.ts';
-import { plan } from './plan.ts';
-import { recoveryAdviceOf } from './recovery-commands.ts';
+import { isBloatedLearner } from './defragmentation.ts';
+import { plan, recoveryAdviceOf } from './plan.ts';
 import { DEFAULT_THRESHOLDS } from './thresholds.ts';
 import type { ClusterState, MemberState, Plan, Policy } from './types.ts';
 

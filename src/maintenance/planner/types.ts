@@ -49,7 +49,7 @@ export interface MemberState {
   readonly silent: boolean;
   /** The member is certainly down: its host refuses connections, or neither this host nor its peers reach it. */
   readonly stopped: boolean;
-  /** The voter responds, but is cut off from its peers. It does not count as `reachable`, and after a while as `stopped` (partition.ts). */
+  /** The voter responds, but is cut off from its peers. It does not count as `reachable`, and after a while as `stopped` (gates-members.ts). */
   readonly partitioned?: true;
   /**
    * Set if this host cannot query the member, or only through a proxy, although it may be healthy. `isRunning`: there is

@@ -1,26 +1,37 @@
 /**
  * Compacts the history, and waits until every member has freed its space.
- *
  * etcd responds when one member has deleted the old revisions, but the others may still be working (apply.go). The same
  * compaction is therefore requested again from each member, which responds when it is done. If a member cannot be
  * queried, its bytes in use must stop falling.
- *
  * Even then the bytes in use are stale. etcd reads them at the start of a transaction (backend.go, begin), and freed
  * pages count only after up to three more commits. While clients write, those follow within a moment. Otherwise the
  * last three revisions are compacted one at a time: each compaction is a commit on every member, and etcd allows it
  * under NOSPACE. But each also scans all keys.
  */
+import { asError, errorDetails } from '../../errors.ts';
+import { ownKey } from '../../etcd/kv/own-keys.ts';
+import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
 import { maximum } from '../../util/arrays.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { asError, errorDetails } from '../../errors.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { formatBytes } from '../../util/units.ts';
+import { wait } from '../../util/waiting.ts';
 import { isOwnCompaction } from '../planner/compactor.ts';
-import { pastCutOf } from '../planner/quota/cut-result.ts';
-import type { Action, ClusterState } from '../planner/types.ts';
-import { areClientsWriting, awaitCommits, STALE_COMMITS } from './commits.ts';
-import { freedSpaceOf, freedText } from './freed-space.ts';
-import { memberOf, nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
+import { holdsPages } from '../planner/quota/cut.ts';
+import { pastCutOf } from '../planner/quota/depth.ts';
+import type { Action, ClusterState, MemberState } from '../planner/types.ts';
+import { memberOf, nameOf, type StepContext, type StepOutcome, unexpectedResult, withStepClient } from './step-context.ts';
+
+// § Compacts the history, and waits until every member has freed its space.
+//
+// etcd responds when one member has deleted the old revisions, but the others may still be working (apply.go). The same
+// compaction is therefore requested again from each member, which responds when it is done. If a member cannot be
+// queried, its bytes in use must stop falling.
+//
+// Even then the bytes in use are stale. etcd reads them at the start of a transaction (backend.go, begin), and freed
+// pages count only after up to three more commits. While clients write, those follow within a moment. Otherwise the
+// last three revisions are compacted one at a time: each compaction is a commit on every member, and etcd allows it
+// under NOSPACE. But each also scans all keys.
 
 /** A cut waits for the slower members as long as the first one took, and at least this long. */
 const MIN_GRACE_MS = 2_000;
@@ -229,4 +240,88 @@ async function withProgress<T>(context: StepContext, message: string, work: () =
   } finally {
     clearInterval(timer);
   }
+}
+
+// § Follows the writes of clients, because etcd updates its bytes in use only when it commits.
+
+/** Freed pages count only after up to this many commits. */
+const STALE_COMMITS = 3;
+/** etcd commits pending writes every 100 ms (--backend-batch-interval). */
+const COMMIT_INTERVAL_MS = 125;
+/** Clients are writing if the revision advances in two of these intervals. One write may be our own. */
+const WATCHED_INTERVALS = 4;
+/** The last write that is seen may not be committed yet. */
+const AWAITED_ADVANCES = STALE_COMMITS + 1;
+
+/** Under an alarm only deletes advance the revision, and they may end at any time. */
+async function areClientsWriting(state: ClusterState, context: StepContext): Promise<boolean> {
+  return state.alarms.length === 0 && seesAdvances(2, WATCHED_INTERVALS, state, context);
+}
+
+/** Waits until the writes of clients have caused enough commits. If they have stopped, our own writes take their place. */
+export async function awaitCommits(state: ClusterState, context: StepContext): Promise<void> {
+  const { maintenanceClient, keyPrefix, signal } = context;
+  if (await seesAdvances(AWAITED_ADVANCES, AWAITED_ADVANCES * WATCHED_INTERVALS, state, context)) return;
+  for (let commit = 0; commit < STALE_COMMITS; commit++) {
+    signal.throwIfAborted();
+    // Without this write, the size is only stale for a while.
+    await maintenanceClient.provePut(ownKey(keyPrefix, 'probe'), signal).catch(() => undefined);
+    await wait(intervalMsOf(context), signal);
+  }
+}
+
+function intervalMsOf({ timings }: StepContext): number {
+  return Math.min(COMMIT_INTERVAL_MS, timings.pollMs);
+}
+
+async function seesAdvances(wanted: number, intervals: number, state: ClusterState, context: StepContext): Promise<boolean> {
+  const { signal } = context;
+  const member = fastestVoterOf(state);
+  if (member === undefined) return false;
+  const intervalMs = intervalMsOf(context);
+  let revision: bigint | undefined;
+  let advances = 0;
+  return withStepClient(context, member, (client) =>
+    poll({ timeoutMs: Infinity, intervalMs, signal }, async ({ attempt }) => {
+      const status = await client.status(signal).catch(() => undefined);
+      if (status === undefined) return false;
+      if (revision !== undefined && status.revision > revision) advances += 1;
+      revision = status.revision;
+      if (advances >= wanted) return true;
+      return attempt > intervals ? false : AGAIN;
+    }),
+  );
+}
+
+function fastestVoterOf({ members }: ClusterState): MemberState | undefined {
+  const serving = members.filter(({ readMs }) => readMs !== undefined);
+  return serving.toSorted((a, b) => a.readMs! - b.readMs!)[0];
+}
+
+// § Reports what a compaction has freed. A member that sends a snapshot, as for a backup, frees nothing until that ends.
+
+interface FreedSpace {
+  /** The most bytes that a member has freed. */
+  readonly freed: number;
+  /** The members that will free theirs later. */
+  readonly pendingOn?: readonly string[];
+}
+
+export function freedSpaceOf(before: ClusterState, after: ClusterState): FreedSpace {
+  const members = after.members.filter(({ reachable }) => reachable);
+  const gains = members.map((member) => {
+    const earlier = memberOf(before, member.id);
+    return earlier?.reachable === true ? freeBytesOf(member) - freeBytesOf(earlier) : 0;
+  });
+  const pendingOn = members.filter(holdsPages).map(({ name }) => name);
+  return { freed: maximum([0, ...gains]), ...(pendingOn.length > 0 && { pendingOn }) };
+}
+
+export function freedText({ freed, pendingOn }: FreedSpace): string {
+  const text = `freed ${formatBytes(freed)} inside the database file`;
+  return pendingOn === undefined ? text : `${text}; on ${pendingOn.join(', ')}, the space becomes free when the running snapshot ends`;
+}
+
+function freeBytesOf({ dbSize, dbSizeInUse }: MemberState): number {
+  return dbSize - dbSizeInUse;
 }

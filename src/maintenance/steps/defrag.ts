@@ -4,21 +4,26 @@
  * therefore ends only when the member has served a linearizable read, even if the call failed. Only a timer gives up
  * earlier, to report a NOSPACE recovery that a snapshot reader may block.
  */
-import { memberText } from '../../util/names.ts';
-import { crashPoint } from '../../util/runtime/crash-points.ts';
-import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { asError, errorDetails, WardenError } from '../../errors.ts';
+import { MAX_LAG } from '../../etcd/cluster/voters.ts';
+import { includesTimeout, upstreamMessage } from '../../etcd/error-causes.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
 import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { memberText } from '../../util/names.ts';
+import { crashPoint } from '../../util/runtime/crash-points.ts';
+import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import { wait } from '../../util/waiting.ts';
 import { wasInBackground } from '../planner/defrag-rate.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
+import { lagOf } from '../planner/view.ts';
 import type { ActionResult } from '../types.ts';
-import { startPauseMeter, type PauseMeter } from './pause-meter.ts';
-import { seemsDead, waitUntilServing } from './wait-for-member.ts';
-import { memberOf, unexpectedResult, withStepClient, type StepClient, type StepOutcome, type StepContext } from './step-context.ts';
-import { upstreamMessage } from '../../etcd/error-causes.ts';
+import { memberOf, type StepClient, type StepContext, type StepOutcome, unexpectedResult, withStepClient } from './step-context.ts';
+
+// § Defragments one member, which pauses it. The call is sent once, on a dedicated connection.
+// The member continues even if the call is canceled, times out or fails (etcd, maintenance.go, Defragment). The step
+// therefore ends only when the member has served a linearizable read, even if the call failed. Only a timer gives up
+// earlier, to report a NOSPACE recovery that a snapshot reader may block.
 
 type Defrag = Extract<Action, { kind: 'defrag' }>;
 
@@ -301,4 +306,101 @@ function refuseNewCorrupt(before: ClusterState, after: ClusterState): void {
     'etcd raised CORRUPT during the defragmentation of a member',
     'find the corrupt member before you change anything: see https://etcd.io/docs/latest/op-guide/data_corruption/',
   );
+}
+
+// § Measures how long a member serves no requests during its defragmentation. The duration of the call does not show
+// that: with the NonBlockingDefrag feature gate (etcd #22425), a member copies its database in the background and pauses
+// only at the end.
+
+/** A pause is overestimated by at most this interval and one round trip. */
+const READ_INTERVAL_MS = 25;
+
+interface PauseMeter {
+  /** Discards what was measured so far. */
+  restart(): void;
+  /** The longest time between two responses of the member, including the time since the last one. */
+  longestMs(): number;
+}
+
+/** Sends one linearizable read after another until the signal aborts. */
+function startPauseMeter(client: Pick<StepClient, 'linearizableRead'>, signal: AbortSignal): PauseMeter {
+  let respondedAt = performance.now();
+  let longest = 0;
+  const longestMs = (): number => Math.max(longest, performance.now() - respondedAt);
+  const onResponse = (): void => {
+    longest = longestMs();
+    respondedAt = performance.now();
+  };
+  void (async (): Promise<void> => {
+    while (!signal.aborted) {
+      // A failed read is part of the pause.
+      await client.linearizableRead(signal).then(onResponse, () => undefined);
+      await wait(READ_INTERVAL_MS, signal).catch(() => undefined);
+    }
+  })();
+  return {
+    restart() {
+      longest = 0;
+      respondedAt = performance.now();
+    },
+    longestMs,
+  };
+}
+
+// § Waits until a member is serving again after its defragmentation.
+
+/**
+ * Waits until the member serves a linearizable read and has caught up. An unresponsive member may still be
+ * defragmenting, so this wait has no timeout. A member that accepts no connections is dead.
+ * @returns the cluster state at that time
+ * @throws WardenError `surprise` when the member is dead or does not catch up
+ */
+async function waitUntilServing(member: MemberState, context: StepContext): Promise<ClusterState> {
+  const { timings, signal, events } = context;
+  const { id, name } = member;
+  let lastUnresponsiveAt = performance.now();
+  let lastProgressAt = lastUnresponsiveAt;
+  let deadSince: number | undefined;
+  for (;;) {
+    let failure: Error | undefined;
+    // In a single-member cluster, the probe fails during defragmentation.
+    const state = await context.probe(signal).then(
+      (observation) => observation.state,
+      (error: unknown) => void (failure = asError(error)),
+    );
+    signal.throwIfAborted();
+    const now = performance.now();
+    const observed = state && memberOf(state, id);
+    const responds = observed?.readMs !== undefined && observed.gauges?.defragInflight !== true;
+    if (state !== undefined && responds && lagOf(observed, state) <= MAX_LAG) return state;
+    if (!responds) lastUnresponsiveAt = now;
+    const isDead = observed === undefined ? failure !== undefined && !includesTimeout(failure) : seemsDead(observed);
+    deadSince = isDead ? (deadSince ?? now) : undefined;
+    if (deadSince !== undefined && now - deadSince > timings.deadMs) {
+      await context.note({ kind: 'ended', atMs: context.now().getTime(), member: id });
+      throw unexpectedResult(
+        `${name} is no longer running: ${observed?.error ?? failure?.message}`,
+        'restart the member; the next round will continue',
+      );
+    }
+    if (now - lastUnresponsiveAt > timings.recoverMs) {
+      const seconds = Math.round(timings.recoverMs / 1000);
+      throw unexpectedResult(
+        `${name} responds again, but has not caught up within ${seconds} s`,
+        'check its log, and whether its disk is too slow',
+      );
+    }
+    if (now - lastProgressAt > timings.progressIntervalMs) {
+      lastProgressAt = now;
+      events.progress({ step: 'defrag', subject: name, message: `waiting for ${name} to respond and catch up` });
+    }
+    await wait(timings.pollMs, signal);
+  }
+}
+
+/** A blocked member still accepts connections. A dead member, or the proxy in front of it, does not. */
+function seemsDead(member: Pick<MemberState, 'reachable' | 'silent' | 'gauges' | 'unknown' | 'partitioned'> | undefined): boolean {
+  if (member === undefined || member.reachable || member.silent || member.partitioned === true) return false;
+  const isConnectedToPeers = member.unknown?.isRunning === true;
+  return !isConnectedToPeers && member.gauges?.defragInflight !== true;
 }

@@ -6,7 +6,7 @@ import { WardenError } from '../../errors.ts';
 import { wait } from '../../util/waiting.ts';
 import type { ClusterState, MemberState } from '../planner/types.ts';
 import type { ActionResult, Observation } from '../types.ts';
-import type { Change } from '../record/entries.ts';
+import type { Change } from '../record-entries.ts';
 
 export type StepClient = Pick<
   MemberClient,

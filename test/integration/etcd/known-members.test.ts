@@ -8,7 +8,7 @@ import { rememberMembers } from '../../../src/etcd/cluster/known-members.ts';
 import { probeCluster } from '../../../src/etcd/cluster/probe.ts';
 import { openMaintenanceClient } from '../../../src/etcd/kv/maintenance-client.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
-import { openRecord } from '../../../src/maintenance/record/maintenance-record.ts';
+import { openRecord } from '../../../src/maintenance/record.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import { temporaryDirectory } from '../../support/watchdog.ts';

@@ -6,7 +6,7 @@ import { openMaintenanceClient, type MaintenanceClient } from '../../../src/etcd
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { minorsUnderTest } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
-import { isCompactionRunning } from '../../../src/maintenance/observe/gauges.ts';
+import { isCompactionRunning } from '../../../src/maintenance/observe/member-probe.ts';
 import { openMetrics } from '../../../src/maintenance/observe/metrics.ts';
 import { until } from '../../support/processes.ts';
 

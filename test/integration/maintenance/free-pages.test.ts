@@ -2,7 +2,7 @@
 /** A single member keeps free pages that history will reuse, unless they cannot prevent NOSPACE. */
 import { expect, test } from 'vitest';
 import { maintain } from '../../../src/maintenance/maintain.ts';
-import { FileGrowthTracker } from '../../../src/maintenance/planner/file-growth.ts';
+import { FileGrowthTracker } from '../../../src/maintenance/planner/forecast.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';

@@ -2,7 +2,7 @@
 /** With the default options, maintenance acts before the quota is reached, and otherwise leaves the history to its owner. */
 import { expect, test } from 'vitest';
 import { maintain } from '../../../src/maintenance/maintain.ts';
-import { fetchLeases } from '../../../src/maintenance/observe/leases.ts';
+import { fetchLeases } from '../../../src/maintenance/observe/observer.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { STABLE_LEADER, startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import { offsetClock, ROUTINE } from '../../support/maintenance/maintenance.ts';

@@ -2,7 +2,7 @@
 /** One of three members is in trouble while history fills the quota. The other two keep the cluster writable. */
 import { expect, test } from 'vitest';
 import { maintain } from '../../../src/maintenance/maintain.ts';
-import { PARTITION_CERTAIN_MS } from '../../../src/maintenance/planner/partition.ts';
+import { PARTITION_CERTAIN_MS } from '../../../src/maintenance/planner/gates-members.ts';
 import { churnUntil } from '../../support/etcd/churn.ts';
 import { startCluster, type Cluster } from '../../support/etcd/cluster.ts';
 import type { Member } from '../../support/etcd/member.ts';

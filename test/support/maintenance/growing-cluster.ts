@@ -3,13 +3,12 @@
  * Free pages are reused, the file never shrinks, and a write is refused if the file would reach the quota.
  */
 import { plan } from '../../../src/maintenance/planner/plan.ts';
-import { withoutPartitioned } from '../../../src/maintenance/planner/partition.ts';
-import { pastCutOf } from '../../../src/maintenance/planner/quota/cut-result.ts';
-import { stepMsOf } from '../../../src/maintenance/planner/quota/depth.ts';
+import { withoutPartitioned } from '../../../src/maintenance/planner/gates-members.ts';
+import { pastCutOf, stepMsOf } from '../../../src/maintenance/planner/quota/depth.ts';
 import { growthSinceLastRun, GrowthTracker } from '../../../src/maintenance/planner/quota/growth.ts';
 import { noticesOf } from '../../../src/maintenance/planner/quota/notices.ts';
 import type { Action, ClusterState, Growth, Notice } from '../../../src/maintenance/planner/types.ts';
-import { withChange } from '../../../src/maintenance/record/entries.ts';
+import { withChange } from '../../../src/maintenance/record-entries.ts';
 import { clusterOf, MIB, POLICY } from './planner.ts';
 import { EMPTY_PAST, NOW_MS } from './plans.ts';
 

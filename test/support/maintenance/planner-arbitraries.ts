@@ -1,6 +1,6 @@
 /** Random clusters for the maintenance planner, with the effects of actions and external events. */
 import fc from 'fast-check';
-import { withoutPartitioned } from '../../../src/maintenance/planner/partition.ts';
+import { withoutPartitioned } from '../../../src/maintenance/planner/gates-members.ts';
 import type { Action, ClusterState, MemberState, Policy, RoundRequest } from '../../../src/maintenance/planner/types.ts';
 import { clusterOf, HOUR_MS, MIB, MINUTE_MS, POLICY } from './planner.ts';
 import { NOW_MS } from './plans.ts';

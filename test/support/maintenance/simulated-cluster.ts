@@ -2,7 +2,7 @@
 import type { ProgressEvent } from '../../../src/context.ts';
 import type { ClusterLock } from '../../../src/etcd/coordination/cluster-lock.ts';
 import type { ClusterState, MemberState, Policy } from '../../../src/maintenance/planner/types.ts';
-import { EMPTY_HISTORY, historyOf, withChange, type Change } from '../../../src/maintenance/record/entries.ts';
+import { EMPTY_HISTORY, historyOf, withChange, type Change } from '../../../src/maintenance/record-entries.ts';
 import type { RoundOptions } from '../../../src/maintenance/round.ts';
 import type { StepTimings, StepClient } from '../../../src/maintenance/steps/step-context.ts';
 import type { MaintenanceClient } from '../../../src/etcd/kv/maintenance-client.ts';

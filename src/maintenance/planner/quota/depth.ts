@@ -1,14 +1,21 @@
 /**
  * Chooses how deep one step of a cut goes. For each compaction etcd scans all keys, however little it removes, and
  * clients keep writing in the meantime.
- *
  * Example: 30 % of the quota is history, and 10 % must go. The daemon has seen 20 % being written, from revision 9000
  * to 11000. With time for another step, the cut tries revision 9000, because the other 10 % should lie before it.
  * Without that time, it counts only on what was measured, and goes to revision 10000.
  */
-import type { ClusterState, CutStep } from '../types.ts';
-import type { Pressure } from './pressure.ts';
-import { bytesAt, measuredPartOf, revisionAt, type Point } from './written.ts';
+import { maximum } from '../../../util/arrays.ts';
+import type { ClusterState, CutStep, PastCut } from '../types.ts';
+import { bytesAt, measuredPartOf, type Point, revisionAt } from './growth.ts';
+import { fullestOf, type Pressure, pressureOf } from './pressure.ts';
+
+// § Chooses how deep one step of a cut goes. For each compaction etcd scans all keys, however little it removes, and
+// clients keep writing in the meantime.
+//
+// Example: 30 % of the quota is history, and 10 % must go. The daemon has seen 20 % being written, from revision 9000
+// to 11000. With time for another step, the cut tries revision 9000, because the other 10 % should lie before it.
+// Without that time, it counts only on what was measured, and goes to revision 10000.
 
 /** etcd scans 1000 keys at a time. After each batch it commits, and sleeps for 10 ms. */
 const SCAN_MS_PER_KEY = 0.03;
@@ -41,7 +48,7 @@ export function spareMsOf({ inUseBytes, quotaBytes }: Pressure, state: ClusterSt
   return (roomBytes / bytesPerSecond) * 1000 - STEPS_IN_RESERVE * stepMsOf(state);
 }
 
-export function bytesWrittenIn(ms: number, { growth }: Pick<ClusterState, 'growth'>): number {
+function bytesWrittenIn(ms: number, { growth }: Pick<ClusterState, 'growth'>): number {
   return ((growth?.bytesPerSecond ?? 0) * ms) / 1000;
 }
 
@@ -97,4 +104,57 @@ function sufficientRevisionOf({ historyBytes, excessBytes, measured, measuredByt
   // Some of the measured bytes may be live data, and in the worst case they are the oldest.
   const mayBeLiveBytes = Math.max(0, measuredBytes - historyBytes);
   return revisionAt(measured, mayBeLiveBytes + excessBytes);
+}
+
+// § Evaluates a step of a cut, from the cluster before and after it. Later steps and rounds decide by the result.
+
+/** A step was in vain if it freed less than this share of what it should have. */
+const IN_VAIN_SHARE = 0.1;
+
+export function pastCutOf(step: CutStep, revision: bigint, before: ClusterState, after: ClusterState): PastCut {
+  const { nowMs: atMs, past } = after;
+  const tookMs = Math.max(0, atMs - before.nowMs);
+  const headRevision = BigInt(step.headRevision);
+  const isExhausted = revision >= headRevision - 1n;
+
+  const gains = gainsOf(before, after, bytesWrittenIn(tookMs, before));
+  const mostBytes = maximum([0, ...gains.map(({ bytes }) => bytes)]);
+  const freedLess = gains.filter(({ bytes }) => mostBytes - bytes > step.excessBytes / 2).map(({ id }) => id);
+  // The bytes may lie in newer revisions, unless they were measured in these, or clients mostly add keys.
+  const expectedBytes = before.live?.isGrowing === true ? step.excessBytes : step.measuredBytes;
+  return {
+    atMs,
+    tookMs,
+    revision,
+    step: step.step,
+    headRevision,
+    isEarly: step.isEarly,
+    earlyMs: step.isEarly ? atMs : past.cut?.earlyMs,
+    writer: step.isEarly ? after.live?.historyWriter : past.cut?.writer,
+    floor: isExhausted ? measuredFloorOf(after, freedLess) : earlierFloorOf(after),
+    ...(freedLess.length > 0 && { freedLess }),
+    ...(mostBytes < IN_VAIN_SHARE * expectedBytes && { wasInVain: true }),
+  };
+}
+
+/** Returns the bytes that each member has freed. */
+function gainsOf(before: ClusterState, after: ClusterState, writtenBytes: number): { readonly id: string; readonly bytes: number }[] {
+  return after.members.flatMap(({ id, reachable, dbSizeInUse }) => {
+    const earlier = before.members.find((member) => member.id === id);
+    return reachable && earlier?.reachable === true ? [{ id, bytes: earlier.dbSizeInUse + writtenBytes - dbSizeInUse }] : [];
+  });
+}
+
+/** What clients wrote during the round is history again. */
+function measuredFloorOf(state: ClusterState, freedLess: readonly string[]): PastCut['floor'] {
+  const members = state.members.filter(({ id }) => !freedLess.includes(id));
+  const pressure = pressureOf(members, state);
+  if (pressure === undefined) return undefined;
+  return { atMs: state.nowMs, bytes: Math.max(0, Math.floor(pressure.inUseBytes - pressure.expectedBytes)), keys: state.live?.keys ?? 0 };
+}
+
+function earlierFloorOf({ past, members }: ClusterState): PastCut['floor'] {
+  const floor = past.cut?.floor;
+  const inUseBytes = fullestOf(members)?.inUseBytes ?? 0;
+  return floor !== undefined && floor.bytes <= inUseBytes ? floor : undefined;
 }

@@ -1,7 +1,8 @@
 /** Measures how fast the bytes in use grow: between the probes of a daemon, or between the runs of a timer. */
-import type { ClusterState, Growth, MemberState } from '../types.ts';
+import type { ClusterState, Growth, MemberState, WrittenMark } from '../types.ts';
 import { fullestOf, hasGrownNotably, isUnderPressure, type Usage } from './pressure.ts';
-import { WriteMeter, type Span, type UsageSample } from './write-meter.ts';
+
+// § Measures how fast the bytes in use grow: between the probes of a daemon, or between the runs of a timer.
 
 /** The daemon probes often enough for a burst that would fill a whole quota in this time. */
 export const FASTEST_FILL_MS = 30_000;
@@ -151,4 +152,154 @@ export function growthSinceLastRun({ past, members, nowMs }: ClusterState): Grow
   const intervalMs = Math.min(Math.max(spanMs, usualGapMs), MAX_EXTRAPOLATION * spanMs);
   const horizonMs = TIMER_MARGIN * intervalMs + (past.cut?.tookMs ?? 0);
   return { bytesPerSecond: (addedBytes * 1000) / spanMs, horizonMs, addedBytes, sinceLastRunMs: spanMs };
+}
+
+// § Measures what clients write, from the bytes in use at each probe. A compaction lowers those bytes, and so hides writes.
+
+/** A few large writes within one second are not a rate. */
+export const MIN_RATE_SPAN_MS = 5_000;
+/** A writer that rests may start again, so the last rate fades instead of being replaced. */
+const RATE_HALF_LIFE_MS = 60_000;
+
+export interface UsageSample extends Usage {
+  readonly revision: bigint;
+  readonly fileBytes: number;
+  /** On the monotonic clock. */
+  readonly atMs: number;
+}
+
+/** What lies between two probes. `unrelated`: there is no earlier probe, or the revision went back. */
+type Span = 'writes' | 'compaction' | 'unrelated';
+
+export class WriteMeter {
+  #bytesPerSecond = 0;
+  #msPerWrite = 0;
+  #written: readonly WrittenMark[] = [];
+  /** The most bytes in use since the last compaction. They go up and down by a few pages, which is no growth. */
+  #peakBytes = 0;
+  /** A round has compacted since the last probe. */
+  #wasCut = false;
+
+  get bytesPerSecond(): number {
+    return this.#bytesPerSecond;
+  }
+
+  get msPerWrite(): number {
+    return this.#msPerWrite;
+  }
+
+  get written(): readonly WrittenMark[] {
+    return this.#written;
+  }
+
+  /** Call this after a cut, because fast writers can refill its space before the next probe. */
+  markCut(): void {
+    this.#wasCut = true;
+  }
+
+  /** Call this if the next probe is of another member, which has this many more bytes in use. */
+  shift(bytes: number): void {
+    this.#peakBytes += bytes;
+  }
+
+  observe(now: UsageSample, before: UsageSample | undefined): Span {
+    const { inUseBytes, quotaBytes, revision } = now;
+    const hasShrunk = this.#peakBytes - inUseBytes > RESOLUTION_SHARE * quotaBytes;
+    const wasCompacted = this.#wasCut || hasShrunk;
+    this.#wasCut = false;
+
+    // After a restore, the same revisions stand for other writes.
+    if (before === undefined || revision < before.revision) {
+      this.#written = withWrite([], revision, 0, quotaBytes);
+      this.#peakBytes = inUseBytes;
+      return 'unrelated';
+    }
+
+    const addedBytes = this.#measure(now, before, wasCompacted);
+    this.#written = withWrite(this.#written, revision, addedBytes, quotaBytes);
+    this.#peakBytes = wasCompacted ? inUseBytes : Math.max(this.#peakBytes, inUseBytes);
+    return wasCompacted ? 'compaction' : 'writes';
+  }
+
+  /** Updates the rate. @returns the bytes that clients have written between the two probes */
+  #measure(now: UsageSample, before: UsageSample, wasCompacted: boolean): number {
+    const spanMs = Math.max(1, now.atMs - before.atMs);
+    const writes = Number(now.revision - before.revision);
+    const visibleBytes = Math.max(0, now.inUseBytes - this.#peakBytes);
+    // A compaction hides the growth. It has continued as far as the revisions have kept their pace.
+    const hiddenBytes = (this.#bytesPerSecond * Math.min(spanMs, writes * this.#msPerWrite)) / 1000;
+    const addedBytes = wasCompacted ? Math.max(visibleBytes, hiddenBytes) : visibleBytes;
+    if (writes > 0 && visibleBytes > 0) this.#msPerWrite = spanMs / writes;
+
+    const measured = (addedBytes * 1000) / Math.max(MIN_RATE_SPAN_MS, spanMs);
+    const faded = this.#bytesPerSecond * 0.5 ** (spanMs / RATE_HALF_LIFE_MS);
+    // Short spans add up to one rate.
+    const carried = this.#bytesPerSecond * Math.max(0, 1 - spanMs / MIN_RATE_SPAN_MS);
+    this.#bytesPerSecond = Math.max(faded, carried + measured);
+    return addedBytes;
+  }
+}
+
+// § Maps revisions to bytes. etcd does not report the size of a range of revisions, but each probe of the daemon pairs a
+// revision with the bytes in use.
+
+/** Marks closer than this share of the quota are merged. */
+const RESOLUTION_SHARE = 0.01;
+/** At that resolution, these cover more than a whole quota. */
+const MAX_MARKS = 256;
+
+/** A point of a curve that never falls. */
+export interface Point {
+  readonly revision: bigint;
+  readonly bytes: number;
+}
+
+/** Adds a probe. The last mark before a burst stays, because it separates small revisions from large ones. */
+function withWrite(marks: readonly WrittenMark[], revision: bigint, addedBytes: number, quotaBytes: number): readonly WrittenMark[] {
+  const mark = { revision: String(revision), bytes: (marks.at(-1)?.bytes ?? 0) + addedBytes };
+  const beforeLast = marks.at(-2);
+  const replacesLast = beforeLast !== undefined && mark.bytes - beforeLast.bytes < RESOLUTION_SHARE * quotaBytes;
+  return [...(replacesLast ? marks.slice(0, -1) : marks), mark].slice(-MAX_MARKS);
+}
+
+/**
+ * Returns the measured part of the revisions from `first` to `last`, with bytes that count from 0. The revisions after
+ * the last probe are taken to be like those before it. Without any measurement, the part is empty and lies at `last`.
+ */
+export function measuredPartOf(marks: readonly WrittenMark[], first: bigint, last: bigint): readonly [Point, ...Point[]] {
+  const probed = marks.map(({ revision, bytes }) => ({ revision: BigInt(revision), bytes }));
+  const points = probed.filter(({ revision }, index) => revision <= last && revision !== probed[index + 1]?.revision);
+  const [oldest, second] = points;
+  if (oldest === undefined || second === undefined) return [{ revision: last, bytes: 0 }];
+
+  const start = oldest.revision > first ? oldest.revision : first;
+  const inner = points.map(({ revision }) => revision).filter((revision) => revision > start && revision < last);
+  const startBytes = bytesAt(points, start);
+  const later = [...inner, last].map((revision) => ({ revision, bytes: bytesAt(points, revision) - startBytes }));
+  return [{ revision: start, bytes: 0 }, ...later];
+}
+
+/** Interpolates between the points, and continues the last segment after them. */
+export function bytesAt(points: readonly Point[], revision: bigint): number {
+  const next = points.findIndex((point) => point.revision >= revision);
+  const end = next === -1 ? points.length - 1 : next;
+  const [from, to] = [points[end - 1], points[end]];
+  if (to === undefined) return 0;
+  if (from === undefined || from.revision === to.revision) return to.bytes;
+  return from.bytes + ((to.bytes - from.bytes) * Number(revision - from.revision)) / Number(to.revision - from.revision);
+}
+
+/** Returns the first revision at which the curve has reached these bytes, or its last one. */
+export function revisionAt(points: readonly [Point, ...Point[]], bytes: number): bigint {
+  let from = points[0];
+  for (const to of points) {
+    const crosses = from.bytes < bytes && bytes <= to.bytes;
+    if (crosses) {
+      const share = (bytes - from.bytes) / (to.bytes - from.bytes);
+      return from.revision + BigInt(Math.ceil(share * Number(to.revision - from.revision)));
+    }
+    if (to.bytes >= bytes) return to.revision;
+    from = to;
+  }
+  return from.revision;
 }

@@ -10,8 +10,7 @@ import {
   rulesOf,
 } from '../../../test/support/maintenance/planner.ts';
 import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
-import { plan } from './plan.ts';
-import { recoveryAdviceOf } from './recovery-commands.ts';
+import { plan, recoveryAdviceOf } from './plan.ts';
 import type { ClusterState } from './types.ts';
 
 const diskWith = (freeMib: number, copies: string[] = []) => ({ disk: { freeBytes: freeMib * MIB, copies } });

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { clusterOf } from '../../../test/support/maintenance/planner.ts';
 import { EMPTY_PAST } from '../../../test/support/maintenance/plans.ts';
-import { decodeRecord, encodeRecord } from '../record/codec.ts';
-import { withChange } from '../record/entries.ts';
+import { decodeRecord, encodeRecord } from '../record.ts';
+import { withChange } from '../record-entries.ts';
 import { predictedPauseMs, rateOf } from './defrag-rate.ts';
-import { withRecordSizes } from './record-size.ts';
+import { withRecordSizes } from './live-data.ts';
 import type { ClusterState, MaintenanceHistory } from './types.ts';
 
 const SIZES = { dbSize: 200e6, dbSizeInUse: 200e6 };

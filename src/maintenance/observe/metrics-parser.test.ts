@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { DEFAULT_QUOTA } from '../../platform/quota-setting.ts';
-import { quotaOf } from './quota.ts';
+import { quotaOf } from './metrics-parser.ts';
 
 const MIB = 1024 * 1024;
 

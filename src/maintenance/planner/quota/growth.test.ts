@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { WriteMeter, type UsageSample } from './write-meter.ts';
+import { WriteMeter, type UsageSample } from './growth.ts';
 
 function sample(seconds: number, revision: bigint, inUseBytes: number): UsageSample {
   return { atMs: seconds * 1000, revision, inUseBytes, fileBytes: 5_000, quotaBytes: 10_000 };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ClusterState } from '../planner/types.ts';
-import { awaitCommits } from './commits.ts';
+import { awaitCommits } from './compact.ts';
 import type { StepContext } from './step-context.ts';
 
 test('no write is attempted after an abort that interrupts the wait for commits', async () => {

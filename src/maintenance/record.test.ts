@@ -2,12 +2,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { WardenError } from '../../errors.ts';
-import { keyText, type PutOutcome } from '../../etcd/kv/keys-client.ts';
-import { silentLogger, type Logger } from '../../telemetry/logger.ts';
-import { memoryKeys, type MemoryKeys } from '../../../test/support/etcd/memory-keys.ts';
-import { openRecord, type MaintenanceRecordStore } from './maintenance-record.ts';
-import type { Change } from './entries.ts';
+import { WardenError } from '../errors.ts';
+import { keyText, type PutOutcome } from '../etcd/kv/keys-client.ts';
+import { silentLogger, type Logger } from '../telemetry/logger.ts';
+import { memoryKeys, type MemoryKeys } from '../../test/support/etcd/memory-keys.ts';
+import { openRecord, type MaintenanceRecordStore } from './record.ts';
+import type { Change } from './record-entries.ts';
 
 const T = Date.UTC(2026, 10, 22);
 const KEY = keyText(Buffer.from('/etcd-warden/maintenance/main'));

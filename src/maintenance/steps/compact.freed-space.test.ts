@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterOf, MIB } from '../../../test/support/maintenance/planner.ts';
 import { memberState } from '../../../test/support/maintenance/plans.ts';
-import { freedSpaceOf, freedText } from './freed-space.ts';
+import { freedSpaceOf, freedText } from './compact.ts';
 
 const SENDING = { dbSize: 84 * MIB, dbSizeInUse: 84 * MIB, gauges: { ...memberState('m1').gauges!, snapshotStreams: 1 } };
 

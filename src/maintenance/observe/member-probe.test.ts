@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isCompactionRunning, gaugesOf, needsAnotherReading } from './gauges.ts';
+import { isCompactionRunning, gaugesOf, needsAnotherReading } from './member-probe.ts';
 import type { MetricsReading } from './metrics-parser.ts';
 
 const QUIET: MetricsReading = {

@@ -3,8 +3,8 @@ import { clusterOf, fullCluster, MIB, POLICY } from '../../../test/support/maint
 import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
 import { loadConfig } from '../../config/load/load.ts';
 import { policyOf } from '../maintain.ts';
-import { EMPTY_HISTORY } from '../record/entries.ts';
-import { alertedMembers } from './fragmentation-alert.ts';
+import { EMPTY_HISTORY } from '../record-entries.ts';
+import { alertedMembers } from './defragmentation.ts';
 import type { ClusterState, Policy } from './types.ts';
 
 /** The smallest database for which the alert fires. */

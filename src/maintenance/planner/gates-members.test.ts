@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { actionText, clusterOf, MIB, POLICY, ROUTINE } from '../../../test/support/maintenance/planner.ts';
 import { NOW_MS } from '../../../test/support/maintenance/plans.ts';
-import { withoutPartitioned } from './partition.ts';
+import { withoutPartitioned } from './gates-members.ts';
 import { plan } from './plan.ts';
 import type { ClusterState, MemberState } from './types.ts';
 

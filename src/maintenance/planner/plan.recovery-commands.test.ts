@@ -2,9 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { clusterOf, fullCluster, MIB, POLICY, ROUTINE, TIDY } from '../../../test/support/maintenance/planner.ts';
 import { policies, requests, states } from '../../../test/support/maintenance/planner-arbitraries.ts';
-import { plan } from './plan.ts';
+import { type ManualWork, plan, recoveryAdviceOf, refusalsOf } from './plan.ts';
 import type { ClusterState, MemberState } from './types.ts';
-import { type ManualWork, refusalsOf, recoveryAdviceOf } from './recovery-commands.ts';
 
 const STOPPED: Partial<MemberState> = {
   reachable: false,

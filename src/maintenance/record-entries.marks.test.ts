@@ -1,9 +1,8 @@
 import { expect, test } from 'vitest';
-import { compactTo } from '../planner/compaction-target.ts';
-import type { RevisionMark } from '../planner/types.ts';
-import { decodeRecord, encodeRecord } from './codec.ts';
-import { EMPTY_HISTORY, merged, withChange, withoutEntriesAfter } from './entries.ts';
-import { MAX_MARKS, mergedMarks } from './marks.ts';
+import { compactTo } from './planner/compaction-target.ts';
+import type { RevisionMark } from './planner/types.ts';
+import { decodeRecord, encodeRecord } from './record.ts';
+import { EMPTY_HISTORY, MAX_MARKS, merged, mergedMarks, withChange, withoutEntriesAfter } from './record-entries.ts';
 
 const MINUTE = 60_000;
 const mark = (minutes: number, revision = minutes): RevisionMark => ({ timeMs: minutes * MINUTE, revision: BigInt(revision) });

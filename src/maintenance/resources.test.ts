@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clusterOf, MIB } from '../../test/support/maintenance/planner.ts';
-import { recentGrowthOf } from './recent-growth.ts';
+import { recentGrowthOf } from './resources.ts';
 import type { Samples } from './types.ts';
 
 const state = clusterOf(1, { each: () => ({ dbSize: 1200 * MIB, dbSizeInUse: 1200 * MIB }) });
