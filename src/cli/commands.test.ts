@@ -158,7 +158,6 @@ describe.each([
   'docs/reference/change-log.md',
   'docs/reference/platforms.md',
   'docs/guides/members.md',
-  'docs/guides/members.md',
   'docs/guides/maintenance.md',
   'docs/reference/maintenance.md',
   'docs/zh-CN/practices.md',
