@@ -61,8 +61,8 @@ function adding({ draft, checked }: Chosen, { refusals = [], notes = [] }: Parti
 function findNewAttempt({ draft, checked: { known, running } }: Chosen, mayChoose: boolean): NewAttempt | undefined {
   const { request, opened } = draft;
   // A host that is late joins the running members with their IDs and revision, unless it has already run with them.
-  const disks = known.filter(({ kind }) => kind === 'disk');
-  const isLateHost = !mayChoose && running.running && findRun(disks, request.cluster) === undefined;
+  const ownDisks = known.filter((each) => each.kind === 'disk' && each.isOfPeer !== true);
+  const isLateHost = !mayChoose && running.running && findRun(ownDisks, request.cluster) === undefined;
   if (isLateHost) return undefined;
 
   const source = revisionReached({ ...opened, request });

@@ -20,7 +20,8 @@ export type KnownRevision = {
   readonly clusterId: string;
 } & (
   | { readonly kind: 'data' }
-  | ({ readonly kind: 'disk'; readonly members: number } & Pick<DataVersion, 'hasRun' | 'isRecent'>)
+  /** `isOfPeer`: another member on this host has it, and the restore does not replace it. */
+  | ({ readonly kind: 'disk'; readonly members: number; readonly isOfPeer?: boolean } & Pick<DataVersion, 'hasRun' | 'isRecent'>)
   /** A restore has built this revision from `source`. Nothing says whether it was started. */
   | { readonly kind: 'record'; readonly peerUrls: readonly string[]; readonly source: bigint; readonly timeMs: number }
 );

@@ -41,11 +41,10 @@ export async function checkDraft(draft: RestoreDraft, inputs: RestoreInputs, con
   ]);
   const targets = options.purpose.kind === 'host-plan' ? everyTarget : request.targets;
   const localTargets = options.purpose.kind === 'host-plan' ? everyTarget.filter(({ here }) => here) : request.targets;
-  const dataDirs = localTargets.map(({ dataDir }) => dataDir);
   const disks = await readDisks(draft, localTargets, signal);
-  const replaced = disks.find(({ dataDir }) => dataDirs.includes(dataDir));
+  const replaced = disks.find(({ dataDir }) => localTargets.some((target) => target.dataDir === dataDir));
   const running = draft.members.origin === 'host' ? besideOldMember(probed, replaced) : probed;
-  const known = await readKnownRevisions({ catalog: inputs.catalog, dataDirs, disks, running });
+  const known = await readKnownRevisions({ catalog: inputs.catalog, targets: localTargets, disks, running });
 
   const splitRefusal = refuseSplit(draft, replaced, inputs.rerun);
   const refusals = [refuseSuspect(draft), rules.platformRefusal, splitRefusal, running.refusal, directoryRefusal];

@@ -7,23 +7,24 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { readRecords } from '../../platform/attempts/read.ts';
 import { compareBigints } from '../../util/values.ts';
 import { clusterIdOf } from '../build/identity.ts';
+import type { BuildTarget } from '../build/types.ts';
 import type { DataVersion } from '../disk-clusters.ts';
 import type { RunningCheck } from '../running-members.ts';
 import type { KnownRevision } from './bump-rules.ts';
 
 interface Places {
   readonly catalog: Catalog | undefined;
-  /** The directories on this host that the restore writes. Their records outlast the loss of the data. */
-  readonly dataDirs: readonly string[];
+  /** What the restore writes on this host. The records of these directories outlast the loss of the data. */
+  readonly targets: readonly Pick<BuildTarget, 'member' | 'dataDir'>[];
   readonly disks: readonly DataVersion[];
   readonly running: RunningCheck;
 }
 
 /** What cannot be read shows nothing. */
-export async function readKnownRevisions({ catalog, dataDirs, disks, running }: Places): Promise<KnownRevision[]> {
-  const records = await Promise.all(dataDirs.map((dataDir) => readRecords(dataDir).catch(() => [])));
+export async function readKnownRevisions({ catalog, targets, disks, running }: Places): Promise<KnownRevision[]> {
+  const records = await Promise.all(targets.map(({ dataDir }) => readRecords(dataDir).catch(() => [])));
   return [
-    ...disks.map(knownOfDisk),
+    ...disks.map((disk) => knownOfDisk(disk, targets)),
     ...(catalog === undefined ? [] : knownInStores(catalog)),
     ...records.flat().map(knownOfRecord),
     ...knownOfMembers(running),
@@ -57,8 +58,14 @@ function knownOfRecord({ time, revision, raisedFrom = revision, clusterId, membe
   return { kind: 'record', place: `the restore of ${time}`, clusterId, peerUrls, ...built };
 }
 
-function knownOfDisk({ dataDir, clusterId, members, revision, hasRun, isRecent }: DataVersion): KnownRevision {
+function knownOfDisk(
+  { dataDir, clusterId, members, own, revision, hasRun, isRecent }: DataVersion,
+  targets: Places['targets'],
+): KnownRevision {
   // Without the WAL, the members give the cluster ID, unless they have changed.
   const id = clusterId ?? hex(clusterIdOf(members.toSorted((a, b) => compareBigints(a.id, b.id))));
-  return { kind: 'disk', place: `the data in ${dataDir}`, clusterId: id, revision, hasRun, isRecent, members: members.length };
+  // Data that was moved aside has the name of its directory, with a suffix.
+  const isReplaced = targets.some((target) => target.member === own?.name || `${dataDir}.`.startsWith(`${target.dataDir}.`));
+  const isOfPeer = own !== undefined && !isReplaced;
+  return { kind: 'disk', place: `the data in ${dataDir}`, clusterId: id, revision, hasRun, isRecent, isOfPeer, members: members.length };
 }
