@@ -123,13 +123,14 @@ function isOwn({ generationId, manifest }: Backup, catalog: Catalog, view: Clust
 
 /**
  * A plan backs up a member without quorum, and then restores that member's data with a bump, which prevents the comparison.
- * A restore of older data is compacted to a lower revision. Either way, the cluster is reported until it is accepted.
+ * Only the bump compacts to exactly that revision: a cluster with older data can pass it later. Either way, the cluster is
+ * reported until it is accepted.
  */
 async function isSafetyBackup({ manifest }: Backup, revision: bigint, { cluster, view, access, context }: Subject): Promise<boolean> {
   if (noQuorumWarningOf(manifest) === undefined) return false;
   const client = openMaintenanceClient(access, { keyPrefix: cluster.keyPrefix, clusterId: view.clusterId });
   const compacted = await client.compactRevision(context.signal).finally(() => client.close());
-  return compacted !== undefined && compacted >= revision + DEFAULT_REVISION_BUMP;
+  return compacted === revision + DEFAULT_REVISION_BUMP;
 }
 
 function isFarPastOwn(backup: Backup, stored: StoredData, view: ClusterView): boolean {

@@ -170,9 +170,9 @@ test('`status` takes a backup without quorum for lost writes only if older data 
   expect(withoutDirectory).toMatchObject({ code: 14, stderr: expect.stringMatching(/add --data-dir.*set restore\.dataDir/) });
 
   const writeAndCompact = async (): Promise<void> => {
-    for (let count = 0; count < 10; count += 1) await cluster.etcdctl(['--endpoints', endpoint, 'put', 'new', '1']);
-    const { header } = JSON.parse(await cluster.etcdctl(['--endpoints', endpoint, 'get', 'new', '-w', 'json'])) as { header: { revision: number } };
-    await cluster.etcdctl(['--endpoints', endpoint, 'compact', String(header.revision)]);
+    for (let count = 0; count < 10; count += 1) await cluster.etcdctl(['put', 'new', '1']);
+    const { header } = JSON.parse(await cluster.etcdctl(['get', 'new', '-w', 'json'])) as { header: { revision: number } };
+    await cluster.etcdctl(['compact', String(header.revision)]);
   };
   const statusAfter = async (file: string): Promise<string> => {
     const target = ['--initial-cluster', `${name}=${peer}`, '--data-dir', dataDir, '--replace'];
@@ -184,6 +184,6 @@ test('`status` takes a backup without quorum for lost writes only if older data 
     expect(status).toMatchObject({ code: 1, stdout: expect.stringContaining('NOT PROTECTED') });
     return status.stdout;
   };
-  expect(await statusAfter(older)).toContain('THE STORES HAVE WRITES');
   expect(await statusAfter(newest)).not.toContain('THE STORES HAVE WRITES');
+  expect(await statusAfter(older)).toContain('THE STORES HAVE WRITES');
 });
