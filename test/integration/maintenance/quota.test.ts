@@ -111,7 +111,10 @@ test('a flood of new keys that is too large to read costs no history, however ne
   const quotaBackendBytes = 96 << 20;
   await using cluster = await startCluster({ minor: '3.6', quotaBackendBytes });
   const member = cluster.members[0]!;
-  await churnUntil(member, 0.97 * quotaBackendBytes, (write) => `/events/${write}`);
+  await churnUntil(member, 0.9 * quotaBackendBytes, (write) => `/events/early-${write}`);
+  // Each commit leaves free pages, which count for the quota. A busy host commits more often.
+  await cluster.etcdctl(['defrag', '--command-timeout=60s']);
+  await churnUntil(member, 0.97 * quotaBackendBytes, (write) => `/events/late-${write}`);
   const subject = product({ directory: temporaryDirectory('quota'), cluster });
   const round = await maintain({ cluster: 'main', work: { kind: 'cut' }, elected: true }, subject.context());
   expect(round).toMatchObject({ actions: [], notices: [{ code: 'live-data-grows' }] });
