@@ -99,17 +99,20 @@ describe('two clusters behind one name', () => {
   });
 
   test.each([
-    ['list', 'accept-cluster --cluster main'],
-    ['get /fill/00000001', 'get latest /fill/00000001'],
-  ])('without a configuration file, `%s` suggests a command that works as printed', async (typed, suggested) => {
-    await subjectOf(before).backup();
+    ['list', ['accept-cluster --cluster main']],
+    ['get /fill/00000001', ['get latest /fill/00000001', 'get ACCEPTED /fill/00000001']],
+  ])('without a configuration file, the suggestions after `%s` lead to a command that works as printed', async (typed, suggestions) => {
+    const accepted = await subjectOf(before).backup();
     const subject = subjectOf(after);
     await subject.backup({ onNewGeneration: 'open' });
-    const { stdout, stderr } = await runInProcess([...typed.split(' '), '--from', subject.disk]);
-    const [, printed = ''] = /`etcd-warden ([^`]+)`/.exec(stdout + stderr) ?? [];
-    expect(printed, stdout + stderr).toBe(`${suggested} --from ${subject.disk}`);
-    const followed = await runInProcess(printed.split(' '));
-    expect(followed.code, followed.stderr).toBe(0);
+    let result = await runInProcess([...typed.split(' '), '--from', subject.disk]);
+    for (const suggested of suggestions) {
+      const output = result.stdout + result.stderr;
+      const [, printed = ''] = /`etcd-warden ([^`]+)`/.exec(output) ?? [];
+      expect(printed, output).toBe(`${suggested.replace('ACCEPTED', accepted.id)} --from ${subject.disk}`);
+      result = await runInProcess(printed.split(' '));
+    }
+    expect(result.code, result.stderr).toBe(0);
   });
 
   test.each(['accept-cluster', 'backup'] as const)(

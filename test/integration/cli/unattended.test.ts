@@ -45,7 +45,8 @@ const CALLS: readonly Call[] = [
   },
   { line: 'backup --endpoints SECOND --to /srv/second' },
   { line: 'backup --endpoints SECOND --to /srv/named --cluster main' },
-  { line: 'export latest /srv/second-RUN.db --from /srv/second' },
+  // Backups named `default` could be a mirror of the file's only cluster, so they would need its signature.
+  { line: 'export latest /srv/second-RUN.db --from /srv/second --no-config' },
   { line: 'import /srv/second-1.db --to /srv/archive' },
   { line: 'backup --endpoints SECOND --to s3://bucket/HOST/etcd.bak --prune --keep-last 1', atFirst: /looks like a file name/ },
 ];

@@ -197,9 +197,9 @@ test('the findings about a host fire from a standby', async () => {
     ...finding('cluster-split'),
     ...finding('recovery-unfinished'),
   };
-  const alerts = ['RecoveryUnfinished', 'ForceNewClusterSet', 'DataDirChanges', 'ClusterSplit'].map(
+  const alerts = ['RecoveryUnfinished', 'ClusterSplit', 'ForceNewClusterSet', 'DataDirChanges'].map(
     (name) => `EtcdDoctor${name}{cluster="prod"}`,
   );
-  const firing = { '10m': alerts.slice(0, 1), '65m': alerts };
+  const firing = { '10m': alerts.slice(0, 2), '65m': alerts };
   await expect(expectAlerts({ alerts: /^EtcdDoctor/, interval: '5m' }, { standby: { series, firing } })).resolves.toBeUndefined();
 });
