@@ -19,8 +19,6 @@ import { databaseOf, findExisting, isHoldLink, refuseUntrustedDataLinks } from '
 import { Renames } from './renames.ts';
 import { type Identity, identityIn, WAL_FILE_BYTES, WAL_HEAD_BYTES } from './wal.ts';
 
-// § Inspects and moves the data directory of a member on this host.
-
 export interface DataPaths {
   /** An absolute path. */
   readonly dataDir: string;
@@ -319,7 +317,7 @@ async function onDisk<T>(what: string, hint: string, signal: AbortSignal, work: 
   }
 }
 
-// § Finds the data directory that a path misses by one level, as /var/lib/etcd misses Debian's /var/lib/etcd/default.
+// Finds the data directory that a path misses by one level, as /var/lib/etcd misses Debian's /var/lib/etcd/default.
 
 /** Packages use these names. Such a directory counts even if its data is gone. */
 const USUAL_NAME = /^(?:default|etcd|.+\.etcd)$/;

@@ -7,7 +7,7 @@ import { readFreeBytes } from '../disk/free-space.ts';
 import { isErrno } from '../util/errno.ts';
 import { deviceOf, type Mount, mountOf, readMounts } from '../util/mounts.ts';
 
-// § Finds a path through which this process can measure the disk of a directory that it may not reach. Debian keeps etcd's
+// Finds a path through which this process can measure the disk of a directory that it may not reach. Debian keeps etcd's
 // data below a directory with mode 0700, and the service's sandbox hides /home and /tmp.
 
 /** Most file systems add one link for each subdirectory. The others report 1. */
@@ -101,7 +101,7 @@ async function leadsTo(path: string, { device, type }: Mount): Promise<boolean> 
   return stats !== undefined && (type === 'btrfs' || deviceOf(stats.dev) === device);
 }
 
-// § Measures the space that a defragmentation can use on a member's disk.
+// Measures the space that a defragmentation can use on a member's disk.
 
 export interface DiskRoom {
   readonly freeBytes: number;

@@ -10,8 +10,6 @@ import { errnoOf, ignoreErrno, isErrno } from '../util/errno.ts';
 import { visitTree } from '../util/held-directory.ts';
 import { isRoot } from '../util/links.ts';
 
-// § Inspects etcd's files and edits configuration files.
-
 /** The hint for a missing permission to set the SELinux label of the replaced file. */
 export const LABEL_HINT = 'nothing was moved or changed; run the command as root in an SELinux domain that may relabel files';
 
@@ -83,7 +81,7 @@ async function copyPermissions(from: string, to: string): Promise<void> {
   await changeOwner(to, replacementOwner(before), before);
 }
 
-// § Transfers file ownership to the etcd user, which is a dedicated account on most hosts.
+// Transfers file ownership to the etcd user, which is a dedicated account on most hosts.
 
 export interface Owner {
   readonly uid: number;

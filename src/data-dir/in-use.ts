@@ -1,4 +1,8 @@
-/** Determines whether a process uses a directory. */
+/**
+ * Determines whether a process uses a directory. A running etcd locks its database (flock) and its newest WAL files
+ * (OFD locks). Each of the three methods misses some processes: /proc/PID/fd shows only processes that this user may
+ * inspect, /proc/locks omits the flocks of processes in other PID namespaces, and flock(1) may not be installed.
+ */
 import { readdirSync, readlinkSync } from 'node:fs';
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -6,10 +10,6 @@ import { orUndefined } from '../util/fallback.ts';
 import { deviceOf, isShare, isWithin, type Mount, mountOf, readMounts } from '../util/mounts.ts';
 import { tracePath } from '../util/path-trace.ts';
 import { runBinary } from '../util/run-binary.ts';
-
-// § Determines whether a process uses a directory. A running etcd locks its database (flock) and its newest WAL files
-// (OFD locks). Each of the three methods misses some processes: /proc/PID/fd shows only processes that this user may
-// inspect, /proc/locks omits the flocks of processes in other PID namespaces, and flock(1) may not be installed.
 
 const FLOCK_TIMEOUT_MS = 5_000;
 /** Exit code of flock(1) when another process holds the lock. Other codes are errors. */
@@ -135,7 +135,7 @@ async function probeWithFlock(files: readonly string[], signal: AbortSignal): Pr
   return undefined;
 }
 
-// § Walks a data directory without entering a store that is mounted or linked there. Its share may hang.
+// Walks a data directory without entering a store that is mounted or linked there. Its share may hang.
 
 /** etcd's own directories are examined wherever they are. */
 const ETCD_NAMES: ReadonlySet<string> = new Set(['member', 'snap', 'wal']);

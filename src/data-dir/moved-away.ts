@@ -37,7 +37,7 @@ export function stampText(stamp: string): string {
   return stamp.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d).*$/, '$1-$2-$3 $4:$5 UTC');
 }
 
-// § On a mount point, only the `member` directory is moved aside, and it gets another name.
+// On a mount point, only the `member` directory is moved aside, and it gets another name.
 
 /** Returns the directory with `snap` and `wal`: `member` in a data directory, or the path itself if that was moved aside. */
 export function findMemberDirectory(path: string): string {

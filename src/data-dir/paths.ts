@@ -1,10 +1,10 @@
-/** Resolves the paths of a member's data, which may be missing or be links. */
+/** Resolves the paths of a member's data, which may be missing or be links, and applies the link rule to them. */
 import { readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isRoot, refuseUntrustedLinks } from '../util/links.ts';
 import { findMemberDirectory } from './moved-away.ts';
 
-// § Resolves paths that may not exist, because data was deleted or moved away, or because a disk is not mounted.
+// Resolves paths that may not exist, because data was deleted or moved away, or because a disk is not mounted.
 
 /** As in Linux. */
 const MAX_LINKS = 40;
@@ -23,8 +23,6 @@ export async function findExisting(path: string): Promise<{ readonly path: strin
   const found = await stat(path).catch(() => undefined);
   return found === undefined ? findExisting(dirname(path)) : { path, device: found.dev };
 }
-
-// § Applies the link rule to a member's data.
 
 /**
  * Checks the directories and each file of the database and the WAL, before root reads or moves them.
@@ -46,7 +44,7 @@ export async function refuseUntrustedDataLinks({
   }
 }
 
-// § Recognizes the dangling link with which `recover` keeps the etcd of a pod stopped.
+// Recognizes the dangling link with which `recover` keeps the etcd of a pod stopped.
 
 /** `ls -l` shows it. */
 export const HOLD_TARGET = 'held-by-etcd-warden-recover/member';

@@ -4,8 +4,6 @@ import { join } from 'node:path';
 import { indexInName } from './damage.ts';
 import { WAL_FILE_BYTES } from './wal.ts';
 
-// § Measures how much of its disk a member's WAL takes.
-
 export interface WalUsage {
   /** Includes the spare file. */
   readonly bytes: number;
@@ -31,7 +29,7 @@ export async function readWalUsage(directory: string): Promise<WalUsage | undefi
   };
 }
 
-// § Finds the copies of the database that etcd leaves behind if a defragmentation or the receipt of a snapshot is interrupted.
+// Finds the copies of the database that etcd leaves behind if a defragmentation or the receipt of a snapshot is interrupted.
 
 export interface LeftoverFiles {
   readonly count: number;

@@ -1,4 +1,7 @@
-/** Compares what a drill has restored with the restore record and with samples of the backup. */
+/**
+ * Compares the responses of the scratch etcd with the restore record and the backup. Only an actual mismatch is
+ * `verification-failed`. Messages contain no keys or values, because they end up in logs and stores.
+ */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
@@ -19,9 +22,6 @@ import { scanDatabaseFile } from '../restore/build/database/measure.ts';
 import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../restore/build/directory/raft-files.ts';
 import type { EtcdMinor, NewCluster, RestoreContext } from '../restore/build/types.ts';
 import { checkRestored } from '../restore/check/check.ts';
-
-// § Compares the responses of the scratch etcd with the restore record and the backup. Only an actual mismatch is
-// `verification-failed`. Messages contain no keys or values, because they end up in logs and stores.
 
 /** These timeouts are generous, because the scratch etcd runs at the lowest priority. The drill timeout cancels slow calls. */
 const READY_TIMEOUT_MS = 10 * 60_000;
@@ -132,7 +132,7 @@ function mismatchError(detail: string): WardenError {
   });
 }
 
-// § Checks the restored files on a host without an etcd binary. This proves that the files have the correct content, but
+// Checks the restored files on a host without an etcd binary. This proves that the files have the correct content, but
 // not that etcd starts on them.
 
 export interface OfflineOptions {
@@ -183,7 +183,7 @@ function requireEqual(what: string, found: bigint | number | string, expected: n
   if (String(found) !== String(expected)) throw mismatchError(`the ${what} is ${found} instead of ${expected}`);
 }
 
-// § Reads sample records from a backup, spread over its entire history. The same backup always yields the same samples.
+// Reads sample records from a backup, spread over its entire history. The same backup always yields the same samples.
 //
 // The samples are taken at 1/2, 1/4, 3/4, 1/8, ... of the revision range, so any number of samples is spread evenly.
 // Old records that survived compactions have large gaps between their revisions, so they are sampled more often.

@@ -16,8 +16,6 @@ import { pushAll } from '../util/arrays.ts';
 import { DAY_MS } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
 
-// § Starts the scratch etcd of a drill on a restored data directory. Only this process can use it.
-
 export interface DrillServer {
   readonly access: ClusterAccess;
   /** Rejects if etcd exits unexpectedly. Never resolves. */
@@ -155,7 +153,7 @@ async function findFreePort(): Promise<number> {
   return port;
 }
 
-// § Chooses the etcd binary that a drill starts.
+// Chooses the etcd binary that a drill starts.
 
 interface ScratchServer {
   readonly etcd: EtcdBinary | undefined;
@@ -216,11 +214,11 @@ function minorFor(requested: EtcdMinor | undefined, backup: string | undefined):
   return chooseMinor({ requested, backup, head: undefined, installed: undefined }).minor;
 }
 
-// § Creates a self-signed certificate for one drill. The scratch etcd holds all of the cluster's data, and every user on
+// Creates a self-signed certificate for one drill. The scratch etcd holds all of the cluster's data, and every user on
 // the host can reach loopback, so it accepts only clients with this certificate.
 //
 // The common name is `root`: with authentication enabled, etcd (since 3.2) uses the common name as the user name, and
-// only root may read and hash everything. Node cannot create certificates, so this module writes DER (X.680, RFC 5280).
+// only root may read and hash everything. Node cannot create certificates, so this code writes DER (X.680, RFC 5280).
 
 export interface DrillCertificate {
   /** The certificate and the key are PEM-encoded. */

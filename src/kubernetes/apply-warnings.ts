@@ -6,8 +6,6 @@ import { isUninstallingRelease, type KubernetesObject, type PodSpec } from './ob
 import { isBuiltInGroup } from './resources.ts';
 import type { JsonObject, StoredObject } from './types.ts';
 
-// § Finds what goes wrong when the manifest of an object is applied, although the manifest is valid.
-
 export function applyWarningsOf(object: StoredObject): Instruction[] {
   return [repeatedOperation(object), unmanagedSealedSecret(object), uninstallingRelease(object), duplicateListKey(object)].filter(
     (each) => each !== undefined,
@@ -77,7 +75,7 @@ function listKeysOf(spec: PodSpec): { readonly item: string; readonly keys: read
   ];
 }
 
-// § Recognizes custom resources that ask an operator for one operation, such as a restore. Only their status says that it has run.
+// Recognizes custom resources that ask an operator for one operation, such as a restore. Only their status says that it has run.
 
 const COMPLETION_TIME_FIELDS = [
   'completed',

@@ -1,12 +1,12 @@
-/** Per-kind rules for the fields of a new object. */
+/**
+ * Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
+ * resources that may no longer exist or may now belong to another object.
+ */
 import { command } from '../util/quote.ts';
 import { isObject, listOf, objectsOf, textOf } from './json.ts';
 import { type Draft, EACH } from './manifest-draft.ts';
 import type { Job, PersistentVolume, PersistentVolumeClaim, Pod, Service } from './objects.ts';
 import type { Json, JsonObject, StoredObject } from './types.ts';
-
-// § Per-kind rules for fields that a new object must not have: fields that the API server would reject, and references to
-// resources that may no longer exist or may now belong to another object.
 
 type Rule = (draft: Draft) => void;
 

@@ -6,8 +6,6 @@ import { rulesFor } from './manifest-rules.ts';
 import type { Json, JsonObject, StoredObject } from './types.ts';
 import { yamlComment, yamlOf } from './yaml.ts';
 
-// § Converts a stored object to a manifest that `kubectl apply` accepts in a cluster where the object does not exist.
-
 export interface ObjectManifest {
   readonly data: JsonObject;
   /** One sentence each, for the operator who applies the manifest. */
@@ -86,8 +84,8 @@ function omitUnknown(draft: Draft, unknown: readonly string[]): void {
   if (damaged.length > 0) draft.instruct(`check these fields, which are damaged in the database: ${damaged.join(', ')}`);
 }
 
-// § API servers keep an object in the version in which it was last written, even years after they stop serving that
-// version. This module converts such an object to the served version. Source: the Deprecated API Migration Guide
+// API servers keep an object in the version in which it was last written, even years after they stop serving that
+// version. This code converts such an object to the served version. Source: the Deprecated API Migration Guide
 // (kubernetes.io/docs/reference/using-api/deprecation-guide).
 
 type Row = readonly [from: string, kinds: string, to: string, since: string];

@@ -114,7 +114,7 @@ function readInteger(cursor: Cursor): number | bigint {
   return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
 }
 
-// § Kubernetes types whose JSON form differs from their protobuf message. The functions mirror `MarshalJSON` in Kubernetes.
+// Kubernetes types whose JSON form differs from their protobuf message. The functions mirror `MarshalJSON` in Kubernetes.
 
 /** What a field holds before it becomes JSON. */
 type Value = Json | Buffer | undefined;

@@ -1,4 +1,4 @@
-/** The published types of Kubernetes objects, and the objects in which Helm records its releases. */
+/** The published types of Kubernetes objects, for data that nothing has validated, such as a user's manifest. Also Helm's records. */
 import type * as apps from 'kubernetes-types/apps/v1.d.ts';
 import type * as batch from 'kubernetes-types/batch/v1.d.ts';
 import type * as coordination from 'kubernetes-types/coordination/v1.d.ts';
@@ -6,8 +6,6 @@ import type * as core from 'kubernetes-types/core/v1.d.ts';
 import type * as meta from 'kubernetes-types/meta/v1.d.ts';
 import { objectOrEmpty } from './json.ts';
 import type { Json, JsonObject, Scalar, StoredObject } from './types.ts';
-
-// § The published types of Kubernetes objects, for data that nothing has validated, such as a user's manifest.
 
 /**
  * Keeps the field names of a type, but trusts no value: a field can be missing, null, or of another type. The compiler
@@ -51,8 +49,6 @@ export type Service = Unchecked<core.Service>;
 export type StatefulSet = Unchecked<apps.StatefulSet>;
 export type Volume = Unchecked<core.Volume>;
 export type VolumeMount = Unchecked<core.VolumeMount>;
-
-// § Recognizes the Secrets and ConfigMaps in which Helm records its releases.
 
 /** Helm marks its record of a release before it deletes the first object. It refuses to upgrade a release with that mark. */
 export function isUninstallingRelease({ data }: StoredObject): boolean {

@@ -5,8 +5,6 @@ import { yamlErrorText } from '../util/yaml-errors.ts';
 import { isObject, listOf, textOf } from './json.ts';
 import type { Json, JsonObject } from './types.ts';
 
-// § Parses YAML or JSON that users supply, in bounded time and memory. No error quotes the text, which may contain secrets.
-
 /** The library needs some 250 bytes per token. A dense manifest has a token every three bytes. */
 const MAX_TOKENS = 1_000_000;
 /** The library parses recursively. The schemas in CustomResourceDefinitions are nested some 40 levels deep. */
@@ -60,7 +58,7 @@ function syntaxError(error: Parameters<typeof yamlErrorText>[0], text: string): 
   return new Error(`is not valid YAML or JSON: ${yamlErrorText(error, text)}${cause}`);
 }
 
-// § Reads Kubernetes manifests in the forms that users supply: YAML or JSON, one object, several documents, or a list from `kubectl get`.
+// Reads Kubernetes manifests in the forms that users supply: YAML or JSON, one object, several documents, or a list from `kubectl get`.
 
 /** Parsing takes over 100 bytes of memory per byte of YAML. etcd itself stores no object above 1.5 MiB by default. */
 export const MAX_MANIFEST_BYTES = 2 * 2 ** 20;

@@ -54,7 +54,7 @@ function entriesOfText(value: Buffer): readonly { readonly manager: string; read
   return objectsOf(metadata?.managedFields).map(({ manager, time }) => ({ manager: textOf(manager), time: textOf(time) }));
 }
 
-// § Determines whether a write changed an object. The API server never writes an unchanged object. The remaining no-op
+// Determines whether a write changed an object. The API server never writes an unchanged object. The remaining no-op
 // writes only change managedFields, or come from controllers that only record the time of their last check in the
 // status.
 

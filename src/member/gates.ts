@@ -1,4 +1,8 @@
-/** Checks a membership change against the rules. */
+/**
+ * Checks a membership change against the rules. etcd's own strict reconfiguration check counts the members that are
+ * connected to the member that receives the request. These rules count the voters that have just served a linearizable
+ * read, and allow one change at a time.
+ */
 import { argumentOf, knownQuorum, labelOf, QUORUM_UNKNOWN } from '../etcd/cluster/cluster-view.ts';
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import {
@@ -22,10 +26,6 @@ import { memberText } from '../util/names.ts';
 import { count } from '../util/plural.ts';
 import { command } from '../util/quote.ts';
 import { type Addition, type Change, chooseJoinRole, gate, type MemberGate, refusedBy } from './rules.ts';
-
-// § Checks a membership change against the rules. etcd's own strict reconfiguration check counts the members that are
-// connected to the member that receives the request. These rules count the voters that have just served a linearizable
-// read, and allow one change at a time.
 
 /** Evaluates all rules for a change, in display order. */
 export function gatesFor(view: ClusterView, change: Change): MemberGate[] {
@@ -202,7 +202,7 @@ function schemeOf(url: string): string {
   return url.slice(0, url.indexOf(':'));
 }
 
-// § Rules about quorum and unhealthy members.
+// Rules about quorum and unhealthy members.
 
 export function quorumGate(view: ClusterView): MemberGate {
   const counted = countText(healthyOf(view).length, votersOf(view).length);

@@ -19,8 +19,6 @@ import { formatBytes } from '../util/units.ts';
 import { compareNames } from '../util/values.ts';
 import type { ChangeOptions } from './requests.ts';
 
-// § Builds the settings for a new member, and waits until it has caught up.
-
 /** All other settings are the same as on the other members. */
 export interface JoinSettings {
   readonly name: string;
@@ -142,7 +140,7 @@ function interruptedError(signal: AbortSignal, name: string): WardenError {
   });
 }
 
-// § Checks that the etcd of this host could join a cluster, before a member is stopped, removed or added for it.
+// Checks that the etcd of this host could join a cluster, before a member is stopped, removed or added for it.
 
 /** A member of that cluster that responds to clients. */
 export interface JoinedMember extends Pick<ListedMember, 'peerUrls'> {

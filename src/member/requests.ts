@@ -15,7 +15,7 @@ import { clusterText } from '../util/names.ts';
 import { AGAIN, poll } from '../util/polling.ts';
 import { abortAfter } from '../util/timeouts.ts';
 
-// § Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
+// Sends single membership changes. If etcd rejects a change for a transient reason, the change is retried. After a lost
 // response it is never retried: the member list shows whether it was applied.
 
 export interface ChangeOptions {
@@ -189,7 +189,7 @@ function transferRefused(message: string): WardenError {
   return refused(message, 'no member was removed; check for an overloaded or partitioned member');
 }
 
-// § Keeps a command connected to the cluster after it has stopped or removed the member at the given endpoints.
+// Keeps a command connected to the cluster after it has stopped or removed the member at the given endpoints.
 
 /** Returns the addresses at which the healthy voters other than `leaving` have responded. */
 export function otherEndpointsOf(view: ClusterView, leaving: Pick<Member, 'id'> | undefined): string[] {

@@ -1,10 +1,8 @@
-/** The rules for membership changes, and the role in which a new member joins. */
+/** The rules for membership changes. docs/guides/members.md explains each of them. */
 import { refused } from '../errors.ts';
 import { votersOf } from '../etcd/cluster/voters.ts';
 import { bugsOf, bugText } from '../etcd/known-bugs.ts';
 import type { Member } from '../etcd/types.ts';
-
-// § The rules for membership changes. docs/guides/members.md explains each of them.
 
 export interface Addition {
   readonly kind: 'add';
@@ -86,7 +84,7 @@ export function stopIfRefused(gates: readonly MemberGate[]): void {
   throw refused(message, refusals[0]?.hint);
 }
 
-// § Whether a new member joins as a learner, which does not vote until it has caught up, or directly as a voter.
+// Whether a new member joins as a learner, which does not vote until it has caught up, or directly as a voter.
 
 export interface JoinRole {
   readonly as: 'learner' | 'voter';

@@ -16,8 +16,6 @@ import type { FileView } from './instances/types.ts';
 import { sandboxOf } from './sandbox.ts';
 import { givenSettings, settingOf } from './settings.ts';
 
-// § Finds the encryption configuration that a cluster's Kubernetes API server uses at present.
-
 export interface ApiServerFile {
   /** The path on the host. Undefined if the API server runs without an encryption configuration. */
   readonly path: string | undefined;
@@ -174,7 +172,7 @@ async function readWithTimeout(path: string | undefined): Promise<string | undef
   return path && withDiskTimeout(path, () => readText(path), { timeoutMs: DISK_TIMEOUT_MS }).catch(() => undefined);
 }
 
-// § Only root can read the API server's encryption configuration, so the service gets a copy as a systemd credential. The
+// Only root can read the API server's encryption configuration, so the service gets a copy as a systemd credential. The
 // credential is named after the path: if the API server moves to another file, the old copy does not pass for it.
 
 export const KEYS_CREDENTIAL_PREFIX = 'encryption-config';

@@ -6,7 +6,7 @@ import type { Command } from '../step.ts';
 import { command, quote } from '../util/quote.ts';
 import { described, group, ifThen, loop, or, pipe, runBy } from '../util/script.ts';
 
-// § Builds the printed commands that move etcd's data. After a lost connection, an operator cannot know whether a command
+// Builds the printed commands that move etcd's data. After a lost connection, an operator cannot know whether a command
 // has run. So each is safe to repeat, also after an interruption and on another host, and deletes no data.
 //
 // Each is one `sh -ec`: it stops at its first error, works after `sudo`, and does nothing if only a part of it is pasted.
@@ -113,7 +113,7 @@ function script(purpose: string, statements: readonly Command[]): Command {
   return described(purpose, runBy('sh -ec', statements));
 }
 
-// § Builds printed commands that wait. Each has a deadline, and needs only a shell and coreutils.
+// Builds printed commands that wait. Each has a deadline, and needs only a shell and coreutils.
 
 export function waitForApiServer(kubectl: string): Command {
   const poll = loop(`until ${kubectl} get --raw /readyz --request-timeout=5s`, ['sleep 1']);

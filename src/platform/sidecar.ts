@@ -10,7 +10,7 @@ import { ignoreErrno } from '../util/errno.ts';
 import { sendRequest } from '../util/net/http-request.ts';
 import { withTimeout } from '../util/timeouts.ts';
 
-// § Recognizes the etcd-warden container in a pod of the chart's `sidecar` mode. docs/contributing/decisions/sidecar.md explains the design.
+// Recognizes the etcd-warden container in a pod of the chart's `sidecar` mode. docs/contributing/decisions/sidecar.md explains the design.
 
 export interface SidecarPod {
   /** The name of the pod and of its member. */
@@ -63,7 +63,7 @@ export function isClusterOfPod({ endpoints }: Pick<ClusterConfig, 'endpoints'>, 
   });
 }
 
-// § What a sidecar reports about its member's volume, and how the other pods query it.
+// What a sidecar reports about its member's volume, and how the other pods query it.
 
 /** The response of `GET /volume`. */
 export interface VolumeReport {

@@ -38,8 +38,6 @@ import { checkDiskSpace, checkQuota, fullDatabaseWarning } from './room.ts';
 import { listedFrom, type Situation } from './situation.ts';
 import { chooseSource, type ChosenSource, newestBackupIn, type SourceRequest } from './source.ts';
 
-// § Prepares a rebuild: reads its source, and tries what its steps will need. Changes nothing.
-
 export interface Proposal {
   readonly rebuild: Omit<Rebuild, keyof ConfirmedRebuild> &
     Pick<Rebuild, 'named' | 'controlPlane' | 'sourceHosts' | 'bump' | 'omitsLeaderKeys'>;
@@ -310,7 +308,7 @@ async function describeOrigin({ current, stored, probe }: Situation, { summary, 
   return { clusterId, members };
 }
 
-// § Checks the credentials against the users in the data. Without the root role, the new member could not be verified.
+// Checks the credentials against the users in the data. Without the root role, the new member could not be verified.
 
 type Login = Pick<ClusterAccess, 'user' | 'password' | 'tls'>;
 

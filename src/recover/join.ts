@@ -44,8 +44,6 @@ import { hostWorkOf } from './steps.ts';
 import { storedSuccessions } from './succession.ts';
 import { isAnnounced } from './waiting.ts';
 
-// § Stops the old member of this host, and adds it to the cluster that was recovered on another.
-
 const POLL_MS = 500;
 const READ_TIMEOUT_MS = 3_000;
 const MAX_FAILURES = 5;
@@ -258,7 +256,7 @@ async function addAndPromote(journal: JoinJournal, context: RecoverContext): Pro
   }
 }
 
-// § Compares this host with the member after `--join`. Old members that still run say nothing about the recovered cluster.
+// Compares this host with the member after `--join`. Old members that still run say nothing about the recovered cluster.
 
 /**
  * A target that does not respond yet passes. It is checked again before this host is added to it.

@@ -1,4 +1,7 @@
-/** Records a recovery on this host, so that the same command continues it and `--undo` takes it back. */
+/**
+ * Records a recovery on this host, so that the same command continues it and `--undo` takes it back. root acts on its
+ * content, so it is not in the state directory, which the daemon's user can write and anyone may delete.
+ */
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../data-dir/files.ts';
@@ -19,9 +22,6 @@ import { listMovedData } from './host/old-data.ts';
 import type { LocalMember } from './host/types.ts';
 import type { Pod } from './kubeadm/manifests.ts';
 import type { RebuildFacts } from './kubeadm/rebuild.ts';
-
-// § Records a recovery on this host, so that the same command continues it and `--undo` takes it back. root acts on its
-// content, so it is not in the state directory, which the daemon's user can write and anyone may delete.
 
 const SCHEMA = 1;
 
@@ -168,7 +168,7 @@ async function writeDurably(path: string, text: string, mode: number): Promise<v
   await writeAtomically(path, (temporary) => writeWithMode(temporary, text, mode));
 }
 
-// § What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings.
+// What the operator has confirmed for a rebuild. It goes into the journal, so IDs are in hex and large numbers are strings.
 
 export interface Rebuild extends ConfirmedRebuild {
   readonly source: FixedSource;

@@ -24,8 +24,6 @@ import { abortAfter } from '../util/timeouts.ts';
 import { UnfitImage, waitUntilRunning, withinQuota } from './statefulset/helper-pod.ts';
 import { requirePermissions } from './statefulset/session.ts';
 
-// § Runs `list` in a temporary pod with the image, the configuration and the credentials of a workload. etcd need not run.
-
 export interface ListRequest {
   readonly kubeContext: string | undefined;
   readonly workload: WorkloadReference;
@@ -127,7 +125,7 @@ async function runList(kubectl: Kubectl, pod: string, flags: readonly string[], 
   return listing;
 }
 
-// § Derives the pod that lists the backups, and its flags, from an etcd-warden container. Pure.
+// Derives the pod that lists the backups, and its flags, from an etcd-warden container. Pure.
 
 /** The pod of a command that was killed exits after this time. */
 const LIFETIME_MS = 15 * 60_000;

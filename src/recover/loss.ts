@@ -33,8 +33,6 @@ import type { SavedJournal } from './journal.ts';
 import type { AddressProbe } from './old-cluster.ts';
 import type { Situation } from './situation.ts';
 
-// § Collects the histories that a rebuild gives up. Changes nothing.
-
 const V2_LOSS: Omission = {
   certainty: 'lost',
   message:
@@ -135,7 +133,7 @@ function lostClustersOf([, ...further]: readonly OldCluster[]): DataCopy[] {
   return lostClusterIdsOf(further).map((clusterId) => unreadableCopy('cluster', clusterId, 'it is declared lost'));
 }
 
-// § Between two runs, an operator may have started the new member, or restored other data. A journal does not show that.
+// Between two runs, an operator may have started the new member, or restored other data. A journal does not show that.
 
 /** Returns the data in the member's directory if it is neither the old data nor that of the run's cluster. */
 export async function readForeignData(journal: SavedJournal, { signal }: RecoverContext): Promise<DataCopy[]> {

@@ -19,8 +19,6 @@ import type { EndpointCheck, Health } from './kubeadm/api-server.ts';
 import { ADMIN_KUBECONFIG } from './kubeadm/client.ts';
 import { stepsAfterNewControlPlane } from './kubeadm/rebuild.ts';
 
-// § The steps that are left to the operator after a recovery. Pure.
-
 const MAX_NAMES = 10;
 
 /** A bare host is enough if both members use the same scheme and port. */
@@ -238,7 +236,7 @@ export function cleanUpSteps(journal: Journal, kept: readonly string[]): Step[] 
   ];
 }
 
-// § The steps that add a new control-plane host to a recovered kubeadm cluster.
+// The steps that add a new control-plane host to a recovered kubeadm cluster.
 
 export interface NewHostOptions {
   /** The recovered host, as a `where` of a step. */

@@ -1,4 +1,4 @@
-/** Finds the members of the cluster that this host belongs to, and what runs at their addresses. */
+/** Finds the members of the cluster that this host belongs to, and what runs at their addresses. Changes nothing. */
 import { once } from 'node:events';
 import { type MemberResponse, probeAddresses } from '../backup/succession/member-responses.ts';
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../errors.ts';
@@ -21,8 +21,6 @@ import { majorityOf } from './decide/members.ts';
 import type { Observation, OldCluster, OldMember, Read } from './decide/types.ts';
 import { withHostOf } from './host/local-member.ts';
 import type { LocalMember } from './host/types.ts';
-
-// § Finds the members of the cluster that this host belongs to, and what runs at their addresses. Changes nothing.
 
 const LIST_TIMEOUT_MS = 3_000;
 
@@ -266,7 +264,7 @@ export function listedOf({ id, state: _state, ...member }: OldMember): ListedMem
   return { ...member, id: BigInt(`0x${id}`) };
 }
 
-// § Shows a claim at the peer port of the stopped member, which firewalls leave open between the hosts of a cluster. It
+// Shows a claim at the peer port of the stopped member, which firewalls leave open between the hosts of a cluster. It
 // uses no TLS: a claim holds no secret, and a forged one can only make a recovery refuse.
 
 // Importing node:http would load undici.

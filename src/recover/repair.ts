@@ -8,8 +8,6 @@ import { managerOf } from './host/service.ts';
 import type { Journal } from './journal.ts';
 import type { Situation } from './situation.ts';
 
-// § Replaces the member of this host in a cluster that has a quorum, as `member replace` does.
-
 const POLL_MS = 250;
 
 interface LocalReplacement extends Partial<Pick<ReplaceRequest, 'healthy' | 'degraded'>> {
@@ -56,7 +54,7 @@ export async function openLocalReplace(
   return { request, task: await openReplace(request, reaching, { timing: { pollMs: POLL_MS } }) };
 }
 
-// § A cluster that was rolled back looks healthy, so `recover` runs the comparison of `doctor` before it says so.
+// A cluster that was rolled back looks healthy, so `recover` runs the comparison of `doctor` before it says so.
 
 export async function describeWritesLeftBehind({ quorum }: Pick<Situation, 'quorum'>, context: RecoverContext): Promise<string[]> {
   const { stores, catalog } = context.inputs;

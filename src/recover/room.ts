@@ -21,8 +21,6 @@ import { serviceOf, START_TIMEOUT_MS } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import type { ChosenSource } from './source.ts';
 
-// § Makes sure that the new member has room: on disk while it is built, and below its quota once it runs.
-
 const SCRATCH = 'the copy to which the raft log is applied';
 
 interface NewDatabase {
@@ -148,7 +146,7 @@ async function disarmOwnAlarm(client: MemberClient, { alarms, memberId }: Member
   return hasAlarm;
 }
 
-// § Finds out whether the keys of a source fit into etcd's quota, while the old members still run.
+// Finds out whether the keys of a source fit into etcd's quota, while the old members still run.
 
 const MEASURE_TIMEOUT_MS = 60_000;
 /** Each record has a bbolt element of 16 bytes, a revision of 17, and at least 8 bytes of protobuf fields. */

@@ -34,8 +34,6 @@ import { serviceOf } from './host/service.ts';
 import type { LocalMember } from './host/types.ts';
 import { AddressProbe, listedOf, type Reads, type Recorded } from './old-cluster.ts';
 
-// § Collects what is known about the cluster from this host's disk, its settings, the members and the stores. Changes nothing.
-
 export interface Situation extends SituationFacts, Reads {
   readonly member: LocalMember;
   readonly probe: AddressProbe;
@@ -347,7 +345,7 @@ function chooseCluster(
   return listingThisHost ?? own;
 }
 
-// § Reads from a member's database what the member would report if it were running. A damaged database shows nothing.
+// Reads from a member's database what the member would report if it were running. A damaged database shows nothing.
 
 /** Returns the succession records that concern this cluster. This reads the whole file. */
 export async function readSuccessionsOnDisk(

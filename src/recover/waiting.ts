@@ -36,8 +36,6 @@ import { joinCommandOf } from './next-steps.ts';
 import { AddressProbe, type Recorded, serveClaim } from './old-cluster.ts';
 import { listedFrom, readMembersIn } from './situation.ts';
 
-// § Waits until the other members have stopped, and starts the new member only if no other host recovers the same cluster.
-
 const POLL_MS = 500;
 const KEY_TIMEOUT_MS = 3_000;
 /** A rival's peer port is closed between its claim and the start of its etcd. A claim is held for longer than that takes. */
@@ -227,7 +225,7 @@ export async function isAnnounced(endpoint: string, clusterId: string, context: 
   return page?.records.some((record) => parseKeyValue(record).value.toString() === clusterId) === true;
 }
 
-// § Adds to a rebuild the members that have joined its old cluster since the confirmation. Each function returns the names
+// Adds to a rebuild the members that have joined its old cluster since the confirmation. Each function returns the names
 // of the members that the rebuild now has to wait for, and refuses if others have to be declared lost.
 
 /** Reads the member list of the old data, and asks the hosts of earlier clusters. */

@@ -49,8 +49,6 @@ import type { LossAccount } from './loss/account/types.ts';
 import { type DataCopy, readAccount, readNewestFingerprints } from './loss/compare.ts';
 import { readClusterCopy } from './loss/copies.ts';
 
-// § Decides what `accept-cluster` accepts for a cluster that another tool has restored or rebuilt. Changes nothing.
-
 const PROBE_TIMEOUT_MS = 15_000;
 
 export interface AcceptanceRequest extends ListedStores {
@@ -228,7 +226,7 @@ function noBackupError(catalog: Catalog): WardenError {
   return nothingFound(catalog, `there is no backup of ${clusterText(catalog.cluster)}`, 'the first backup does not need to be accepted');
 }
 
-// § Checks whether the running cluster continues the stored backups, without taking a new backup.
+// Checks whether the running cluster continues the stored backups, without taking a new backup.
 
 interface NewHistory {
   /** The cluster ID in hex. */
@@ -261,7 +259,7 @@ async function detectNewHistory(
   return { clusterId, reason: `revision ${revision} is not the same as in backup ${newest.id}` };
 }
 
-// § Accepting an emptied generation makes its backup `latest`. That is wrong if the cluster has been restored since, which
+// Accepting an emptied generation makes its backup `latest`. That is wrong if the cluster has been restored since, which
 // can keep its ID.
 
 const READ_TIMEOUT_MS = 15_000;
@@ -350,7 +348,7 @@ async function readContent({ view, access, keyPrefix }: RunningCluster, signal: 
   });
 }
 
-// § Ties an acceptance to the data of the running cluster, because a rollback or another restore can keep the cluster ID.
+// Ties an acceptance to the data of the running cluster, because a rollback or another restore can keep the cluster ID.
 
 /** @returns undefined if no voter has responded */
 async function readDataToAccept(

@@ -3,7 +3,7 @@ import type { ListedVoter, MemberAddresses } from '../etcd/cluster/address-probe
 import { areLocal } from '../etcd/cluster/peer-urls.ts';
 import { hostOf } from '../util/net/host.ts';
 
-// § What is known about the clusters that a restore may replace. Their members can differ from those in the backup.
+// What is known about the clusters that a restore may replace. Their members can differ from those in the backup.
 
 export interface MemberList {
   /** In hexadecimal. Undefined if the WAL cannot be read. */
@@ -48,7 +48,7 @@ export interface Replacement {
   readonly original: readonly MemberAddresses[];
 }
 
-// § Decides which cluster a restore replaces. Pure.
+// Decides which cluster a restore replaces. Pure.
 //
 // For example, the backup lists only m1, and m2 and m3 have joined since. A restore of m1 alone leaves them a quorum, so two
 // clusters accept writes. A plan therefore restores all three if the cluster runs, and otherwise keeps m2 and m3 stopped.

@@ -1,4 +1,9 @@
-/** Tells the etcd of a backup from its neighbors on this host. */
+/**
+ * Tells the etcd of a backup from its neighbors on this host.
+ *
+ * For example, two Compose projects each have a service `etcd` with default settings. Their names, URLs and IDs are equal.
+ * Such an instance counts only if its database continues the backup, or if the operator names its directory.
+ */
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { withFile } from '../archive/file-access.ts';
@@ -24,11 +29,6 @@ import { raceTimeout } from '../util/timeouts.ts';
 import { DEFAULT_NAME, DEFAULT_PEER_URL, PLACEHOLDER } from './build/targets.ts';
 import { chooseBackup } from './choose-backup.ts';
 import type { RestoreInputs, RestoreOptions } from './prepare/types.ts';
-
-// § Tells the etcd of a backup from its neighbors on this host.
-//
-// For example, two Compose projects each have a service `etcd` with default settings. Their names, URLs and IDs are equal.
-// Such an instance counts only if its database continues the backup, or if the operator names its directory.
 
 interface Request extends Pick<RestoreOptions, 'source' | 'dataDir' | 'directory'>, Pick<RestoreInputs, 'catalog' | 'access'> {
   /** No option named the endpoints. */
@@ -153,8 +153,6 @@ async function select<T>(items: readonly T[], test: (item: T) => Promise<boolean
   const results = await Promise.all(items.map(test));
   return items.filter((_, index) => results[index]);
 }
-
-// § Compares the database of an etcd on this host with the data to restore.
 
 const READ_TIMEOUT_MS = 10_000;
 const MAX_OTHER_BACKUPS = 50;

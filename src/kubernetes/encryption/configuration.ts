@@ -4,7 +4,7 @@ import { asError } from '../../errors.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { readYamlDocuments } from '../read-yaml.ts';
 
-// § Parses the file that an API server's `--encryption-provider-config` names (apiserver.config.k8s.io/v1
+// Parses the file that an API server's `--encryption-provider-config` names (apiserver.config.k8s.io/v1
 // EncryptionConfiguration). No error message contains an encryption key.
 
 /** A provider with one key. The API server tries a provider's keys in order. */
@@ -106,7 +106,7 @@ function listOf(value: unknown, name: string, path: string): readonly unknown[] 
   return list;
 }
 
-// § Compares the keys that a backup needs with the encryption configuration of a later time, without reading the backup.
+// Compares the keys that a backup needs with the encryption configuration of a later time, without reading the backup.
 
 /** Three bytes, like the usual key check values: enough to notice a different key, and too few to identify one. */
 const CHECK_VALUE_DIGITS = 6;

@@ -1,4 +1,7 @@
-/** Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. */
+/**
+ * Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. A
+ * key name proves nothing, because after a careless rotation a different key can have the same name.
+ */
 import type { NeededKey } from '../../format/types.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { BYTES, readBytes, readFields, skipValue } from '../../mvcc/protobuf.ts';
@@ -7,9 +10,6 @@ import { OPENSHIFT_KUBERNETES, REGISTRY, resourceOfDefaultKey, resourceOfKey, RE
 import type { Resource } from '../types.ts';
 import { type EncryptionConfiguration, encrypts, type Provider, providersFor } from './configuration.ts';
 import { ciphertextPrefixOf, decrypt, isApiObject } from './decrypt.ts';
-
-// § Tries an API server's encryption keys on the values that it encrypted, and counts which resource needs which key. A
-// key name proves nothing, because after a careless rotation a different key can have the same name.
 
 /** More groups of encrypted values than any cluster has. Values beyond this limit are only counted. */
 const MAX_GROUPS = 1000;
@@ -246,7 +246,7 @@ class Sampler {
   }
 }
 
-// § Maps an etcd key to its resource, as an EncryptionConfiguration names it: `secrets`, `deployments.apps`. API servers
+// Maps an etcd key to its resource, as an EncryptionConfiguration names it: `secrets`, `deployments.apps`. API servers
 // store objects under `/registry`, or under any other prefix with `--etcd-prefix`.
 
 /** Results are cached because most key prefixes recur: one per resource and namespace. */

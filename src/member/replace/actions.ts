@@ -28,8 +28,6 @@ import type { LocalService, StepContext } from './step-context.ts';
 import { doneText, moveDataCommand } from './step-text.ts';
 import type { ReplaceState, Step, StepKind } from './types.ts';
 
-// § Replaces a member in a loop: probe, derive the next step, and execute it.
-
 export interface ReplaceOutcome extends ProcedureOutcome<StepKind> {
   readonly state: ReplaceState;
 }
@@ -58,7 +56,7 @@ export async function runReplace(run: StepContext, onStep: (step: StepDone<StepK
   return { ...outcome, state: last! };
 }
 
-// § Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe.
+// Executes single steps. A step may be interrupted at any point, because the next step is derived from a fresh probe.
 
 /** etcd may briefly report a learner as behind while clients are writing. */
 const PROMOTION_TIMEOUT_MS = 120_000;

@@ -6,9 +6,6 @@ import { type JoinSettings, joinSettings } from '../join.ts';
 import { chooseJoinRole, type JoinRole } from '../rules.ts';
 import type { ReplaceRecord, ReplaceState, Step } from './types.ts';
 
-// § Derives the next step of a replacement solely from observed state, so that an interrupted run resumes from the actual
-// state of the cluster.
-
 /** @returns undefined when the cluster has no such member, and its peer URLs are unknown */
 export function nextStep(state: ReplaceState): Step | undefined {
   const subject = subjectOf(state);
@@ -59,7 +56,7 @@ export function isRunning({ process, data }: ReplaceState): boolean {
   return process.managed === 'running' || data?.usedBy !== undefined || (data !== undefined && process.peerPort === 'open');
 }
 
-// § Finds the member list entries that a replacement involves: the old member, and the new member that replaces it.
+// Finds the member list entries that a replacement involves: the old member, and the new member that replaces it.
 
 export interface Subject {
   readonly old: Member | undefined;

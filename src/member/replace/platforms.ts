@@ -96,7 +96,7 @@ function nodeDeletionOf(kubectl: string, node: string | undefined): Pick<Step, '
   return { commands: [`${kubectl} get nodes -o wide`], notes: [byAddress, neverForce], decision: true };
 }
 
-// § Replaces a member that is a pod of a StatefulSet, where all pods have the same settings.
+// Replaces a member that is a pod of a StatefulSet, where all pods have the same settings.
 
 export interface PodFacts {
   /** The pod in which this command runs. */

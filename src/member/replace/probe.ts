@@ -30,8 +30,6 @@ import { type StartConfig, startConfig } from './start-config.ts';
 import type { LocalService, StepContext } from './step-context.ts';
 import type { ProcessState, ReplaceState } from './types.ts';
 
-// § Probes the state that a replacement depends on.
-
 export interface ProbeOptions {
   readonly access: ClusterAccess;
   readonly manager: LocalService | undefined;
@@ -176,7 +174,7 @@ async function trySettings(
   };
 }
 
-// § Checks, before a member is removed, whether this command can stop its process and move its data.
+// Checks, before a member is removed, whether this command can stop its process and move its data.
 
 /** @returns the reasons why it cannot; empty if there are none */
 export async function findObstacles(
@@ -193,7 +191,7 @@ export async function findObstacles(
   return found.flatMap((obstacle) => obstacle ?? []);
 }
 
-// § Manages the etcd container from its sidecar. The kubelet restarts etcd forever, but etcd exits at once unless its WAL
+// Manages the etcd container from its sidecar. The kubelet restarts etcd forever, but etcd exits at once unless its WAL
 // directory exists. A running etcd exits when its member is removed.
 
 export function podManager(pod: SidecarPod): LocalService {

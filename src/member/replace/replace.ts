@@ -43,8 +43,6 @@ import type { LocalService, ReplaceTiming, StepContext } from './step-context.ts
 import { type PlannedStep, plannedSteps } from './step-text.ts';
 import type { ReplaceState, Symptom } from './types.ts';
 
-// § Implements `member replace`.
-
 export interface ReplaceRequest {
   readonly cluster: string;
   /** A name or hex ID. */
@@ -321,7 +319,7 @@ function alarmWarnings(state: ReplaceState, oldId: bigint | undefined, access: C
   ];
 }
 
-// § What the operator is told if the given endpoints lead only to the member that is replaced. Pure.
+// What the operator is told if the given endpoints lead only to the member that is replaced. Pure.
 
 interface OtherEndpoints {
   /** The cluster, with the addresses of its healthy members as `endpoints`. */

@@ -13,7 +13,7 @@ import { AGAIN, poll } from '../../util/polling.ts';
 import { joinProgress } from '../join.ts';
 import { checkDirectly, type DirectResult, findAccessesAt } from './direct-check.ts';
 
-// § Waits until a restarted member has caught up. It tries the configured connection, and the one that its settings imply.
+// Waits until a restarted member has caught up. It tries the configured connection, and the one that its settings imply.
 
 export interface CatchUp {
   readonly name: string;
@@ -105,7 +105,7 @@ function highestIndexOf(views: readonly (ClusterView | Error)[]): bigint {
   return statuses.reduce((highest, { raftIndex }) => (raftIndex > highest ? raftIndex : highest), 0n);
 }
 
-// § Checks that clients reach a restarted member at the addresses that it advertises. Its own host may reach it at others.
+// Checks that clients reach a restarted member at the addresses that it advertises. Its own host may reach it at others.
 
 export interface AdvertisedAddress {
   readonly access: ClusterAccess;

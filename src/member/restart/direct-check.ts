@@ -18,7 +18,7 @@ import { needsClientCertificate, rehearseHandshake } from '../../platform/start/
 import { orUndefined } from '../../util/fallback.ts';
 import { succeeds } from '../../util/waiting.ts';
 
-// § Checks the restarted member at the addresses of its own settings, which the configured connection may not fit. It
+// Checks the restarted member at the addresses of its own settings, which the configured connection may not fit. It
 // sends no password and no token, and recognizes the member by its IDs. It therefore needs no CA.
 
 /** Best first. `behind`: it has a leader. `rejected`: waiting does not help. */
@@ -125,7 +125,7 @@ function failureOf(thrown: unknown): DirectResult {
   return { state: probeFailureOf(error) === 'rejected' ? 'rejected' : 'absent', message: error.message };
 }
 
-// § Finds out whether the other members have a quorum, if the restarted member is the only endpoint and does not respond.
+// Finds out whether the other members have a quorum, if the restarted member is the only endpoint and does not respond.
 
 /** Queries the voters that the database of the member lists. It sends no password and no token. */
 export async function peersHaveQuorum({ identity, effective }: EtcdInstance, access: ClusterAccess, signal: AbortSignal): Promise<boolean> {

@@ -15,8 +15,6 @@ import { maximum } from '../../util/arrays.ts';
 import { formatBytes } from '../../util/units.ts';
 import { gate, type MemberGate } from '../rules.ts';
 
-// § Decides whether the etcd of this host may be restarted. Pure.
-
 export interface RestartFacts {
   /** Such as `etcd.service`. */
   readonly label: string;
@@ -76,8 +74,6 @@ function quorumGate({ label, view, own, isServing }: RestartFacts): MemberGate {
   return gate('quorum-after', 'overridden', message);
 }
 
-// § Decides whether etcd would start and work after a restart. Pure.
-
 /** What is unknown is undefined, and refuses nothing. */
 export interface NextStart {
   readonly obstacles: readonly StartObstacle[];
@@ -132,7 +128,7 @@ function expectedBytesOf({ view, own }: Restarted, database: DatabaseFacts | und
   return maximum([database?.bytes ?? 0, ...members.map(({ status }) => status?.dbSizeInUse ?? 0)]);
 }
 
-// § Warns if a restart changes how clients connect to the member. It refuses nothing, because the change is deliberate. Pure.
+// Warns if a restart changes how clients connect to the member. It refuses nothing, because the change is deliberate. Pure.
 
 export interface ClientFacts {
   readonly name: string;

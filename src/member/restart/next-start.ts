@@ -17,8 +17,6 @@ import { versionOfImage } from '../../platform/start/version.ts';
 import { gate, type MemberGate } from '../rules.ts';
 import type { NextStart } from './gates.ts';
 
-// § Gathers what the start after a restart would meet, with the edited settings. Changes nothing.
-
 export async function readNextStart(instance: EtcdInstance, next: Launch, now: Date, signal: AbortSignal): Promise<NextStart> {
   const { platform, effective, running } = instance;
   const [facts, kubelet, database] = await Promise.all([
@@ -35,7 +33,7 @@ export async function readNextStart(instance: EtcdInstance, next: Launch, now: D
   };
 }
 
-// § Tries what the next start needs while etcd still runs: the images of a static pod, a new certificate, and our TLS handshake.
+// Tries what the next start needs while etcd still runs: the images of a static pod, a new certificate, and our TLS handshake.
 
 type Tls = NonNullable<ClusterAccess['tls']>;
 

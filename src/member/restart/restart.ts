@@ -28,8 +28,6 @@ import { checkDirectly, findDirectAccesses, peersHaveQuorum } from './direct-che
 import { changedClientFlags, clientGates, type RestartFacts, restartGates, startGates } from './gates.ts';
 import { checkHandshake, checkImages, checkNewCertificate, readNextStart } from './next-start.ts';
 
-// § Implements `member restart`.
-
 export interface RestartRequest extends LocalChoice {
   readonly cluster: string;
   readonly changes: readonly SettingChange[];
@@ -197,8 +195,6 @@ async function restartWith<T>(
     throw new WardenError('surprise', `${error.message}. The old settings were put back, and etcd runs again`, { hint: 'correct --set' });
   }
 }
-
-// § Finds the etcd that `member restart` works on.
 
 interface LocalChoice {
   /** A name or hex ID. */

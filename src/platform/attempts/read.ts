@@ -1,4 +1,14 @@
-/** Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing. */
+/**
+ * Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing.
+ *
+ * After a `recover`, and then a `restore` whose member was never started:
+ *
+ *     etcd.before-restore-T1   the original data
+ *     etcd.before-restore-T2   built by `recover`; etcd has run on it
+ *     etcd                     built by `restore`; etcd has not run on it
+ *
+ * A rollback moves only data. Records and journals are therefore matched to data by its cluster ID, not by their names.
+ */
 import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type DataPaths, hasData, readWalIdentity, walDirectoryOf } from '../../data-dir/data-dir.ts';
@@ -11,16 +21,6 @@ import { hex } from '../../etcd/ids.ts';
 import { decodeRestoreRecord, RESTORE_RECORD_MAX_BYTES } from '../../format/restore-record.ts';
 import type { RestoreRecord } from '../../format/types.ts';
 import { type JournalHead, type OpenJournal, readJournalsOf } from './journals.ts';
-
-// § Reads what earlier runs of `restore` and `recover` have left of a data directory. Changes nothing.
-//
-// After a `recover`, and then a `restore` whose member was never started:
-//
-//     etcd.before-restore-T1   the original data
-//     etcd.before-restore-T2   built by `recover`; etcd has run on it
-//     etcd                     built by `restore`; etcd has not run on it
-//
-// A rollback moves only data. Records and journals are therefore matched to data by its cluster ID, not by their names.
 
 /** More than a restore writes to the WAL. */
 const RESTORED_WAL_BYTES = 65_536;
@@ -83,8 +83,6 @@ export async function isWalAsRestored(walDir: string): Promise<boolean> {
   if (only === undefined || later.length > 0) return false;
   return readFileHead(join(walDir, only), RESTORED_WAL_BYTES).then(endsAsRestored, () => false);
 }
-
-// § Finds and reads the restore records of a data directory.
 
 export const RECORD_SUFFIX = '.restore.json';
 

@@ -12,8 +12,6 @@ import type { EtcdInstance, FileView } from './types.ts';
 import { listCandidateUnits } from './unit-files.ts';
 import { readUnitCommand } from './units.ts';
 
-// § Determines whether the Kubernetes API server of this host uses a given etcd, and with which certificates.
-
 /** The API server is a static pod of this host. */
 export interface LocalApiServer {
   readonly usesThisEtcd: boolean;
@@ -163,7 +161,7 @@ function etcdServersOf(used: Pick<ApiServer, 'settings'>): string[] {
   return [...(settingOf(used, 'etcd-servers') ?? '').split(','), ...overrides].filter((url) => url !== '');
 }
 
-// § Lists the files that the flags of a cluster's etcd and API server name on this host.
+// Lists the files that the flags of a cluster's etcd and API server name on this host.
 
 export interface FlagFile {
   readonly component: 'etcd' | 'kube-apiserver';

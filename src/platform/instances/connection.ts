@@ -13,8 +13,6 @@ import { isInOtherNetwork } from './endpoints.ts';
 import { isMissing, readText } from './files.ts';
 import type { Certificates, EtcdInstance, Launch } from './types.ts';
 
-// § Finds how a client on this host connects to an instance.
-
 export interface LocalConnection {
   readonly endpoints: readonly string[];
   readonly caFile?: string;
@@ -123,7 +121,7 @@ export function tlsFlagsOf({ caFile, certFile, keyFile }: LocalConnection): stri
   );
 }
 
-// § Checks certificates as etcd and its clients do. Pure.
+// Checks certificates as etcd and its clients do. Pure.
 
 export function certificatesIn(pem: string): X509Certificate[] {
   const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];

@@ -8,7 +8,7 @@ import type { HostProcess } from './processes.ts';
 import type { FoundDefinition, Launch } from './types.ts';
 import { readUnitFiles } from './unit-files.ts';
 
-// § Finds the etcd that RKE2, k3s, k0s or OpenShift manages. They generate its settings at every start.
+// Finds the etcd that RKE2, k3s, k0s or OpenShift manages. They generate its settings at every start.
 
 export async function listDistributions(processes: readonly HostProcess[], root: string): Promise<FoundDefinition[]> {
   const found = await Promise.all([
@@ -103,7 +103,7 @@ function launchOf(args: readonly string[], root: string, gap?: string): Promise<
   return readLaunch({ args, environment: new Map(), view: viewThrough([WHOLE_HOST], '/', root), gap });
 }
 
-// § Recognizes Kubernetes nodes that run no etcd by design. Where nothing listens on such a node, no quorum was lost.
+// Recognizes Kubernetes nodes that run no etcd by design. Where nothing listens on such a node, no quorum was lost.
 
 export interface EtcdAbsence {
   /** Starts with "this host". */
@@ -178,7 +178,7 @@ function absence(reason: string, hint: string): EtcdAbsence {
   return { message: `this host has no etcd, because ${reason}`, hint };
 }
 
-// § Reads how an RKE2 or k3s server is managed, and which roles it has. Both decide how its cluster is restored.
+// Reads how an RKE2 or k3s server is managed, and which roles it has. Both decide how its cluster is restored.
 
 export interface RancherNode {
   /** The file which shows that Rancher provisioned this node. Undefined for a standalone or imported cluster. */

@@ -1,4 +1,7 @@
-/** Determines which instances serve the endpoints of a cluster. */
+/**
+ * Determines which instances serve the endpoints of a cluster. Several can use the same port, in containers or on
+ * different addresses.
+ */
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -7,9 +10,6 @@ import { withoutBrackets } from '../../util/net/host.ts';
 import { readOwnAddresses } from '../../util/own-addresses.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import type { EtcdInstance } from './types.ts';
-
-// § Determines which instances serve the endpoints of a cluster. Several can use the same port, in containers or on
-// different addresses.
 
 const DNS_LOOKUP_TIMEOUT_MS = 2_000;
 const WILDCARD_ADDRESSES: ReadonlySet<string> = new Set(['', '0.0.0.0', '[::]']);
@@ -104,7 +104,7 @@ function portOf(url: string): string {
   return /:(\d+)\/?$/.exec(url.trim())?.[1] ?? '2379';
 }
 
-// § Compares client addresses that may be spelled differently, without connecting to them.
+// Compares client addresses that may be spelled differently, without connecting to them.
 
 /** Ignores the scheme, and resolves names. All addresses of this host count as one. */
 export async function haveSharedEndpoint(first: readonly string[], second: readonly string[]): Promise<boolean> {

@@ -15,8 +15,6 @@ import { listNames, readText, viewThrough, type Volume } from './files.ts';
 import { readLaunch, unknownLaunch } from './launch.ts';
 import type { FileView, FoundDefinition, Launch } from './types.ts';
 
-// § Finds the static pods that run etcd, including those whose manifest was moved out to stop it.
-
 export interface ManifestFile {
   /** Where the kubelet reads it. */
   readonly manifest: string;
@@ -121,7 +119,7 @@ function volumeOf(mount: VolumeMount, volumes: readonly PodVolume[]): Volume {
   return { target: textOf(mount.mountPath), source: isKnown ? join(hostPath, textOf(mount.subPath)) : undefined };
 }
 
-// § Finds the files that define one static pod twice, such as etcd.yaml and etcd.yaml.bak. The kubelet runs the pod once,
+// Finds the files that define one static pod twice, such as etcd.yaml and etcd.yaml.bak. The kubelet runs the pod once,
 // from either file, so moving or editing one of them may have no effect.
 
 export interface PodName {

@@ -8,8 +8,6 @@ import type { SettingsFile } from '../settings.ts';
 import { unknown } from '../statefulset/unknown-values.ts';
 import { exists, isUnreadable, listNames, MAX_FILE_BYTES, readText } from './files.ts';
 
-// § Reads systemd units from their files, which also works when systemd does not run, as on a host under repair.
-
 /** The parts of a unit that determine how its process starts. Specifiers are resolved, environment variables are not. */
 export interface Service {
   readonly argv: readonly string[];
@@ -143,7 +141,7 @@ async function listDropIns(names: readonly string[], root: string): Promise<stri
   return [...files].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, path]) => path);
 }
 
-// § Parses unit files and environment files as systemd does: systemd.syntax(7), systemd.service(5), systemd.exec(5).
+// Parses unit files and environment files as systemd does: systemd.syntax(7), systemd.service(5), systemd.exec(5).
 
 /**
  * Returns the values of each directive in the `[Service]` sections of a unit and its drop-ins. An empty value discards

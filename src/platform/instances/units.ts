@@ -19,8 +19,6 @@ import {
   withoutComments,
 } from './unit-files.ts';
 
-// § Finds the systemd units that start etcd, and the settings of their next start.
-
 /** A unit with such a name counts as etcd even if a script starts it. */
 const ETCD_UNIT_NAME = /^etcd(?:[-_]?(?:member|server|main|events|\d+))?(?:@.+)?\.service$/;
 
@@ -186,7 +184,7 @@ function volumesOf({ wordsOf }: Service): Volume[] {
   return [wordsOf('RootImage').length > 0 ? { target: '/', source: undefined } : { ...WHOLE_HOST, source: jail ?? '/' }, ...binds];
 }
 
-// § Asks systemd how it has loaded a unit. That can differ from the files until `systemctl daemon-reload`.
+// Asks systemd how it has loaded a unit. That can differ from the files until `systemctl daemon-reload`.
 
 export interface LoadedUnit {
   /** Undefined if systemd has no such unit, or if it is masked. */
@@ -237,7 +235,7 @@ async function listLoadedInstances(template: string, signal: AbortSignal): Promi
   return output.match(/^\S+@\S+\.service\b/gm) ?? [];
 }
 
-// § Locates the etcd binary of a unit, and decides whether this process may run it.
+// Locates the etcd binary of a unit, and decides whether this process may run it.
 
 /** The PATH that systemd gives to a service. */
 const SERVICE_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';

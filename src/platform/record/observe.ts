@@ -1,4 +1,7 @@
-/** Lists the running etcd instances for the everyday job. */
+/**
+ * Lists the running etcd instances for the everyday job: what this user can read, completed from the record. Commands
+ * that change a member's data never use the record.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { join } from 'node:path';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
@@ -11,9 +14,6 @@ import { listInstances, listRunningInstances } from '../instances/list.ts';
 import type { Directories, EtcdInstance, Launch } from '../instances/types.ts';
 import { configFileOf, type Setting, settingOf } from '../settings.ts';
 import { readRecord, readStamp, type RecordedEtcd } from './record.ts';
-
-// § Lists the running etcd instances for the everyday job: what this user can read, completed from the record. Commands
-// that change a member's data never use the record.
 
 /** Paths through which this process can measure a member's disks. Undefined for a disk that it cannot see. */
 export interface DiskPaths {
@@ -105,7 +105,7 @@ export function readHostMounts(root: string): Promise<readonly Mount[]> {
   return readMounts(join(root, 'proc/1/mountinfo'));
 }
 
-// § Decides which recorded etcd an instance is, and which of its recorded settings count. Pure.
+// Decides which recorded etcd an instance is, and which of its recorded settings count. Pure.
 
 type Rule = (instance: EtcdInstance, recorded: RecordedEtcd) => boolean;
 

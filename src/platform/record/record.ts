@@ -1,4 +1,7 @@
-/** The record of the local etcd. */
+/**
+ * The record of the local etcd: what root could read of its settings, for the service, which often cannot. Every user
+ * may read the file, so it holds only the settings that are named here.
+ */
 import { createHmac } from 'node:crypto';
 import { realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,9 +11,6 @@ import { orUndefined } from '../../util/fallback.ts';
 import { readText } from '../instances/files.ts';
 import type { EtcdInstance, Launch } from '../instances/types.ts';
 import { configFileOf, type Setting, settingOf } from '../settings.ts';
-
-// § The record of the local etcd: what root could read of its settings, for the service, which often cannot. Every user
-// may read the file, so it holds only the settings that are named here.
 
 export const RECORD_FILE = '/etc/etcd-warden/local-etcd.json';
 export const RECORD_COMMAND = 'etcd-warden init --record';
@@ -86,8 +86,6 @@ async function readHostId(root: string): Promise<string> {
   const machineId = (await readText(join(root, 'etc/machine-id'))) ?? '';
   return createHmac('sha256', 'etcd-warden').update(machineId.trim()).digest('hex');
 }
-
-// § Reads what the record should say about the etcd instances that run now.
 
 /** Leaves out instances whose settings this user cannot read completely. */
 export async function captureInstances(instances: readonly EtcdInstance[], root = '/'): Promise<RecordedEtcd[]> {

@@ -10,8 +10,6 @@ import { HELD } from '../static-pods.ts';
 import type { SettingChange } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
 
-// § Changes the settings of an etcd, whichever service runs it.
-
 /**
  * Tries the edits without writing them.
  * @param others more files that must be writable
@@ -61,8 +59,6 @@ export async function applyEdits(
 export async function keepBeside(path: string, now: Date): Promise<string | undefined> {
   return (await exists(path)) ? keepCopy(path, `${path.replace(HELD, '')}.replaced-${stampOf(now)}`) : undefined;
 }
-
-// § Predicts the next start of etcd after a change of its settings, and compares a started process with it. Pure.
 
 const URL_FIELDS = new Map<string, readonly [field: keyof Launch, fallback: string]>([
   ['initial-advertise-peer-urls', ['peerUrls', 'http://localhost:2380']],

@@ -10,7 +10,7 @@ import { listNames } from '../instances/files.ts';
 import { readManifestFiles, readPodName } from '../instances/pods.ts';
 import type { Definition } from '../instances/types.ts';
 
-// § Reads the log of an etcd that writes it to a file, instead of to the journal or the log of its container.
+// Reads the log of an etcd that writes it to a file, instead of to the journal or the log of its container.
 
 const TAIL_BYTES = 256 * 1024;
 const DISK_TIMEOUT_MS = 2_000;
@@ -79,7 +79,7 @@ async function readTail(path: string, signal: AbortSignal): Promise<Tail | undef
   return tail;
 }
 
-// § Reads the log that the kubelet keeps for a static pod.
+// Reads the log that the kubelet keeps for a static pod.
 
 const LOG_BYTES = 256 * 1024;
 

@@ -19,8 +19,6 @@ import { logFilesOf, withLogFiles } from './logs.ts';
 import { cannotSetError, type FileEdit, isApplied, type SettingChange, withConfigValue, withFlag, withVariable } from './settings-text.ts';
 import type { EtcdService } from './types.ts';
 
-// § Runs etcd as a systemd unit.
-
 const UNIT_DIRECTORY = '/etc/systemd/system';
 const LOG_LINES = 400;
 
@@ -174,7 +172,7 @@ export async function readUnitUser(name: string, signal: AbortSignal): Promise<s
   return DynamicUser === 'yes' ? undefined : User || undefined;
 }
 
-// § Finds the edits that change etcd's settings in a systemd unit. Each setting is changed where it is defined.
+// Finds the edits that change etcd's settings in a systemd unit. Each setting is changed where it is defined.
 
 /** The name sorts after the drop-ins that it overrides. */
 const OWN_DROP_IN = 'zz-etcd-warden.conf';
@@ -278,7 +276,7 @@ async function tryUnit(unit: string, texts: Texts, signal: AbortSignal): Promise
   }
 }
 
-// § Creates the deleted directories of a member that starts empty. systemd may need them, and the unit's user may be unable to create them.
+// Creates the deleted directories of a member that starts empty. systemd may need them, and the unit's user may be unable to create them.
 
 /** @param unit the full name, such as `etcd.service` */
 async function createDirectories(unit: string, { dataDir, walDir }: Directories, signal: AbortSignal): Promise<void> {

@@ -18,8 +18,6 @@ import { isDeniedToUser, runTool } from './tools.ts';
 import type { Account, BinaryFacts, DirectoryFacts, ListenerFacts, StartFacts, StartSubject } from './types.ts';
 import { readUnitFacts } from './unit.ts';
 
-// § Gathers what etcd needs for its next start on this host. Changes nothing.
-
 const DISK_TIMEOUT_MS = 20_000;
 
 /** @throws WardenError `disk-failed` if a disk of etcd hangs */
@@ -75,7 +73,7 @@ async function probeBinary(launch: Launch, account: Account | undefined, signal:
   };
 }
 
-// § Reads whether etcd could listen at its URLs. It binds none of their ports, because etcd may be starting.
+// Reads whether etcd could listen at its URLs. It binds none of their ports, because etcd may be starting.
 
 /** Each with etcd's default. */
 const LISTEN_FLAGS = {

@@ -9,8 +9,6 @@ import { givenSettings, settingOf } from '../settings.ts';
 import { runTool } from './tools.ts';
 import type { KubeletFacts } from './types.ts';
 
-// § Checks that this host has the images of its static pods, and pulls the missing ones.
-
 type Context = Pick<JobContext, 'signal' | 'progress'>;
 
 /**
@@ -50,8 +48,6 @@ async function pullMissing(socket: string, images: readonly string[], { signal, 
   }
   return [];
 }
-
-// § Finds the image that the container runtime starts for every pod.
 
 /** @returns undefined if it is unknown */
 export async function findSandboxImage(socket: string, signal: AbortSignal, root = '/'): Promise<string | undefined> {

@@ -20,8 +20,6 @@ import { usesTls } from './obstacles.ts';
 import { isDeniedToUser } from './tools.ts';
 import type { Account, TlsFileFacts } from './types.ts';
 
-// § Reads the certificates and keys that etcd loads when it starts.
-
 export async function readTlsFileFacts(launch: Launch, account: Account | undefined, signal: AbortSignal): Promise<TlsFileFacts[]> {
   const files = launch.tlsFiles ?? {};
   const used = Object.entries(files).filter(([flag]) => usesTls(launch, flag.startsWith('peer-') ? 'peer' : 'client'));
@@ -66,7 +64,7 @@ function keyIn(text: string): KeyObject | undefined {
   return orUndefined(() => createPrivateKey(text));
 }
 
-// § Rehearses the TLS handshake with etcd after its next start, against a server in memory that has etcd's own files.
+// Rehearses the TLS handshake with etcd after its next start, against a server in memory that has etcd's own files.
 
 type Tls = NonNullable<ClusterAccess['tls']>;
 

@@ -4,8 +4,6 @@ import { isRoot } from '../../util/links.ts';
 import { runBinary, type RunResult } from '../../util/run-binary.ts';
 import type { Account } from './types.ts';
 
-// § Runs the host's own tools, because only they know its users, ACLs and units.
-
 const TOOL_TIMEOUT_MS = 5_000;
 
 /** @param account needs root, and has no effect otherwise */
@@ -48,7 +46,7 @@ export function startsAtBoot(unit: Properties): boolean {
   );
 }
 
-// § etcd exits on an architecture that its release does not support, even for `--version`. For etcd 3.4, that includes arm64.
+// etcd exits on an architecture that its release does not support, even for `--version`. For etcd 3.4, that includes arm64.
 
 /** Node's names that differ from Go's. */
 const GO_NAMES: Readonly<Record<string, string>> = { ia32: '386', ppc64: 'ppc64le' };
@@ -59,8 +57,6 @@ export function architectureEnvironment(): NodeJS.ProcessEnv {
   const value = process.env['ETCD_UNSUPPORTED_ARCH'] || own;
   return value === undefined ? {} : { ETCD_UNSUPPORTED_ARCH: value };
 }
-
-// § Runs a tool of the service manager.
 
 const COMMAND_TIMEOUT_MS = 120_000;
 

@@ -7,8 +7,6 @@ import { givenSettings, settingOf } from '../settings.ts';
 import { argumentsIn, etcdArgsInScript, isEtcd, type Variables, variablesOf, withReferences } from './script.ts';
 import { unknown, unknownIn } from './unknown-values.ts';
 
-// § Reads how a StatefulSet runs etcd: the settings and volumes of each pod.
-
 export interface EtcdStatefulSet {
   /** Undefined if the manifest has no namespace, as in manifests that Helm renders. */
   readonly namespace: string | undefined;
@@ -170,7 +168,7 @@ export function requireSetting(pod: EtcdPod, flag: string, remedy: string): stri
   throw usageError(`cannot determine the ${flag} of ${pod.name} from the manifest: it depends on ${gap}`, remedy);
 }
 
-// § Parses container image references: `[REGISTRY[:PORT]/][PATH/]NAME[:TAG][@DIGEST]`.
+// Parses container image references: `[REGISTRY[:PORT]/][PATH/]NAME[:TAG][@DIGEST]`.
 
 export function imageOf(reference: string): { readonly name: string; readonly tag: string } {
   const [repository = ''] = reference.trim().split('@');

@@ -5,7 +5,7 @@ import type { ConfigMap, Container, EnvVarSource, LocalObjectReference, PodTempl
 import type { Json, JsonObject } from '../../kubernetes/types.ts';
 import { unknown, unknownIn } from './unknown-values.ts';
 
-// § Extracts the etcd arguments from the shell script that starts etcd, as far as they can be derived from the pod name.
+// Extracts the etcd arguments from the shell script that starts etcd, as far as they can be derived from the pod name.
 // Charts use scripts such as `exec etcd --name ${HOSTNAME} ...`. Values computed by loops, conditions or commands
 // remain unknown.
 
@@ -185,7 +185,7 @@ function expanded(text: string, variables: Variables): string {
   return [...commandsIn(`"${text.replaceAll('"', '')}"`, variables)][0]?.join(' ') ?? '';
 }
 
-// § Resolves the environment variables of a container in one pod of a StatefulSet.
+// Resolves the environment variables of a container in one pod of a StatefulSet.
 
 export interface PodIdentity {
   readonly pod: string;

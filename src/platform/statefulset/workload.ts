@@ -8,8 +8,6 @@ import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
 import { type Kubectl, nameOf } from './kubectl.ts';
 
-// § Reads the workload that a flag such as `--statefulset` names, and what else matters in its namespace.
-
 const TYPES = {
   statefulset: { kind: 'StatefulSet', spellings: /^(?:sts|statefulsets?)(?:\.apps)?$/ },
   cronjob: { kind: 'CronJob', spellings: /^(?:cj|cronjobs?)(?:\.batch)?$/ },
@@ -70,7 +68,7 @@ function listHint(type: WorkloadReference['type']): string {
   return `\`${command('kubectl', 'get', `${type}s`, '-A')}\` lists them`;
 }
 
-// § Sizes the temporary pods of a command, so that they fit on a full node and into a ResourceQuota. Pure.
+// Sizes the temporary pods of a command, so that they fit on a full node and into a ResourceQuota. Pure.
 
 export interface Sizing {
   /** Otherwise the pod requests nothing, so that it fits next to etcd on a full node. */

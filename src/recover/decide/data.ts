@@ -8,7 +8,7 @@ import { effectiveRunOf, isUnfinished } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import type { Facts, Gather, GatheredFacts, HostFacts, SituationFacts } from './types.ts';
 
-// § Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that.
+// Members that lost their data can form a new cluster with the old IDs, and pass the old revision. Only the history shows that.
 
 type NamedHost = Pick<HostFacts, 'name' | 'dataDir' | 'isPod'>;
 
@@ -92,7 +92,7 @@ export function toReplace({ name, isPod }: NamedHost): string {
   return isPod === true ? `add ${command('--lost', name)}` : `use \`${command('etcd-warden', 'member', 'replace', memberArgument(name))}\``;
 }
 
-// § The rules for a member that is down although its data is intact.
+// The rules for a member that is down although its data is intact.
 
 /**
  * Refuses to replace the data if something else keeps etcd down. New data fixes no wrong flag, and a member that is
@@ -128,7 +128,7 @@ function canUseOwnData({ host, situation }: Facts): boolean {
   return isIntact && host.controlPlane === undefined;
 }
 
-// § Keeps a recovery from using older data than a running member has.
+// Keeps a recovery from using older data than a running member has.
 
 export interface RunningMember {
   readonly name: string;

@@ -35,8 +35,6 @@ import type {
 } from './types.ts';
 import { decideUndo } from './undo.ts';
 
-// § The one decision that every run of `recover` passes through, with the facts of that run.
-
 export type Plan = RebuildDecision | RepairDecision | JoinDecision | UndoDecision | NothingToDo;
 
 /** After `gather`, add that fact and decide again. */
@@ -46,8 +44,6 @@ export function decide(facts: Facts | SetFacts): Plan | Gather | SetPlan | SetGa
   if ('set' in facts) return { recover: decideSetRecovery, undo: decideSetUndo }[facts.command.mode](facts);
   return { recover: decideRecovery, join: decideJoin, undo: decideUndo }[facts.command.mode](facts);
 }
-
-// § Decides between a resume, a repair and a rebuild.
 
 type Outcome = Gather | Refusal | RebuildDecision | RepairDecision | NothingToDo;
 
@@ -169,7 +165,7 @@ function refuseRival(rival: Rival, { isPod }: HostFacts): Refusal {
   return isPod === true ? new Refusal('rival', refusal.message, hint) : refusal;
 }
 
-// § Decides what the member of this host needs in a cluster that has a quorum.
+// Decides what the member of this host needs in a cluster that has a quorum.
 
 type HealthyOutcome = Refusal | RebuildDecision | NothingToDo;
 

@@ -9,8 +9,6 @@ import { command } from '../../util/quote.ts';
 import { closest } from '../../util/suggestions.ts';
 import type { ConfirmedRebuild, Observation, OldCluster, OldMember, PastRebuild, PastRun, Read } from './types.ts';
 
-// § The rules about single members: which of them could form a quorum, and which the operator has declared off.
-
 /** Returns the cluster of this host, which comes first in every list of clusters. */
 export function ownClusterOf({ clusters: [own] }: Pick<Observation, 'clusters'>): OldCluster {
   if (own === undefined) throw new TypeError('the list of clusters is empty');
@@ -204,7 +202,7 @@ export function lostHostsOf({ clusters, running, lost, sourceHosts = [] }: Absen
   return [...hostsOf(others), ...sourceHosts].filter((host) => !present.includes(host));
 }
 
-// § A recovered cluster grows while its hosts join, also after the next recovery has listed its members.
+// A recovered cluster grows while its hosts join, also after the next recovery has listed its members.
 
 export interface LateMember {
   /** The cluster that responds at its address. */

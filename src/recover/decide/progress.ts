@@ -6,8 +6,6 @@ import { command } from '../../util/quote.ts';
 import { Refusal } from './refusal.ts';
 import type { Command, HostFacts, PastRebuild, PastRun } from './types.ts';
 
-// § What a journal says about the state of its host.
-
 /** After this step, the new cluster has taken the place of the old one. */
 export const RECORD_STEP = 'record';
 /** The only step that changes nothing on this host. */
@@ -88,8 +86,6 @@ export function overtakenRefusal({ dataDir }: HostFacts): Refusal {
     'end it with `etcd-warden recover --undo`, which leaves that directory as it is',
   );
 }
-
-// § Finds the earlier recoveries that a recovery must name.
 
 /** Returns the clusters that this recovery replaces, and then those that the earlier ones have replaced. */
 export function ancestorsOf({ rebuild }: PastRebuild, records: readonly Succession[]): string[] {

@@ -3,8 +3,6 @@ import type { WardenError } from '../../errors.ts';
 import type { Claim } from '../../format/claim.ts';
 import type { Succession } from '../../format/succession.ts';
 
-// § The facts from which `recover` decides. They are plain data, and IDs are in hex.
-
 export interface OldMember {
   readonly id: string;
   /** The ID, if the member has never started. */
@@ -297,7 +295,7 @@ export interface NothingToDo {
   readonly why: 'healthy' | 'joined' | 'undone';
 }
 
-// § The names of the steps of a recovery. JSON and journals contain them, and a restore plan has the same name for the same step.
+// The names of the steps of a recovery. JSON and journals contain them, and a restore plan has the same name for the same step.
 
 type HostStopName = 'stop-clients' | 'stop-etcd';
 export type HostStepName = HostStopName | 'start-clients' | 'restart-kubelet';

@@ -20,8 +20,6 @@ import { accessAt, type MemberAccess, type RecoverContext } from '../context.ts'
 import { type Journal, keepOriginal, saveJournal } from '../journal.ts';
 import type { LocalMember } from './types.ts';
 
-// § Controls etcd and its clients on this host, whichever platform runs them.
-
 export { START_TIMEOUT_MS } from '../../platform/service/start.ts';
 
 export function serviceOf(member: LocalMember): EtcdService {
@@ -103,7 +101,7 @@ export async function checkJoinEdits(member: LocalMember, signal: AbortSignal): 
   return checkEdits(member, await readMembershipChanges(member, `${alone(member)},other=http://other.invalid:2380`, signal), signal);
 }
 
-// § Runs the new member at a client address that no client knows, so that it is verified before anything is written to it.
+// Runs the new member at a client address that no client knows, so that it is verified before anything is written to it.
 
 /** The second serves the same API over HTTP, if it is set. */
 const LISTEN_FLAGS = ['listen-client-urls', 'listen-client-http-urls'];

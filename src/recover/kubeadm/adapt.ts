@@ -34,8 +34,6 @@ import { KUBELET_KUBECONFIG } from './kubeadm.ts';
 import { describePod } from './manifests.ts';
 import type { RebuildFacts } from './rebuild.ts';
 
-// § Corrects what no longer fits between a recovered kubeadm cluster and its hosts. Each change is made only if it is still missing.
-
 const BINDINGS = '/apis/rbac.authorization.k8s.io/v1/clusterrolebindings';
 const BINDING = 'kubeadm:apiserver-kubelet-client';
 const KUBELET_CLIENT = 'kube-apiserver-kubelet-client';
@@ -136,8 +134,6 @@ async function bindKubeletClient(signal: AbortSignal): Promise<string[]> {
   await requestObject(connection, { path: BINDINGS, create }, signal);
   return [`created the ClusterRoleBinding ${BINDING}`];
 }
-
-// § Completes a rebuilt control plane through its API. Each change is made only if it is still missing.
 
 const ROLE = 'node-role.kubernetes.io/control-plane';
 const NO_LOAD_BALANCERS = 'node.kubernetes.io/exclude-from-external-load-balancers';

@@ -29,8 +29,6 @@ import {
 } from './client.ts';
 import { readNodeName } from './kubeadm.ts';
 
-// § Waits for the kube-apiserver of this host, and determines whether the cluster's endpoint reaches it.
-
 export const DEFAULT_PORT = 6443;
 const POLL_INTERVAL_MS = 250;
 const UNIT_TIMEOUT_MS = 60_000;
@@ -199,7 +197,7 @@ async function identify(connection: Connection, signal: AbortSignal): Promise<{ 
   return { fingerprint, address: /"serverAddress":\s*"([\w.:[\]-]+)"/.exec(body)?.[1] ?? '' };
 }
 
-// § Checks what an operator would after a recovery: the administrator's kubeconfig, the way to a kubelet, and which nodes report.
+// Checks what an operator would after a recovery: the administrator's kubeconfig, the way to a kubelet, and which nodes report.
 
 /** The kubelet has just been restarted, and a load balancer may not have noticed the API server yet. */
 const SETTLE_MS = 30_000;

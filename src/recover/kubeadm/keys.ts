@@ -21,7 +21,7 @@ import { plural } from '../../util/plural.ts';
 import { KUBERNETES_DIRECTORY } from './client.ts';
 import { type FileContent, type FileSet, type LazyFileSet, textIn } from './file-sets.ts';
 
-// § Chooses the encryption configuration, the CAs and the service account key that fit the data to recover.
+// Chooses the encryption configuration, the CAs and the service account key that fit the data to recover.
 
 export interface EncryptionFile {
   readonly path: string;
@@ -157,7 +157,7 @@ async function describeSearch(sets: readonly LazyFileSet[]): Promise<string> {
   return `no usable copy is on this host or in the files of ${backups}${failure === undefined ? '' : ` (${failure})`}`;
 }
 
-// § Reads kubeadm's ConfigMaps from the data to recover, and tests an encryption configuration on that data.
+// Reads kubeadm's ConfigMaps from the data to recover, and tests an encryption configuration on that data.
 
 /** Each is a namespace, a ConfigMap, and a field of its data. */
 const WANTED = {

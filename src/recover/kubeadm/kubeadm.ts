@@ -15,8 +15,6 @@ import type { FileContent } from './file-sets.ts';
 import type { PlannedFile } from './install.ts';
 import { type Pod, PODS, replaceAddress } from './manifests.ts';
 
-// § Lets kubeadm generate the files of a control plane in a scratch directory. It changes nothing else, and contacts no cluster.
-
 const KUBELET_DIRECTORY = '/var/lib/kubelet';
 const TIMEOUT_MS = 180_000;
 /** The version skew policy of Kubernetes. */
@@ -180,8 +178,6 @@ async function execute(binary: string, args: readonly string[], variables: Recor
   const lastLines = lines.slice(-3).join('; ');
   return { stdout, stderr, failure: lastLines.replace(/^error: /, '') || unexplained };
 }
-
-// § Plans the files of the kubelet on a rebuilt control-plane host.
 
 export const KUBELET_KUBECONFIG = `${KUBERNETES_DIRECTORY}/kubelet.conf`;
 export const KUBELET_CONFIG = `${KUBELET_DIRECTORY}/config.yaml`;

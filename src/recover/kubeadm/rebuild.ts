@@ -29,8 +29,6 @@ import {
 import type { Pod } from './manifests.ts';
 import { type NewNode, type OldControlPlane, type PlannedPods, planStaticPods, type RecoveredCluster } from './static-pods.ts';
 
-// § Plans a control plane for a new host, or for one whose address has changed. Planning changes nothing on the host.
-
 export interface RebuildRequest {
   readonly readData: DataReader;
   /** The best first. */
@@ -269,7 +267,7 @@ function withNames(cluster: JsonObject, oldCertificate: string | undefined): Jso
   return { ...cluster, apiServer: { ...apiServer, certSANs: [...new Set([...listOf(apiServer['certSANs']), ...names])] } };
 }
 
-// § What the operator reads about a rebuilt control plane: before the question, and at the end.
+// What the operator reads about a rebuilt control plane: before the question, and at the end.
 
 /** Returns sentences without a period. */
 export function describeRebuild({ name, address, server, version, endpoint, oldServer, filesFrom, createdKeys }: RebuildFacts): string[] {

@@ -21,8 +21,6 @@ import { type ChosenKeys, type ClusterData, type DataReader, type EncryptionFile
 import { KUBELET_KUBECONFIG } from './kubeadm.ts';
 import { describePod, ENCRYPTION_FLAG, type Pod, PODS, withAddress, withEncryption, withFlags } from './manifests.ts';
 
-// § Plans the static pods of a new control plane: their manifests, and the files that they read.
-
 type Manifests = Record<Pod, string>;
 
 export interface PlannedPods {
@@ -141,8 +139,6 @@ async function checkUnusedEncryption(
   if (fault !== undefined)
     throw refused(`the API server could not read the data: ${fault}`, `put a corrected configuration at ${path}, and run the same command`);
 }
-
-// § The results of the phases that plan a control plane.
 
 /** What the data to recover says about its Kubernetes cluster. */
 export interface RecoveredCluster {

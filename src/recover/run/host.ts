@@ -25,8 +25,6 @@ import { readJournal, type SavedJournal } from '../journal.ts';
 import { HostStateError, withHostState } from '../steps.ts';
 import type { HostRun } from './perform.ts';
 
-// § Finds the member of this host, how to connect to it, and what an earlier run has left.
-
 type Connection = Awaited<ReturnType<typeof findConnection>>['connection'];
 
 export interface HostRequest {
@@ -140,7 +138,7 @@ function refuseWithoutReset(error: unknown, dataDir: string): void {
   throw refused(error.message, [error.hint, warning].filter(Boolean).join('. '));
 }
 
-// § Finds where to log in while this host's member is down, if the operator has given a password but no endpoints.
+// Finds where to log in while this host's member is down, if the operator has given a password but no endpoints.
 
 /**
  * Only configured endpoints get the password. The hosts in etcd's own `initial-cluster` count as such, but that setting

@@ -17,8 +17,6 @@ import { checkHealth } from '../kubeadm/api-server.ts';
 import { takeBackSteps, withdrawnOf } from '../undo.ts';
 import { type HostRun, perform, type PreparedRun, withSaveCommand } from './perform.ts';
 
-// § Prepares and runs `recover --join` on this host.
-
 interface Joined extends Pick<PreparedRun, 'loss'> {
   readonly journal: JoinJournal;
   readonly outcome: ProcedureOutcome;
@@ -77,7 +75,7 @@ export async function prepareJoin(
   };
 }
 
-// § Asks for a backup once the cluster is complete. The backup that `recover` takes lists only its own member.
+// Asks for a backup once the cluster is complete. The backup that `recover` takes lists only its own member.
 
 const READ_TIMEOUT_MS = 3_000;
 

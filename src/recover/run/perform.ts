@@ -16,8 +16,6 @@ import type { Replacement } from '../repair.ts';
 import { describeEtcdState, HostStateError, withHostState } from '../steps.ts';
 import { despiteHangup, type RecoveryStep, runSteps } from './runner.ts';
 
-// § Runs the confirmed steps on this host, and keeps its journal.
-
 /** One run of `recover` on this host, after its decision. */
 export interface HostRun {
   readonly context: RecoverContext;
@@ -71,8 +69,6 @@ export function withSaveCommand(
 ): ProcedureOutcome {
   return { ...outcome, warnings: [...outcome.warnings, ...saveWarningsOf(loss.givenUp, moved, keptData)] };
 }
-
-// § Prepares the repair of this host's member, in a cluster that has a quorum.
 
 /** The caller closes the task. */
 export async function prepareRepair({

@@ -12,8 +12,6 @@ import { conditionOf, findStartError } from './pod-state.ts';
 import { waitUntil } from './pods.ts';
 import { HELPER_DIRECTORY, HELPER_VARIABLE } from './protocol.ts';
 
-// § Creates one helper pod, and waits until it runs.
-
 /** The volume cannot be mounted. The message is the reason. */
 export class MountError extends WardenError {
   /** The kubelet has reported on the pod. */
@@ -138,7 +136,7 @@ export function mountErrorOf(name: string, pod: Pod | undefined, warnings: reado
   return new MountError(`the helper pod ${name} does not start (${reported || inferred})`, isNodeUp);
 }
 
-// § Builds the manifest of a helper pod from that of a restore Job, so it has the same identity, stores and keys. Pure.
+// Builds the manifest of a helper pod from that of a restore Job, so it has the same identity, stores and keys. Pure.
 
 /** Its value is the StatefulSet. */
 export const HELPER_LABEL = 'etcd-warden/recover';

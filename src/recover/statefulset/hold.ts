@@ -19,7 +19,7 @@ import { encodeWal, WAL_FILE_BYTES, WAL_FILE_NAME } from '../../restore/build/di
 import { command } from '../../util/quote.ts';
 import type { Channel, HelpedMember } from './protocol.ts';
 
-// § Controls the etcd of another pod through the volume that both pods mount, so that no chart has to change. etcd panics
+// Controls the etcd of another pod through the volume that both pods mount, so that no chart has to change. etcd panics
 // while its database is a dangling link. With a WAL, it takes its IDs from there and ignores its `initial-*` settings.
 //
 // Bitnami's scripts empty the data directory and add a voter if `member/snap` is missing, or if etcd logs a fatal error.
@@ -90,7 +90,7 @@ export async function setRemovalLogAside({ dataDir }: DataPaths): Promise<void> 
   if (await exists(path)) await moveFile(path, `${path}.before-restore`);
 }
 
-// § Lets a member replacement stop and start the etcd of a pod, from a helper pod that has its volume.
+// Lets a member replacement stop and start the etcd of a pod, from a helper pod that has its volume.
 
 /** Ends the work on the volume. The pod may start on another node, where it cannot mount a volume that the helper has. */
 export class VolumeReady extends Error {}

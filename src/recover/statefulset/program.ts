@@ -15,8 +15,6 @@ import type { Kubectl } from '../../platform/statefulset/kubectl.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { UnfitImage } from './helper-pod.ts';
 
-// § Sends this program into a helper pod whose image lacks it. That needs a shell, coreutils and gzip there.
-
 /** The single executable needs only glibc and libstdc++. With Node in the image, the npm package runs on any architecture. */
 export const DEFAULT_BASE_IMAGE = isSea() ? 'docker.io/library/debian:13-slim' : 'docker.io/library/node:24-slim';
 
@@ -154,7 +152,7 @@ async function run(exec: Exec, argv: readonly string[], input?: Buffer): Promise
   return error ?? output;
 }
 
-// § Lists the files that an installation needs in order to run on another host with Node.
+// Lists the files that an installation needs in order to run on another host with Node.
 
 /** Types, tests, source maps, documents, and the builds for bundlers and browsers. */
 const NEVER_LOADED = /\.(?:d\.[cm]?ts|test\.ts|map|md)$|^(?:dist-types|react-native)$/;

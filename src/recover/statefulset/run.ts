@@ -1,4 +1,4 @@
-/** Runs a confirmed rebuild, resume, undo or repair of a StatefulSet. */
+/** Prepares a rebuild, a resume, an undo or a repair for its screen, and runs it once it is confirmed. */
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { asError, errorDetails, ERRORS, WardenError } from '../../errors.ts';
@@ -20,8 +20,6 @@ import { createPvcs, recreatePod, releaseClaims, retainVolumes, waitUntil } from
 import { checkNewPvcs, type Session } from './session.ts';
 import { whileStarting } from './start-watch.ts';
 import { type PodRun, type PodStep, rebuildWorkOf, undoWorkOf } from './steps.ts';
-
-// § Prepares a rebuild, a resume or an undo for its screen, and runs it once it is confirmed.
 
 const PRE_STOP_WARNING =
   'with a quorum, the preStop hook of this chart may remove the member of a pod that stops. After `--undo`, `recover` may have to add them again';
@@ -148,7 +146,7 @@ function describePods({ done, state }: PodJournal, steps: readonly PodStep[]): s
   return done.includes(stop) ? 'the etcd pods are STOPPED' : 'this run has stopped no pod';
 }
 
-// § Replaces the member of one pod, in a cluster that has a quorum. As on a host, the cluster keeps the progress.
+// Replaces the member of one pod, in a cluster that has a quorum. As on a host, the cluster keeps the progress.
 
 const SCHEDULING_TIMEOUT_MS = 5 * 60_000;
 const CONTINUE = 'run the same command again to continue';

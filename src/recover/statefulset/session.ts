@@ -19,8 +19,6 @@ import { JournalStore, type PodJournal } from './journal.ts';
 import type { ExaminedPod } from './pod-state.ts';
 import { claimsOf } from './pods.ts';
 
-// § Opens a StatefulSet for `recover`: checks it and the permissions, takes the lock, and cleans up afterwards.
-
 const CLEAN_UP_TIMEOUT_MS = 20_000;
 
 type Context = Pick<JobContext, 'signal' | 'progress' | 'now' | 'logger'>;
@@ -138,8 +136,6 @@ export async function readObjects(
   );
   return { set: findEtcdStatefulSet([object, ...configMaps]), objects };
 }
-
-// § Checks the operator's permissions before anything changes.
 
 /** Every run needs these. */
 export const PERMISSIONS = Object.entries({

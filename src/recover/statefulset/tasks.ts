@@ -57,8 +57,6 @@ import { exportData, listOlderVersions, locateNewData, locateReplacedData, readD
 import { readQuota, type TaskContext } from './task-context.ts';
 import { FINGERPRINT_SALT, readVerdict, startReplace } from './verdict.ts';
 
-// § The work that a helper pod does: on the volume of one member, on the running members, and on the stores.
-
 interface Move extends Pick<MovedData, 'stamp' | 'successor'> {
   readonly before: VolumeBefore;
   /** No data is moved without the account that the operator has seen. */
@@ -280,7 +278,7 @@ function owing({ owesStores = false }: BuiltCluster, notes: StepNote[]): { reado
   return { owesStores, notes };
 }
 
-// § In a helper pod: finds other recoveries of the same cluster, and announces this one to them.
+// In a helper pod: finds other recoveries of the same cluster, and announces this one to them.
 
 const RIVAL_POLL_MS = 500;
 /** A rival that gives way needs a round of probes, and a write to its stores. */

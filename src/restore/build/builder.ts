@@ -29,7 +29,7 @@ import type {
 } from './types.ts';
 import { findRestoreTool, minimalEnvironment, restoreTool } from './versions.ts';
 
-// § Chooses the database builder: etcd's own tool or etcd-warden. The native builder needs half the time and disk space.
+// Chooses the database builder: etcd's own tool or etcd-warden. The native builder needs half the time and disk space.
 // The tool is preferred if the user names it, and for a release that may still change its format. Anything that the tool
 // does not support is built natively.
 
@@ -94,7 +94,7 @@ export function cannotBuild(reason: string, flags: readonly string[] = []): Ward
   return refused(`the etcdutl builder cannot be used: ${reason}`, `use --builder native, or omit --builder${withTool}`);
 }
 
-// § Builds a member's database with etcd's own tool: etcdutl, or etcdctl for 3.4.
+// Builds a member's database with etcd's own tool: etcdutl, or etcdctl for 3.4.
 
 const MAX_OUTPUT_BYTES = 16 * 1024;
 /** The tool copies the file, hashes it, and opens it three times. The timeout allows for that even on a slow disk. */

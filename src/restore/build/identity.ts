@@ -1,4 +1,10 @@
-/** Computes and checks the identity of the new cluster. */
+/**
+ * Computes the new member IDs and cluster ID from the peer URLs and the token. Restores on several hosts therefore form
+ * one cluster without coordination, and its IDs differ from those of the old cluster.
+ *
+ * Sources: etcd client/pkg/types (urls.go, urlsmap.go), server/etcdserver/api/membership (member.go computeMemberID,
+ * cluster.go genID), unchanged from 3.4 to 3.7.
+ */
 import { createHash } from 'node:crypto';
 import { usageError } from '../../errors.ts';
 import { byBytes, parsePeerUrl } from '../../etcd/cluster/peer-urls.ts';
@@ -6,12 +12,6 @@ import type { NewMember } from '../../etcd/types.ts';
 import { hasPrefixes } from './database/records.ts';
 import { DEFAULT_REVISION_BUMP } from './database/revision-bump.ts';
 import type { Content, NewCluster } from './types.ts';
-
-// § Computes the new member IDs and cluster ID from the peer URLs and the token. Restores on several hosts therefore form
-// one cluster without coordination, and its IDs differ from those of the old cluster.
-//
-// Sources: etcd client/pkg/types (urls.go, urlsmap.go), server/etcdserver/api/membership (member.go computeMemberID,
-// cluster.go genID), unchanged from 3.4 to 3.7.
 
 const SUFFIX_LENGTH = 8;
 

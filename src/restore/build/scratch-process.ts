@@ -7,7 +7,7 @@ import { runBinary } from '../../util/run-binary.ts';
 import { raceTimeout } from '../../util/timeouts.ts';
 import { minimalEnvironment } from './versions.ts';
 
-// § Starts a child process that exits with this process, even if this process is killed. Node cannot set a parent-death
+// Starts a child process that exits with this process, even if this process is killed. Node cannot set a parent-death
 // signal, so a shell reads from a pipe held by this process and kills the child when the pipe closes.
 
 /**
@@ -111,8 +111,6 @@ function spawnError(error: unknown): WardenError {
     return new WardenError('refused', `${SHELL} is missing, but it is needed to stop the scratch etcd if this process is killed`);
   return new WardenError('failed', `cannot start a process: ${message}`, { cause: error });
 }
-
-// § Explains why an etcd process started by etcd-warden exited unexpectedly.
 
 /** Uses the etcd output to decide whether the backup is at fault. It is not if etcd reports a problem with the host. */
 export function etcdExitError(etcd: GuardedProcess, code: number): WardenError {

@@ -24,8 +24,6 @@ import { databaseOf, hasTrailer, readSnapshot } from '../../verify/read-snapshot
 import { compareDecoded, comparePlain } from '../../verify/reread.ts';
 import type { DatabaseRead, DatabaseSink, RestoreSource } from './types.ts';
 
-// § Reads the database of a backup or a snapshot file sequentially, and checks it against the recorded hashes.
-
 export type SourceContext = Pick<JobContext, 'config' | 'signal' | 'logger' | 'progress'>;
 
 export interface FileSource extends RestoreSource {
@@ -187,7 +185,7 @@ export async function openFileSource(
   }
 }
 
-// § Reads a few pages of a snapshot, for the plan and for early refusals. Only a full read proves that the snapshot is intact.
+// Reads a few pages of a snapshot, for the plan and for early refusals. Only a full read proves that the snapshot is intact.
 
 export interface SnapshotSummary {
   readonly head: Head;

@@ -5,8 +5,6 @@ import { architectureEnvironment } from '../../platform/start/tools.ts';
 import { runBinary } from '../../util/run-binary.ts';
 import { ETCD_MINORS, type EtcdMinor } from './types.ts';
 
-// § Finds the etcd binaries on this host, and reads their versions.
-
 export interface EtcdBinary {
   readonly path: string;
   /** The version as the binary prints it, such as `3.6.16`. */
@@ -80,7 +78,7 @@ async function runVersionCommand(path: string, argument: string, signal: AbortSi
   return error ?? stdout;
 }
 
-// § Chooses the etcd release that a data directory is built for, and checks that it can start from the backup. Pure.
+// Chooses the etcd release that a data directory is built for, and checks that it can start from the backup. Pure.
 
 export interface VersionFacts {
   readonly requested: string | undefined;

@@ -19,8 +19,6 @@ import { findNewestData, type SourceSearch } from './find-newest.ts';
 import { isSurvivor, rankSourcesForPods } from './rank.ts';
 import type { DataSource, RankedSources } from './types.ts';
 
-// § Chooses the data for a restore of the newest state. A member's data is used if it is newer than the backups.
-
 const UNACCEPTED = 'nobody has accepted its cluster: to use it, name its ID';
 
 export interface SearchOptions {
@@ -121,8 +119,6 @@ export async function rankData(
     catalog === undefined ? [] : (await readStoredChanges(changeStores, catalog.cluster, signal)).segments;
   return findNewestData({ access, isAssumed, catalog, segments, dataDir, walDir, elsewhere, instances, checkDisk: check }, signal);
 }
-
-// § Finds running members that the search for the newest data has missed. Pure.
 
 /**
  * The peer URLs are known only after a source has been opened. The client URLs that a peer lists are not queried,

@@ -20,8 +20,6 @@ import { newerRestorePoints } from '../preview/newer-restore-points.ts';
 import { isBeforeFirstElection } from './rank.ts';
 import type { DataSource, DiskLocation } from './types.ts';
 
-// § Collects the candidates from which lost data could be recovered. This module only reads.
-
 /**
  * Returns the members that respond although the cluster has no quorum. With quorum nothing is lost, and a restore is a
  * deliberate rollback.
@@ -158,7 +156,7 @@ export function factsOf(
   };
 }
 
-// § Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`.
+// Encodes the facts about a data directory as a single argument, which a plan on another host accepts with `--survivor`.
 
 const FIELDS = ['name', 'host', 'place', 'memberId', 'clusterId', 'term', 'index', 'revision', 'waiting', 'uncommitted', 'time'] as const;
 

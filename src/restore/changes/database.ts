@@ -23,8 +23,6 @@ import type { DatabaseRead, InPlaceBuildResult, InPlaceDatabase } from '../build
 import { resolveOverlaps } from './overlapping-segments.ts';
 import { ChangesError, type RecoveryPoint } from './recovery-point.ts';
 
-// § Builds the database for a point in time in scratch files, from a backup and the change log after it.
-
 export interface RecoveryPointInputs {
   /** The stores that contain the backups. */
   readonly stores: readonly Store[];
@@ -196,7 +194,7 @@ function damagedAfter({ backup }: RecoveryPoint, reached: bigint, error: WardenE
   return new ChangesError('changes-damaged', error.message, `the newest data before the damage is backup ${recoveryPoint}`, error);
 }
 
-// § Checks that a backup and the changes after it belong to the same history. After a rollback, etcd reuses revision
+// Checks that a backup and the changes after it belong to the same history. After a rollback, etcd reuses revision
 // numbers for different writes, and an older change log may have both histories under one generation.
 
 /** How many later backups have their fingerprints compared. A backup's samples are densest near its own revision. */

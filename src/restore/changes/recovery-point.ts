@@ -1,4 +1,4 @@
-/** A point in time to restore: what it consists of, how a drill chooses one, and the error for a faulty change log. Pure. */
+/** A point in time to restore: what a restore needs to validate its changes, and how a drill chooses one. Pure. */
 import { backupsFor, isEligible } from '../../catalog/choice.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import { continuedRanges, findRestorePath, type RestorePath } from '../../changes/point-in-time.ts';
@@ -18,8 +18,6 @@ export interface RecoveryPoint {
   /** Segments that contain some of the same revisions, but are not needed. */
   readonly others?: readonly StoredSegment[];
 }
-
-// § Collects what a restore needs to validate the changes that it replays onto a backup. Pure.
 
 interface AllGenerations {
   readonly backups: readonly Backup[];
@@ -53,7 +51,7 @@ export function recoveryPointOf(
   };
 }
 
-// § Chooses a random point in time for a drill, so that drills eventually cover the entire recovery window. Pure.
+// Chooses a random point in time for a drill, so that drills eventually cover the entire recovery window. Pure.
 
 /**
  * @param random a number in [0, 1)

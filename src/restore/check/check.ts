@@ -1,4 +1,8 @@
-/** Implements `restore --check`. */
+/**
+ * Implements `restore --check`. A cluster counts as restored if every member in the restore record responds with its
+ * recorded ID, takes part in the quorum, and has exactly the data that was restored. The check waits for late members,
+ * and stops at the first difference that waiting cannot resolve.
+ */
 import { asError, WardenError } from '../../errors.ts';
 import {
   compactedTo,
@@ -22,10 +26,6 @@ import { type BackgroundChanges, readBackgroundChanges } from './background-chan
 import { compareMembers, type Comparison, nameOf } from './members.ts';
 import { type ObservedMember, probeRestoredCluster, requireWorkingTls, type RestoredClusterProbe } from './probe.ts';
 import type { RestoredCheck, RestoredMember, RestoredOutcome } from './types.ts';
-
-// § Implements `restore --check`. A cluster counts as restored if every member in the restore record responds with its
-// recorded ID, takes part in the quorum, and has exactly the data that was restored. The check waits for late members,
-// and stops at the first difference that waiting cannot resolve.
 
 export interface CheckOptions {
   readonly compareRecord: RestoreRecord;
@@ -206,7 +206,7 @@ function checkResult(
   return { outcome, members, reasons, notes: [...comparison.renamed, ...probe.notes] };
 }
 
-// § Compares the hash of one restored member with the restore record.
+// Compares the hash of one restored member with the restore record.
 //
 // The hash depends on two revisions: the hashed revision and the compact revision. For revision 0, a member hashes its
 // current revision and reports which one that is. For any other number, 3.5.5 and later may return a hash cached before

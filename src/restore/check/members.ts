@@ -13,8 +13,6 @@ import { PROBE_TIMEOUT_MS } from '../running-members.ts';
 import type { ObservedMember, RestoredClusterProbe } from './probe.ts';
 import type { RestoredCheck } from './types.ts';
 
-// § Compares the members with the restore record. This module is pure.
-
 export interface Comparison {
   /** Differences that waiting cannot resolve. */
   readonly different: readonly string[];
@@ -121,7 +119,7 @@ function sameUrls(a: readonly string[], b: readonly string[]): boolean {
   return a.toSorted().join(' ') === b.toSorted().join(' ');
 }
 
-// § Looks for members of the replaced cluster that still run. The restored members know nothing of them.
+// Looks for members of the replaced cluster that still run. The restored members know nothing of them.
 
 interface OldMemberSearch {
   readonly record: RestoreRecord;

@@ -10,7 +10,7 @@ import type { RestoreRecord } from '../../format/types.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import type { RestoreContext } from '../build/types.ts';
 
-// § Probes a restored cluster for everything except hashes, so the probe blocks writes on no member.
+// Probes a restored cluster for everything except hashes, so the probe blocks writes on no member.
 
 /** A member that responded to the probe. */
 export interface ObservedMember {
@@ -93,7 +93,7 @@ function throwIfPermanent(thrown: unknown, signal: AbortSignal): void {
   }
 }
 
-// § Finds the restore that created a cluster: the newest restore record whose cluster ID the members report.
+// Finds the restore that created a cluster: the newest restore record whose cluster ID the members report.
 
 const POLL_INTERVAL_MS = 500;
 

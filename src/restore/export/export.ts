@@ -18,8 +18,6 @@ import type { RecoveryPointInputs } from '../changes/database.ts';
 import { sourceOfRecoveryPoint } from '../changes/point-in-time-source.ts';
 import type { RecoveryPoint } from '../changes/recovery-point.ts';
 
-// § Exports a backup as the plain file that `etcdctl snapshot save` writes.
-
 /** Receives the plain bytes. They are valid only once the export has resolved. */
 export interface ExportSink {
   write(block: Buffer): Promise<void>;
@@ -111,8 +109,6 @@ export async function exportFile(
     await snapshot.close();
   }
 }
-
-// § Exports the data at a point in time between two backups as a plain snapshot.
 
 /** @throws WardenError the errors of {@link buildRecoveryPoint} and of the sink */
 export async function exportPointInTime(

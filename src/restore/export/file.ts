@@ -1,4 +1,7 @@
-/** The output file of an export. */
+/**
+ * The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
+ * and checked. If the export stops before that, `<path>` is unchanged. A device or a FIFO is written directly.
+ */
 import { constants } from 'node:fs';
 import { type FileHandle, link, lstat, open, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -13,9 +16,6 @@ import type { Mount } from '../../util/mounts.ts';
 import { COPY_OUT_HINT } from '../../util/pod-hints.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { ExportSink } from './export.ts';
-
-// § The output file of an export. As in etcdctl, it is named `<path>.part`, with mode 0600, until all bytes are on disk
-// and checked. If the export stops before that, `<path>` is unchanged. A device or a FIFO is written directly.
 
 export interface ExportFile extends ExportSink {
   /** A device or a FIFO: its reader already has what was written, and no file belongs next to it. */
@@ -154,7 +154,7 @@ function fileExistsError(path: string, force: boolean | undefined): WardenError 
   return refused(`${path} exists`, `specify a different file${force === undefined ? '' : ', or overwrite it with --force'}`);
 }
 
-// § In a pod, the usual reason for an export is to copy a backup out, and a file is the wrong way to do that.
+// In a pod, the usual reason for an export is to copy a backup out, and a file is the wrong way to do that.
 
 /**
  * Another container of the pod may be waiting for the file, so this is only a warning.

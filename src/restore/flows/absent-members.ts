@@ -19,7 +19,7 @@ import type { PlanInput, RejoiningMember } from '../plan/types.ts';
 import type { PreparedRestore, RestoreOptions } from '../prepare/prepare.ts';
 import type { RunningMembers } from '../running-members.ts';
 
-// § A plan for members that are gone stops what is left, and never reaches a quorum. So `recover` plans one member that is
+// A plan for members that are gone stops what is left, and never reaches a quorum. So `recover` plans one member that is
 // left, and `restore` warns. Pure.
 
 export interface MemberPresence {
@@ -115,7 +115,7 @@ function flagFor(members: readonly ListedVoter[]): string {
   return command('--initial-cluster', members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(','));
 }
 
-// § Plans a recovery beside hosts that may be dead: one member is restored, and the others join it later.
+// Plans a recovery beside hosts that may be dead: one member is restored, and the others join it later.
 
 /** @param prepared for all members */
 export function loneRestoreOf(prepared: PreparedRestore, { members }: RestoreOptions): LoneRestore | undefined {

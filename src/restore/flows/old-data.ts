@@ -18,8 +18,6 @@ import { contentArgs, restoreArgv } from '../plan/commands.ts';
 import type { PlanInput } from '../plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../prepare/prepare.ts';
 
-// § Finds the data on this host that a restore would move aside.
-
 export interface OldData {
   /** The directories on this host whose data the restore moves aside. */
   readonly directories: readonly string[];
@@ -70,8 +68,6 @@ async function findWalWarnings({ dataDir, walDir }: DataPaths): Promise<string[]
     `the old data in ${dataDir} has no WAL. If etcd ran with --wal-dir, remove that setting, or repeat the restore with the same --wal-dir: etcd must not start with the old WAL`,
   ];
 }
-
-// § Finds out whose data `--replace` would move aside, and decides whether it may.
 
 export interface ClusterFacts {
   /** In hex. A snapshot file does not record it. */
@@ -145,7 +141,7 @@ function describe({ clusterId, members }: ClusterFacts): string {
   return `${clusterId === undefined ? 'a cluster' : `cluster ${clusterId}`}${names.length === 0 ? '' : ` (${names.toSorted().join(', ')})`}`;
 }
 
-// § Finds a `--replace` that would leave etcd's data alone, and the command that replaces that data.
+// Finds a `--replace` that would leave etcd's data alone, and the command that replaces that data.
 
 export interface NotReplaced {
   readonly reason: string;

@@ -29,8 +29,6 @@ import { findLeftOutNotes, type PreviewOptions, previewPrepared } from './previe
 import { quotaWarningsOf } from './quota.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
 
-// § Plans a restore for all hosts. Nothing is changed.
-
 export interface PlanOptions {
   /** `recover` restores only one member if a host may be dead. `restore` keeps all members, and so does a list of them. */
   readonly mayRestoreOne: boolean;
@@ -207,7 +205,7 @@ function staticPodsOf({ platform, units = [], apiServer }: PlanInput): string[] 
   return [...(apiServer?.usesThisEtcd === true ? CONTROL_PLANE : []), ...(platform === 'kubeadm' ? units : [])];
 }
 
-// § Finds the commands that can replace all steps of a plan. Pure.
+// Finds the commands that can replace all steps of a plan. Pure.
 
 type WardenCommand = (...args: readonly string[]) => string;
 

@@ -10,8 +10,6 @@ import { ADVISORY_SEARCH_MS, readSourceKeys } from '../prepare/source-keys.ts';
 import { v2WarningsOf } from '../prepare/v2-data.ts';
 import type { Preview, PreviewInputs } from '../preview/preview.ts';
 
-// § Shows what a restore would undo. Nothing is changed.
-
 export type PreviewOptions = Pick<PreviewInputs, 'keyPrefix' | 'names' | 'timeoutMs'>;
 
 export async function runPreview(
@@ -41,7 +39,7 @@ export async function previewPrepared(
   return previewRestore(prepared, { ...inputs, changeStores: inputs.changeStores ?? inputs.stores, ...options }, context);
 }
 
-// § Finds the keys that `--only` and `--without` leave out, while the operator can still cancel. The build only counts them.
+// Finds the keys that `--only` and `--without` leave out, while the operator can still cancel. The build only counts them.
 
 const MAX_LEFT_OUT_NAMES = 5;
 

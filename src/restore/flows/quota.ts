@@ -9,8 +9,6 @@ import { needsRewriting } from '../build/database/build.ts';
 import type { BuildRequest, BuiltDatabase } from '../build/types.ts';
 import type { PreparedRestore, RestoreOptions } from '../prepare/types.ts';
 
-// § Compares the database of a restore with the quota of the etcd that will start on it. Pure.
-
 type Options = Pick<RestoreOptions, 'purpose'>;
 
 /**
@@ -61,7 +59,7 @@ function smallestOf(quotas: readonly (number | undefined)[]): number | undefined
   return known.length === 0 ? undefined : minimum(known);
 }
 
-// § Keeps a full database compactable. After a bump, etcd refuses to compact until a client has written, and above its
+// Keeps a full database compactable. After a bump, etcd refuses to compact until a client has written, and above its
 // quota it accepts no write. So the build omits the history, which no client can read anyway.
 
 /** The members of one cluster may decide differently: their revision and their hash stay equal. */

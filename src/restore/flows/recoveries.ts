@@ -8,8 +8,6 @@ import { abortAfter } from '../../util/timeouts.ts';
 import type { PreparedRestore } from '../prepare/prepare.ts';
 import { isPlan, type RestorePurpose } from '../prepare/purpose.ts';
 
-// § Keeps a restore and an unfinished `recover` on this host from working against each other.
-
 const END_TIMEOUT_MS = 60_000;
 
 /**
@@ -53,8 +51,6 @@ async function end(journal: OpenJournal): Promise<string> {
   if (clients.length === 0) return `this restore has ended ${recovery}`;
   return `this restore has ended ${recovery}. Once etcd is checked, start its clients with \`${command('systemctl', 'start', ...clients)}\``;
 }
-
-// § Decides what an unfinished `recover` means for a restore into the same directory. Pure.
 
 /**
  * A recovery that has only stopped its member is no obstacle. Its undo may depend on other hosts, which a restore

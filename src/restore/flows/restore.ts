@@ -32,8 +32,6 @@ import { findLeftOutNotes } from './preview.ts';
 import { quotaWarningsOf, withRoomBelowQuota } from './quota.ts';
 import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
 
-// § Builds the data directories of the members on this host.
-
 /** A data directory that is newer than the requested backup. It is kept, but the cluster would be rolled back. */
 interface NewerData {
   readonly dataDir: string;
@@ -174,7 +172,7 @@ async function findNewerData(
   return ranked?.best?.kind === 'disk' ? { dataDir: ranked.best.place, why: ranked.why } : undefined;
 }
 
-// § Reads what still runs on this host, so that the steps after a restore stop it, and start only what was stopped.
+// Reads what still runs on this host, so that the steps after a restore stop it, and start only what was stopped.
 
 type ManifestLocation = 'in-place' | 'held' | 'missing';
 

@@ -1,4 +1,7 @@
-/** Compares a database with its raft log. */
+/**
+ * Compares a database with its raft log. A disk that loses a write can leave an old, well-formed page, or a page with
+ * some old sectors. The structure of the database does not show that.
+ */
 import type { Bolt } from '../../boltdb/bolt.ts';
 import { updateCrc32c } from '../../mvcc/crc32c/crc32c.ts';
 import { digestKey } from '../../mvcc/digest.ts';
@@ -15,9 +18,6 @@ import { explains, type NewestWrites, readNewestWrites, type StoredWrite } from 
 import { type EntryWrites, holds, type Transaction, transactionOf, writesOf } from './entry-writes.ts';
 import { endsBefore } from './inspect.ts';
 import { type RaftLog, readEntries } from './raft-log.ts';
-
-// § Compares a database with its raft log. A disk that loses a write can leave an old, well-formed page, or a page with
-// some old sectors. The structure of the database does not show that.
 
 export interface AuditedDatabase {
   readonly db: Bolt;
@@ -184,7 +184,7 @@ async function readKeys(
   return state;
 }
 
-// § Indexes the writes in a member's entire raft log. The log has checksums and the pages of the database have none, so
+// Indexes the writes in a member's entire raft log. The log has checksums and the pages of the database have none, so
 // the log can tell which records are wrong, and which entry wrote a record.
 
 /** The columns of a put: its entry, whether it is unconditional, and the newest record with the same key and value. */

@@ -1,4 +1,7 @@
-/** Checks the values of a member's database against the stored backups. */
+/**
+ * A disk that has lost the raft log, or its end, may have torn a value in the database too, and pages have no checksum.
+ * So the records are compared with the newest backup, and wrong ones are replaced in a copy.
+ */
 import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { makeDrillDirectory } from '../../data-dir/drill-directory.ts';
@@ -12,9 +15,6 @@ import type { BaseBackup } from './data-dir-source.ts';
 import { readFile, writeBase } from './read-database.ts';
 import type { ValueCheck, ValueCheckOptions } from './reconstruction.ts';
 import { withDatabase, writeDatabase } from './replay.ts';
-
-// § A disk that has lost the raft log, or its end, may have torn a value in the database too, and pages have no checksum.
-// So the records are compared with the newest backup, and wrong ones are replaced in a copy.
 
 interface DoubtfulDatabase<Source> {
   readonly source: Source;
@@ -164,8 +164,6 @@ function reasonOf(error: unknown, signal: AbortSignal): string {
   if (!(error instanceof WardenError) || error instanceof UntrustedLinkError) throw asError(error);
   return error.message;
 }
-
-// § The backups that can stand in for a member's damaged database, or check its values.
 
 export interface StoredBase {
   readonly id: string;

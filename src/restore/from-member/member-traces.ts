@@ -1,4 +1,7 @@
-/** Finds the members of a cluster without its database: in the raft log and the .snap files. */
+/**
+ * Finds the members of a cluster in a data directory whose database is damaged or missing. `initial-cluster` is no
+ * substitute: it lacks every member that joined later, and on the first node of kubeadm that is all of them.
+ */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { withFile } from '../../archive/file-access.ts';
@@ -13,9 +16,6 @@ import type { SmallBucket } from '../build/database/cluster.ts';
 import { Message } from './entry-writes.ts';
 import { appliedIn } from './inspect.ts';
 import { findLostLogEnd, type RaftLog, readEntries, readRaftLog } from './raft-log.ts';
-
-// § Finds the members of a cluster in a data directory whose database is damaged or missing. `initial-cluster` is no
-// substitute: it lacks every member that joined later, and on the first node of kubeadm that is all of them.
 
 const BEFORE_FIRST_ENTRY: MembersAtIndex = { members: [], index: 0 };
 
@@ -73,7 +73,7 @@ async function applyLog(base: MembersAtIndex, walDirectory: string, signal: Abor
   return { members, isCurrent: log.flaw?.kind !== 'damaged' && lostEnd === undefined };
 }
 
-// § Reads the members and the cluster version from a raft log. The etcd that applies a log skips those entries (scratch-member.ts).
+// Reads the members and the cluster version from a raft log. The etcd that applies a log skips those entries (scratch-member.ts).
 //
 // Sources: raft/raftpb (ConfChange), api/membershippb, and etcdserverpb.Request, with which 3.4 and 3.5 publish both.
 
@@ -151,7 +151,7 @@ export function membersBucketOf(members: readonly StoredMember[]): SmallBucket {
   return { name: 'members', entries: entries.toSorted((a, b) => Buffer.compare(a.key, b.key)) };
 }
 
-// § Reads the members in a .snap file. etcd writes them there as a v2 store; restore/build/directory/raft-files.ts
+// Reads the members in a .snap file. etcd writes them there as a v2 store; restore/build/directory/raft-files.ts
 // describes the format.
 
 /** Only keys of the v2 API make a file this large. */

@@ -1,4 +1,7 @@
-/** Reads the raft log in a member's data directory. */
+/**
+ * Reads the raft log in a member's data directory: which entries it still has, and up to which index the member knew
+ * them to be committed. As in etcd, a later entry replaces the entries with the same or a higher index.
+ */
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { openFile, withFile } from '../../archive/file-access.ts';
@@ -6,9 +9,6 @@ import { ENTRY, type Flaw, HARD_STATE, METADATA, numbersIn, readLogFile, SNAPSHO
 import { asError } from '../../errors.ts';
 import { ignoreErrno } from '../../util/errno.ts';
 import { readAhead } from '../build/database/build.ts';
-
-// § Reads the raft log in a member's data directory: which entries it still has, and up to which index the member knew
-// them to be committed. As in etcd, a later entry replaces the entries with the same or a higher index.
 
 export interface EntryLocation {
   readonly term: number;
@@ -197,7 +197,7 @@ class RaftLogBuilder {
   }
 }
 
-// § Looks for signs that a raft log once went on after its last readable record. etcd preallocates the file that it
+// Looks for signs that a raft log once went on after its last readable record. etcd preallocates the file that it
 // writes to, so only zeros follow the real end.
 
 const CHUNK_BYTES = 2 ** 20;

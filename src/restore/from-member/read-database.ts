@@ -20,8 +20,6 @@ import type { DataDirectory } from './inspect.ts';
 import type { RaftLog } from './raft-log.ts';
 import { CLIENT_SOCKET, makeScratchMember, PEER_SOCKET, readMemberBuckets, replaceBuckets, SCRATCH_CLUSTER } from './scratch-member.ts';
 
-// § Reads a member's data for a restore.
-
 export interface DataDirReadOptions {
   /** The data directory. */
   readonly path: string;
@@ -118,8 +116,6 @@ export async function readFile(
     await snapshot.close();
   }
 }
-
-// § Starts etcd on a scratch member, and waits until it has applied its raft log to the database.
 
 export interface ApplyRequest {
   readonly binary: EtcdBinary;

@@ -2,7 +2,7 @@
 import { count, shortList } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 
-// § Describes data that was reconstructed because a member's database is damaged. All fields are JSON-serializable. This module is pure.
+// Describes data that was reconstructed because a member's database is damaged. All fields are JSON-serializable. Pure.
 
 export interface Reconstruction {
   /** What the raft log was applied to. */
@@ -111,7 +111,7 @@ function abbreviated(names: readonly string[]): string {
   return `${names.slice(0, MAX_LISTED).join(', ')}${more}`;
 }
 
-// § Describes the check of a database whose raft log is lost, or has lost its end. This module is pure.
+// Describes the check of a database whose raft log is lost, or has lost its end. Pure.
 
 export interface ValueCheckOptions {
   /** The name of the data in messages. */
@@ -168,7 +168,7 @@ function summaryText({ from, to, keys, hasMoreKeys }: RecordSummary): string {
   return `of ${revisions}: ${listed}`;
 }
 
-// § Words the commands with which an operator accepts a loss. This module is pure.
+// Words the commands with which an operator accepts a loss. Pure.
 
 export const ACCEPT_MISSING_WRITES = '--accept-missing-writes';
 

@@ -28,8 +28,6 @@ import type { RaftLog } from './raft-log.ts';
 import { applyToCopy, writeBase } from './read-database.ts';
 import { replaceBuckets } from './scratch-member.ts';
 
-// § Applies a member's raft log to a base: a database from before the damage, or what is left of the damaged one.
-
 /** One attempt to reconstruct a member's database. */
 export interface Attempt {
   readonly options: DataDirOptions;
@@ -144,7 +142,7 @@ async function* eachRecord(source: RecordSource, from: bigint, signal: AbortSign
   for await (const batch of source.records({ from, signal })) yield* batch;
 }
 
-// § The bases from which a member's raft log leads to all of its data. Each function throws a WardenError with the reason if it does not.
+// The bases from which a member's raft log leads to all of its data. Each function throws a WardenError with the reason if it does not.
 
 const BASE = 'base.db';
 

@@ -34,7 +34,7 @@ import type { DoubtfulKey, Loss, ReportedHole } from './reconstruction.ts';
 import { type Attempt, findDifference, replay, type Replayed, withDatabase, writeDatabase } from './replay.ts';
 import { replaceBuckets } from './scratch-member.ts';
 
-// § Salvages one tree of a damaged database. The surviving records are copied, which leaves holes. If the raft log reaches
+// Salvages one tree of a damaged database. The surviving records are copied, which leaves holes. If the raft log reaches
 // back before a hole, etcd applies it again from there, and has to reproduce the records after the hole.
 
 export interface Salvaged extends Replayed {
@@ -193,7 +193,7 @@ function sorted(entries: readonly NewEntry[]): NewEntry[] {
   return entries.toSorted((a, b) => Buffer.compare(a.key, b.key));
 }
 
-// § Finds the keys that may be wrong after a salvage. The raft log entries between the two ends of a hole name its keys.
+// Finds the keys that may be wrong after a salvage. The raft log entries between the two ends of a hole name its keys.
 
 /** A record whose raft log entry is known. */
 interface Anchor {
@@ -296,7 +296,7 @@ async function readMentions(
   return mentions;
 }
 
-// § Collects older versions of the keys that a salvage may have lost, from all leaves of the damaged file and of a backup.
+// Collects older versions of the keys that a salvage may have lost, from all leaves of the damaged file and of a backup.
 // Free pages also hold keys that were deleted on purpose, so they go into a separate snapshot.
 
 /** The columns of a key: its newest revision, and where that record is. A length of 0 means a deletion. */

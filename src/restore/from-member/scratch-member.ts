@@ -1,4 +1,16 @@
-/** Creates a data directory on which etcd applies the rest of a raft log and does nothing else. */
+/**
+ * Creates a data directory on which etcd applies the rest of a raft log and does nothing else.
+ *
+ * The log starts where the database ends, and all of its entries are marked as committed. etcd therefore applies them
+ * on startup with its own logic for transactions, leases, users and permissions. The scratch cluster has new IDs and a
+ * second member that does not exist. Without that member no leader is elected, so no lease expires and nothing new is
+ * written. The sockets are in the scratch directory, so this etcd cannot reach the members of the old cluster, and no
+ * client can reach it.
+ *
+ * `--force-new-cluster` is not suitable: it first drops the entries above the recorded commit index, then becomes the
+ * leader, and connects to the old members until it has removed them (server/etcdserver/bootstrap.go, in 3.4 and 3.5
+ * raft.go).
+ */
 import { constants } from 'node:fs';
 import { copyFile, mkdir, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,18 +33,6 @@ import {
 } from '../build/directory/raft-files.ts';
 import type { EtcdMinor, NewCluster } from '../build/types.ts';
 import { type RaftLog, readEntries } from './raft-log.ts';
-
-// § Creates a data directory on which etcd applies the rest of a raft log and does nothing else.
-//
-// The log starts where the database ends, and all of its entries are marked as committed. etcd therefore applies them
-// on startup with its own logic for transactions, leases, users and permissions. The scratch cluster has new IDs and a
-// second member that does not exist. Without that member no leader is elected, so no lease expires and nothing new is
-// written. The sockets are in the scratch directory, so this etcd cannot reach the members of the old cluster, and no
-// client can reach it.
-//
-// `--force-new-cluster` is not suitable: it first drops the entries above the recorded commit index, then becomes the
-// leader, and connects to the old members until it has removed them (server/etcdserver/bootstrap.go, in 3.4 and 3.5
-// raft.go).
 
 /** The socket names are relative to the working directory of etcd. */
 export const PEER_SOCKET = 'unix://peer:1';
@@ -159,7 +159,7 @@ async function writeLog(path: string, { applied, log, minor, signal }: Omit<Scra
   }
 }
 
-// § Decides which raft log entries change data. The other entries change the membership, versions or the v2 store. The
+// Decides which raft log entries change data. The other entries change the membership, versions or the v2 store. The
 // restored cluster has its own members, and etcd exits if an entry refers to an unknown member, so those entries are
 // replaced with empty ones.
 //

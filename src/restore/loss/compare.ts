@@ -16,8 +16,6 @@ import { accountOf } from './account/account.ts';
 import { compareDigests, type Digests, evidenceOf } from './account/evidence.ts';
 import type { LossAccount, Omission, OtherHistory } from './account/types.ts';
 
-// § Gathers the evidence for the account: compares the last records that two histories should have in common.
-
 const COMPARE_TIMEOUT_MS = 5_000;
 /** Revision 1 has no record. */
 const FIRST_WRITE = 2n;

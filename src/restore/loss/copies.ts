@@ -13,7 +13,7 @@ import { withTimeout } from '../../util/timeouts.ts';
 import type { GivenUp, History, LossAccount } from './account/types.ts';
 import type { DataCopy } from './compare.ts';
 
-// § Finds out where the history of a disk, a member or a cluster ends. What cannot be read is a result, not an error.
+// Finds out where the history of a disk, a member or a cluster ends. What cannot be read is a result, not an error.
 
 const STATUS_TIMEOUT_MS = 3_000;
 
@@ -98,8 +98,6 @@ export async function readClusterCopy(
   if (quorum) await withTimeout(STATUS_TIMEOUT_MS, signal, catchUp).catch(() => undefined);
   return withHistory(await readMemberCopy(name, access, chosen.endpoint, signal), { kind: 'cluster' });
 }
-
-// § The command that saves the writes which only moved data has.
 
 /** @param keptData completes "writes that ... lacks" */
 export function saveWarningsOf(givenUp: readonly GivenUp[], moved: DataPaths | undefined, keptData: string): string[] {

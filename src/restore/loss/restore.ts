@@ -31,8 +31,6 @@ import {
   readUndoneCopies,
 } from './stored.ts';
 
-// § Makes the account of a restore that replaces existing data.
-
 interface Replacing {
   readonly source: RestoreOptions['source'];
   readonly prepared: PreparedRestore;
@@ -92,7 +90,7 @@ export function fixedSourceOf(source: RestoreOptions['source'], { request, chose
   return { kind: chosen?.recoveryPoint === undefined ? 'backup' : 'changes', id, revision, time };
 }
 
-// § Makes the account of a plan. Unlike a restore, a plan may be made while the old members still run.
+// Makes the account of a plan. Unlike a restore, a plan may be made while the old members still run.
 
 interface Planned extends Pick<Replacing, 'source' | 'prepared' | 'replaced'> {
   readonly preview: Preview | undefined;

@@ -16,7 +16,7 @@ import type { Omission } from './account/types.ts';
 import type { DataCopy } from './compare.ts';
 import { endingAt, readDiskCopy, unreadableCopy, withHistory } from './copies.ts';
 
-// § Finds the histories in the stores: the newest backup of a generation, and the change log after it.
+// Finds the histories in the stores: the newest backup of a generation, and the change log after it.
 
 const TAIL_TIMEOUT_MS = 10_000;
 
@@ -110,8 +110,6 @@ async function readLastFingerprints(
   signal.throwIfAborted();
   return tail?.salt === saltOf(manifest) ? tail.records : [];
 }
-
-// § Describes the source of a restore or a recovery as the history that is kept.
 
 /** Names the same data in every run. `revision` is set if the operator chose one. */
 export type FixedSource = { readonly valueCheck?: ValueCheck | undefined } & (

@@ -1,4 +1,4 @@
-/** Builds the steps that list the settings with which the restored members must start. */
+/** Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once. */
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { type Setting, settingOf, type UsedSettings, variableOf } from '../../platform/settings.ts';
 import { changeHostPath, heldPathOf } from '../../platform/static-pods.ts';
@@ -11,8 +11,6 @@ import { keepsUnseenSettings } from './docker.ts';
 import { listenUrls } from './members.ts';
 import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep } from './types.ts';
-
-// § Builds the steps that list the settings with which the restored members must start. Settings that all members share are printed once.
 
 type Pair = readonly [name: string, value: string];
 
@@ -246,7 +244,7 @@ function pairsOf({ flags }: MemberPlan): Pair[] {
   return flags.map((flag) => [flag.slice(2, flag.indexOf('=')), flag.slice(flag.indexOf('=') + 1)]);
 }
 
-// § Lists only the settings that this host's etcd must change to start a restored member. This module is pure.
+// Lists only the settings that this host's etcd must change to start a restored member. Pure.
 
 /** If an advertised URL stays, so does its listen URL, which may be wider. */
 const ADVERTISED_AS: Readonly<Record<string, string>> = {

@@ -11,8 +11,6 @@ import { endpointsFromContainer } from './docker.ts';
 import { command } from './shell.ts';
 import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
 
-// § Plans each member: its addresses, its commands and its etcd settings.
-
 export function memberPlans(input: PlanInput): MemberPlan[] {
   const byName = input.cluster.members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   return byName.flatMap((member) => {
@@ -130,7 +128,7 @@ export function listenUrls(urls: readonly string[]): string {
   return [...new Set(addresses)].join(',');
 }
 
-// § Warns if the restored members would serve over plain HTTP what the old members served over TLS.
+// Warns if the restored members would serve over plain HTTP what the old members served over TLS.
 
 export const LOST_TLS_NOTE = 'this command serves the data WITHOUT TLS: see the warning above';
 

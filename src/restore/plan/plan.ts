@@ -15,8 +15,6 @@ import { command } from './shell.ts';
 import { memberSteps } from './steps.ts';
 import type { LeftOut, PlanInput, PlannedRevisionBump, PlanParts, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
-// § Creates a restore plan with all commands for every host. This module is pure: it reads nothing but its input.
-
 export function planRestore(input: PlanInput): RestorePlan {
   const { source, cluster, platform } = input;
   const { rancher } = PLATFORM_TABLE[platform];
@@ -75,7 +73,7 @@ function planRevisionBump({ source, content, platform }: PlanInput): PlannedRevi
   return { raised: 'yes', ...numbers, why: `${reason}. ${BUMP_EFFECT}` };
 }
 
-// § Builds the warnings shown before the first step, and the list of what a snapshot does not contain.
+// Builds the warnings shown before the first step, and the list of what a snapshot does not contain.
 
 /** This warning is also shown after a restore, which prints the etcd settings without the other warnings. */
 export const GUESSED_CLIENT_URLS_WARNING = 'the client URLs are guessed from the peer ports: change them if needed';

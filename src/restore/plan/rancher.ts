@@ -1,4 +1,11 @@
-/** Builds the steps of a restore on RKE2 and k3s. */
+/**
+ * Builds the steps of a restore on RKE2 and k3s. Both set the names, URLs and certificates of the etcd members
+ * themselves, so they cannot use a data directory built by etcd-warden. One server restores an unencrypted snapshot
+ * file with cluster-reset, and the other servers join it.
+ *
+ * Sources: pkg/cli/server, pkg/etcd and pkg/nodepassword of k3s, on which RKE2 is built (about 1.32), and the
+ * documentation of both (`etcd-snapshot`, `backup_restore`).
+ */
 import { basename } from 'node:path/posix';
 import { setAsideCommand, startWithTimeout, waitForApiServer } from '../../platform/shell-commands.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
@@ -13,13 +20,6 @@ import { command, ssh } from './shell.ts';
 import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
 import { step } from './step.ts';
 import type { PlanInput, PlanStep } from './types.ts';
-
-// § Builds the steps of a restore on RKE2 and k3s. Both set the names, URLs and certificates of the etcd members
-// themselves, so they cannot use a data directory built by etcd-warden. One server restores an unencrypted snapshot
-// file with cluster-reset, and the other servers join it.
-//
-// Sources: pkg/cli/server, pkg/etcd and pkg/nodepassword of k3s, on which RKE2 is built (about 1.32), and the
-// documentation of both (`etcd-snapshot`, `backup_restore`).
 
 const FIRST_SERVER = 'the first server';
 const OTHER_SERVERS = 'each of the other servers that run etcd';
@@ -160,7 +160,7 @@ function firstHost({ cluster }: PlanInput): string {
   return host === 'localhost' ? 'FIRST-SERVER' : host;
 }
 
-// § Builds the steps of a restore on a cluster that Rancher provisioned. Rancher must run the restore itself, and its
+// Builds the steps of a restore on a cluster that Rancher provisioned. Rancher must run the restore itself, and its
 // maintainers forbid the standalone cluster-reset there (rancher/rke2#10289).
 //
 // Source: "Restoring a Cluster From a Snapshot When the controlplane/etcd Are Completely Unavailable" in the Rancher

@@ -13,8 +13,8 @@ import { PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './resta
 import { certificateNotes, hasApiServers, manualStartOf, unitsOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 
-// § Chooses the steps that remain after a restore, and shortens them to one screen. The commands are those of the plan.
-// Its explanations, and whatever does not apply to this host, are left out. This module is pure.
+// Chooses the steps that remain after a restore, and shortens them to one screen. The commands are those of the plan.
+// Its explanations, and whatever does not apply to this host, are left out. Pure.
 
 export interface BriefSteps {
   readonly steps: readonly Step[];
@@ -163,8 +163,6 @@ function restartClients({ input, planned }: Remaining): Step[] {
     ...(hasPatroni ? [clients] : []),
   ];
 }
-
-// § Builds the commands before and after the swap of a rollback. This module is pure.
 
 interface AroundSwap {
   readonly stop: Command;

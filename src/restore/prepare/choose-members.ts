@@ -1,4 +1,7 @@
-/** Chooses the members of the restored cluster. */
+/**
+ * Chooses the members of the restored cluster. Without options, a plan takes those of the current cluster or of the backup,
+ * and a restore takes one member: that of this host, or etcd's default.
+ */
 import { relatedClusterIds } from '../../catalog/generations/cluster-ids.ts';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { refused, type WardenError } from '../../errors.ts';
@@ -38,9 +41,6 @@ import { PROBE_TIMEOUT_MS } from '../running-members.ts';
 import type { OpenedSource } from './open-source.ts';
 import { isPlan } from './purpose.ts';
 import type { RestoreInputs, RestoreOptions } from './types.ts';
-
-// § Chooses the members of the restored cluster. Without options, a plan takes those of the current cluster or of the backup,
-// and a restore takes one member: that of this host, or etcd's default.
 
 export interface ChosenMembers extends ResolvedMembers {
   /** `cluster`: the current members, which differ from those of the backup. `host`: the member of the backup that ran on this host. */
@@ -151,7 +151,7 @@ function votersOf({ initialCluster }: ResolvedMembers): ListedVoter[] {
   return Array.from(initialCluster, ([name, peerUrls]) => ({ name, peerUrls }));
 }
 
-// § Gathers the member lists of the clusters that a restore may replace: from this host's disks, and from running members.
+// Gathers the member lists of the clusters that a restore may replace: from this host's disks, and from running members.
 
 interface Search {
   readonly options: RestoreOptions;

@@ -22,8 +22,6 @@ import type { LeaseAdvice } from './lease-advice.ts';
 import type { OpenedSource } from './open-source.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
 
-// § Works out what a restore would build: the identity of the new cluster, and its directories on this host.
-
 export interface RestoreChoices {
   readonly options: RestoreOptions;
   readonly opened: OpenedSource;
@@ -116,7 +114,7 @@ function sourcePathsOf({ source, directory }: RestoreOptions): NeededPath[] {
   return [];
 }
 
-// § Reads what this host's etcd, and the systemd unit that will start it, need from the restored directories.
+// Reads what this host's etcd, and the systemd unit that will start it, need from the restored directories.
 
 interface UnitNeeds {
   /** Undefined if the unit runs as root. */

@@ -27,8 +27,6 @@ import { isPlan } from './purpose.ts';
 import { summarizeBackup } from './summarize-backup.ts';
 import type { FileSelector, MemberSelector, PreparedRestore, RestoreInputs, RestoreOptions } from './types.ts';
 
-// § Opens the data to restore: a snapshot file, a member's data directory, or a backup with its change log.
-
 const MAX_LISTED_IDS = 3;
 
 export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'> {
@@ -185,8 +183,6 @@ function onStore(catalog: Catalog, store: string): Catalog {
     .filter(({ copies }) => copies.length > 0);
   return { ...catalog, backups, unreachable: catalog.unreachable.filter((each) => each.store === store) };
 }
-
-// § Decides whether the download of a backup starts while the restore is still being checked. It writes nothing.
 
 /** A smaller backup is read with one request. */
 const MIN_STORED_BYTES = 8 << 20;

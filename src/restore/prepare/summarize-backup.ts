@@ -18,8 +18,6 @@ import type { ChosenRecoveryPoint } from '../changes/recovery-point-choice.ts';
 import { withFallbackHint } from '../fallback-hint.ts';
 import type { BackupInputs } from './types.ts';
 
-// § Reads the first pages of a stored backup, which show its members, revision and alarms.
-
 /** Few frames are larger than the average by more than this factor. */
 const FRAME_SIZE_MARGIN = 1.25;
 
@@ -91,7 +89,7 @@ function estimateFrameBytes({ manifest: { stored, plain } }: Backup): number {
   return Math.ceil(FRAME_SIZE_MARGIN * compression * FRAME_LENGTH);
 }
 
-// § Finds a copy whose bytes match the signature. A plan takes members and addresses from the first pages of a backup,
+// Finds a copy whose bytes match the signature. A plan takes members and addresses from the first pages of a backup,
 // which have no checksum of their own, so the entire copy is read before the plan trusts them.
 
 /**
@@ -129,7 +127,7 @@ async function findIntactCopy(
   throw failure;
 }
 
-// § For a backup in an archive storage class, finds the newest backup that can be read without waiting.
+// For a backup in an archive storage class, finds the newest backup that can be read without waiting.
 
 /** Each backup that is probed costs a request. */
 const MAX_PROBED_BACKUPS = 100;

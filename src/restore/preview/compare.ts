@@ -12,7 +12,7 @@ import { COMPACT_KEY } from '../../mvcc/kubernetes.ts';
 import { isWanted } from '../build/database/records.ts';
 import type { Content } from '../build/types.ts';
 
-// § Compares the data that a restore would bring back with the current data. Memory use does not depend on the number of keys.
+// Compares the data that a restore would bring back with the current data. Memory use does not depend on the number of keys.
 
 export interface PreviewKey extends SideKey {
   /** The digest of the value, if the value was read together with the key. */
@@ -146,7 +146,7 @@ export function restrictedTo(content: Pick<Content, 'only' | 'without'>, side: D
   };
 }
 
-// § Summarizes what a restore would undo, by kind and namespace or by prefix. Volumes and nodes come first. This module is pure.
+// Summarizes what a restore would undo, by kind and namespace or by prefix. Volumes and nodes come first. Pure.
 
 /** `gone`: exists now, but not after the restore. `back`: was deleted and will reappear. `changed`: reverts to its older state. */
 export const RESTORE_EFFECTS = ['gone', 'back', 'changed'] as const;

@@ -18,8 +18,6 @@ import { encodeRevision, isRevision, isTombstone, mainOf } from '../../mvcc/revi
 import { withTimeout } from '../../util/timeouts.ts';
 import { digestOf, type PreviewKey } from './compare.ts';
 
-// § Reads the running cluster as one side of a comparison.
-
 export interface RunningCluster {
   readonly clusterId: bigint;
   readonly revision: bigint;
@@ -134,7 +132,7 @@ function rangeOf({ member, clusterId }: PinnedMember, common: PageRequest, signa
   };
 }
 
-// § Detects a rollback, after which etcd has reused the revisions of a backup for other writes. It reads single keys at
+// Detects a rollback, after which etcd has reused the revisions of a backup for other writes. It reads single keys at
 // those revisions, because a watch would make etcd load everything that was written since.
 
 interface Write {

@@ -6,7 +6,7 @@ import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../types.
 import type { HistoryMark, PastPodRun, PodFacts, SetResume, SetShape, SetUndo, Volume, VolumeBefore } from './types.ts';
 import { diskOf, hasWrites, needsNewPvc } from './volumes.ts';
 
-// § Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run.
+// Compares the journal of a StatefulSet with what its volumes have now. Anyone may have changed them since the last run.
 
 /**
  * `new`: the data that the run has built. `old`: the data that it found. `advanced`: that data, with later raft entries.
@@ -82,7 +82,7 @@ export function hasOldDataAside({ name, moved }: PodFacts, { oldData }: PastPodR
   return moved.some((path) => oldData[name]?.includes(path));
 }
 
-// § The order of the steps in a StatefulSet.
+// The order of the steps in a StatefulSet.
 
 /** While the pods have to stay stopped, every run repeats these steps, because anyone may have started them since. */
 export const STOP_STEPS: readonly PodStopName[] = ['pause-gitops', 'keep-claims', 'stop-etcd'];
@@ -133,7 +133,7 @@ function changesSettings(set: SetShape, run: PastPodRun): boolean {
   return set.hasGitOps || set.deletesPvcs || hasChangedSettings(run);
 }
 
-// § How a plan changes the journal of a StatefulSet before its first step.
+// How a plan changes the journal of a StatefulSet before its first step.
 
 /** Returns a copy, so that a plan that is not confirmed changes nothing. */
 export function reopened<Run extends PastPodRun>(run: Run, plan: SetResume | SetUndo): Run {

@@ -10,8 +10,6 @@ import { contentOf, findOvertaking, hasChangedSettings, hasOldDataAside, podsWit
 import type { PastPodRun, PodFacts, RebuildVerdict, SetFacts, SetGather, SetPlan, SetRelease } from './types.ts';
 import { findTwoHistories, hasStartableData, haveParted, isMajority, needsNewPvc, newestFirst, usableDiskOf } from './volumes.ts';
 
-// § Decides between a resume, a repair and a rebuild of a StatefulSet.
-
 type Outcome = SetGather | Refusal | SetPlan;
 
 const UNDO = '`etcd-warden recover --undo`';
@@ -167,7 +165,7 @@ function decideRebuild(
   };
 }
 
-// § Decides `recover --statefulset --undo`.
+// Decides `recover --statefulset --undo`.
 
 export function decideSetUndo({ command, set, journal: run, pods, surroundings, written }: SetFacts): SetGather | Refusal | SetPlan {
   if (run === undefined)
@@ -223,7 +221,7 @@ function hasOldData(pod: PodFacts, run: PastPodRun): boolean {
   return hasOldDataAside(pod, run) || ['old', 'advanced'].includes(contentOf(pod, run));
 }
 
-// § Applies the rules about rivals to a StatefulSet. A pod has no host to join from, so the advice differs.
+// Applies the rules about rivals to a StatefulSet. A pod has no host to join from, so the advice differs.
 
 /**
  * @param lost the values of `--lost`

@@ -1,4 +1,7 @@
-/** Builds the database of a restored cluster without etcdutl. */
+/**
+ * Builds the database of a restored cluster without etcdutl. Usually the bytes are copied and a few buckets are
+ * replaced. The database is rewritten if records are excluded.
+ */
 import { dirname } from 'node:path';
 import { openBolt } from '../../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../../boltdb/random-access.ts';
@@ -20,9 +23,6 @@ import { computeStats, type DatabaseStats, scanDatabaseFile } from './measure.ts
 import { type CopiedRecords, copyRecords, excludesKeys, findOrphans, select } from './records.ts';
 import { bumpedRevision, mustCompact } from './revision-bump.ts';
 import { type PlainFile, plainFileOf, type Verified, withVerified } from './verified.ts';
-
-// § Builds the database of a restored cluster without etcdutl. Usually the bytes are copied and a few buckets are
-// replaced. The database is rewritten if records are excluded.
 
 /**
  * Resolves when the database is complete, proved and synced. A failure leaves no file behind.
@@ -77,7 +77,7 @@ async function copy(request: DatabaseRequest, file: DatabaseFile, context: Resto
   });
 }
 
-// § Writes a new database, for a restore that excludes records or removes free pages. The source is first written to a
+// Writes a new database, for a restore that excludes records or removes free pages. The source is first written to a
 // temporary file and proved there. Then its records are copied in order.
 
 export async function rewrite(request: DatabaseRequest, file: DatabaseFile, context: RestoreContext): Promise<BuiltDatabase> {

@@ -1,4 +1,10 @@
-/** Replaces the old cluster's metadata in the database. */
+/**
+ * Replaces the old cluster's metadata in the database: its members, the raft log position, and the compact revision.
+ * All of this is in small buckets. Users, roles and leases are kept.
+ *
+ * Sources: etcdutl/snapshot/v3_snapshot.go (saveDB, saveWALAndSnap, updateCIndex) and server/storage/schema (meta.go,
+ * membership.go, cindex.go), 3.4 to 3.7.
+ */
 import type { Bolt } from '../../../boltdb/bolt.ts';
 import type { NewEntry } from '../../../boltdb/write/sink.ts';
 import { refused } from '../../../errors.ts';
@@ -8,12 +14,6 @@ import { encodeRevision } from '../../../mvcc/revision.ts';
 import { requireKnownSchema } from '../../../mvcc/schema.ts';
 import { memberJson } from '../directory/encoding.ts';
 import type { DatabaseRequest, EtcdMinor, NewCluster, RestoreSource } from '../types.ts';
-
-// § Replaces the old cluster's metadata in the database: its members, the raft log position, and the compact revision.
-// All of this is in small buckets. Users, roles and leases are kept.
-//
-// Sources: etcdutl/snapshot/v3_snapshot.go (saveDB, saveWALAndSnap, updateCIndex) and server/storage/schema (meta.go,
-// membership.go, cindex.go), 3.4 to 3.7.
 
 export interface ClusterChange {
   readonly cluster: NewCluster;

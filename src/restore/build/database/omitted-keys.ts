@@ -3,7 +3,7 @@ import { compareBytes } from '../../../boltdb/page.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { plural } from '../../../util/plural.ts';
 
-// § Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
+// Recognizes the leader keys that a restore omits: those that decide an election of Patroni. With their old values, it
 // promotes a node although another is ahead. Pure.
 //
 // Source: is_healthiest_node() in patroni/ha.py, and the key names in patroni/dcs/__init__.py, 3.0 to 4.1.

@@ -17,8 +17,6 @@ import { release } from '../../../store/release-buffer.ts';
 import type { DatabaseRead, InPlaceDatabase, RestoreContext, RestoreSource } from '../types.ts';
 import type { DatabaseFile } from './file.ts';
 
-// § Reads a source once, writes its bytes to a file, and scans them in passing as thoroughly as `verify --level proved`.
-
 export interface PlainFile {
   readonly ahead?: number;
   /** `write` accepts any offset, and `access` returns a new buffer for each read. */
@@ -146,8 +144,6 @@ function mismatchError(message: string): WardenError {
     hint: "restore another backup: this backup does not match its cluster's data",
   });
 }
-
-// § Lets a source build its database in place, then reads it once for both the hash and the integrity scan.
 
 /** Starting a thread costs as much as hashing 50 MiB. */
 const HASH_THREAD_MIN_BYTES = 256 * 2 ** 20;

@@ -16,7 +16,7 @@ import { command, quote } from '../../../util/quote.ts';
 import { runBinary } from '../../../util/run-binary.ts';
 import type { BuildRequest, BuildTarget } from '../types.ts';
 
-// § Resolves where the directories of one member go. A directory is built next to its final path and then renamed. A
+// Resolves where the directories of one member go. A directory is built next to its final path and then renamed. A
 // rename cannot replace a mount point, so there the new `member` directory is built and renamed inside the mount point.
 // The same is done if the directory contains backups or other files that must stay.
 
@@ -207,7 +207,7 @@ export async function findVolumeWarnings({ path }: Directory): Promise<string[]>
   ];
 }
 
-// § Decides who owns the restored directories. On most hosts etcd runs as a dedicated user.
+// Decides who owns the restored directories. On most hosts etcd runs as a dedicated user.
 
 /** `id` and `getent` normally return immediately. The timeout is for directory services that hang. */
 const LOOKUP_TIMEOUT_MS = 5_000;

@@ -5,7 +5,7 @@ import { updateCrc32c } from '../../../mvcc/crc32c/crc32c.ts';
 import type { EtcdMinor, NewCluster } from '../types.ts';
 import { bytesField, goString, memberJson, numberField, raftAttributesJson } from './encoding.ts';
 
-// § Writes the write-ahead log of a restored member: one raft entry for each member, then a snapshot record.
+// Writes the write-ahead log of a restored member: one raft entry for each member, then a snapshot record.
 // Because of that record, etcd sends the whole database to a member that is added later.
 // With a log from index 1 on, the added member would start without the restored data.
 //
@@ -110,7 +110,7 @@ function frame(record: Buffer): Buffer {
   return bytes;
 }
 
-// § Writes the .snap file next to the database. It contains the v2 store as JSON in a raft snapshot with a CRC.
+// Writes the .snap file next to the database. It contains the v2 store as JSON in a raft snapshot with a CRC.
 // etcd 3.4 to 3.6 load the members from this file. etcd 3.7 reads them from the database, but its etcdutl writes the file too.
 // etcd 3.8 ignores the file.
 //

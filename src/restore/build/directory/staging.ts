@@ -20,7 +20,7 @@ import { syncTree, writeNew } from './durable.ts';
 import { BLOCKER, type Directory, STAGING, stagingName, type TargetLocation } from './location.ts';
 import { encodeSnap, encodeWal, snapFileName, WAL_FILE_BYTES, WAL_FILE_NAME } from './raft-files.ts';
 
-// § The hidden directories in which one member is built. Each is on the same file system as its final directory.
+// The hidden directories in which one member is built. Each is on the same file system as its final directory.
 
 export interface Staging {
   readonly location: TargetLocation;
@@ -99,7 +99,7 @@ export async function syncStaging({ directory, wal }: Staging): Promise<void> {
   if (wal !== undefined) await syncTree(wal.directory);
 }
 
-// § Shows whether the process that writes a staging directory still exists. Its PID means nothing after a reboot, or in
+// Shows whether the process that writes a staging directory still exists. Its PID means nothing after a reboot, or in
 // another container. But the socket on which it listens refuses connections as soon as it is gone.
 
 /** The path of a socket is limited to 108 bytes, which that of the directory can exceed. */
@@ -136,7 +136,7 @@ async function probeWriter(staging: string): Promise<'running' | 'gone' | 'unkno
   }
 }
 
-// § Removes the leftovers of a killed restore: its staging directories, and a half-published pair of data and WAL
+// Removes the leftovers of a killed restore: its staging directories, and a half-published pair of data and WAL
 // directories. Both carry the name of the process that created them. publish.ts describes the pair and its blocker
 // file.
 

@@ -4,8 +4,6 @@ import { isReversed, linkOf } from '../../../format/succession-graph.ts';
 import type { Succession } from '../../../format/succession.ts';
 import type { Evidence } from './types.ts';
 
-// § Turns the fingerprints of two histories into evidence.
-
 /** The digests of the records of some revisions, by sub-revision. Compaction leaves holes. */
 export type Digests = ReadonlyMap<bigint, readonly (string | undefined)[]>;
 
@@ -34,8 +32,6 @@ function matchesAt(revision: bigint, one: Digests, other: Digests): boolean[] {
   return ours.flatMap((digest, sub) => (digest === undefined || theirs[sub] === undefined ? [] : [digest === theirs[sub]]));
 }
 
-// § Chooses the generations of backups that an account has to cover.
-
 interface Standing {
   readonly accepted: boolean;
   /** Its newest backup came after the last acceptance, so the operator has not seen those writes. */
@@ -52,7 +48,7 @@ export function openGenerationsOf<Generation extends Standing>(generations: read
   return generations.filter(({ hasUnseenBackup }, index) => index >= lastAccepted || hasUnseenBackup === true);
 }
 
-// § Finds the writes of an old cluster that the stores have only in the backups of a recovery which was taken back.
+// Finds the writes of an old cluster that the stores have only in the backups of a recovery which was taken back.
 
 /**
  * Returns those recoveries. Their backups do not count, but up to `source.revision`, they have the data of a survivor.

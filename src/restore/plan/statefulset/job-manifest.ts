@@ -1,4 +1,8 @@
-/** Builds the Jobs of a StatefulSet plan, and the commands that create them. */
+/**
+ * Builds the Jobs of a StatefulSet plan. Each Job runs with the privileges of the etcd pods, so that it passes the same
+ * admission checks in the namespace and its files belong to the same user. The volume determines the node, so
+ * tolerations are the only scheduling constraints that are copied.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { ERRORS, usageError } from '../../../errors.ts';
 import { isObject, listOf, objectsOf, textOf } from '../../../kubernetes/json.ts';
@@ -10,10 +14,6 @@ import type { PodVolumeMount } from '../../../platform/statefulset/read.ts';
 import type { Command } from '../../../step.ts';
 import { described, enclosed, loop, or, pipe, sequence } from '../../../util/script.ts';
 import { type JobInput, ORDINAL, type PodMember } from './types.ts';
-
-// § Builds the Jobs of a StatefulSet plan. Each Job runs with the privileges of the etcd pods, so that it passes the same
-// admission checks in the namespace and its files belong to the same user. The volume determines the node, so
-// tolerations are the only scheduling constraints that are copied.
 
 /** Labels the Jobs and their pods. No etcd Service may select them. */
 export const JOB_LABEL = 'etcd-warden/restore';
@@ -255,7 +255,7 @@ function withoutName({ name: _name, ...volume }: JsonObject): JsonObject {
   return volume;
 }
 
-// § Builds the commands that create Jobs. Their YAML can be pasted with any indentation.
+// Builds the commands that create Jobs. Their YAML can be pasted with any indentation.
 
 /** `replace --force` also replaces a failed Job. */
 const CREATE = 'kubectl replace --force -f -';

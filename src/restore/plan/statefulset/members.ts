@@ -21,7 +21,7 @@ import { PLACEHOLDER } from '../../build/targets.ts';
 import type { PlanTarget } from '../types.ts';
 import { ORDINAL, type PodMember } from './types.ts';
 
-// § Determines the members of a StatefulSet. Values from the user take precedence over the settings of the pods.
+// Determines the members of a StatefulSet. Values from the user take precedence over the settings of the pods.
 
 export interface MemberOverrides {
   readonly initialCluster: string | undefined;
@@ -154,7 +154,7 @@ function patternOf(set: EtcdStatefulSet, members: readonly PodMember[], given: M
   return memberOf(set, pod, named, given);
 }
 
-// § Detects configurations in which a restored StatefulSet would not start, or would lose the restored data. This module is pure.
+// Detects configurations in which a restored StatefulSet would not start, or would lose the restored data. Pure.
 
 /** @throws WardenError `refused` */
 export function refuseUnstartable(set: EtcdStatefulSet, members: number): void {

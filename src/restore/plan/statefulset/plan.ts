@@ -18,8 +18,6 @@ import { cleanUpJob, type JobPlan, jobsOf, restoreArguments, restoreJob, restore
 import type { PlannedJob, StatefulSetInput } from './types.ts';
 import { inlineSecretNames } from './warden-container.ts';
 
-// § Builds the parts of a plan that are specific to a StatefulSet. This module is pure.
-
 /** The number of cluster ID digits in the Job names. The cluster ID differs for each backup and attempt. */
 const JOB_ID_LENGTH = 6;
 
@@ -34,7 +32,7 @@ export function planStatefulSet(input: PlanInput, pods: StatefulSetInput): PlanP
   return { members, steps: statefulSetSteps(plan, jobs), jobs };
 }
 
-// § Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster.
+// Builds the steps of a restore in a StatefulSet. All commands run on a host where kubectl can reach the cluster.
 
 const KUBECTL_HOST = 'a host with kubectl';
 const EXAMPLES = [argoOf('argocd', 'NAME'), fluxOf('helmrelease', 'NAMESPACE', 'NAME')];
@@ -302,7 +300,7 @@ function check(plan: JobPlan, jobs: readonly PlannedJob[], kubectl: (...args: re
   });
 }
 
-// § Builds the commands that put the old data of each volume back. Only its restore Job knows where that data is, so a
+// Builds the commands that put the old data of each volume back. Only its restore Job knows where that data is, so a
 // second Job runs the line from the log of the first.
 
 export interface RollbackCommands {
