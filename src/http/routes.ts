@@ -1,13 +1,13 @@
 /** The routes of the probes and the API (docs/reference/health.md, docs/reference/api.md). */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { isIP } from 'node:net';
-import { healthResponse, LIVE } from './etcd-probes.ts';
-import { json, problem, type HttpResponse } from './response.ts';
 import type { Handler, Request } from './listener.ts';
-import { pageResponse, render } from './page/response.ts';
+import { pageResponse, render } from './page/page.ts';
 import { reportWithoutDetails, withoutDetails } from './page/without-details.ts';
-import { reusedUnderLoad } from './reused-under-load.ts';
-import type { ApiSource, ProbeSource } from './types.ts';
+import { type HttpResponse, json, problem } from './response.ts';
+import type { ApiSource, ProbeSource, ReadyReport } from './types.ts';
+
+// § The routes of the probes and the API (docs/reference/health.md, docs/reference/api.md).
 
 /** Requests within this time share one response, because the metrics and the status page are expensive to compute. */
 const CACHE_TTL_MS = 1_000;
@@ -180,5 +180,56 @@ function cached<T>(make: () => Promise<T>, ttlMs: number): () => Promise<T> {
       if (current === latest) current = undefined;
     });
     return latest.result;
+  };
+}
+
+// § `/health` and `/livez` in the format of etcd (server/etcdserver/api/etcdhttp/health.go), so that its checks work here too.
+
+const LIVE: HttpResponse = { status: 200, contentType: 'text/plain; charset=utf-8', body: 'ok\n' };
+
+/** In etcd, `exclude` takes the names of alarms. */
+const ALARM_CODES: ReadonlyMap<string, string> = new Map([
+  ['nospace', 'no-space'],
+  ['corrupt', 'corrupt-alarm'],
+]);
+
+/** The response has only reason codes, which are public. */
+export function healthResponse({ reasons }: ReadyReport, query = new URLSearchParams()): HttpResponse {
+  // Liveness probes of etcd use this parameter to check the process instead of the cluster.
+  const isLivenessCheck = query.get('serializable') === 'true';
+  const excluded = excludedCodes(query);
+  const failing = isLivenessCheck ? [] : reasons.filter(({ code }) => !excluded.has(code));
+  if (failing.length === 0) return json(200, { health: 'true', reason: '' });
+  const codes = new Set(failing.map(({ code }) => code));
+  return json(503, { health: 'false', reason: [...codes].join(', ') });
+}
+
+function excludedCodes(query: URLSearchParams): ReadonlySet<string> {
+  const names = query.getAll('exclude').flatMap((list) => list.toLowerCase().split(/[\s,]+/));
+  return new Set(names.map((name) => ALARM_CODES.get(name) ?? name));
+}
+
+// § Keeps pollers from starving the event loop, and with it `/livez` and the scheduler.
+
+const PERIOD_MS = 1_000;
+/** The time in each period that the computations may take. */
+const BUDGET_MS = 100;
+
+/**
+ * Calls `compute` for each request, so that a probe sees a change at once. When the budget is used up, the requests of
+ * the next second share the last result.
+ */
+function reusedUnderLoad<T>(compute: () => T): () => T {
+  let period = { endMs: -Infinity, spentMs: 0 };
+  let reused: { readonly result: T; readonly untilMs: number } | undefined;
+  return () => {
+    const startMs = performance.now();
+    if (reused !== undefined && startMs < reused.untilMs) return reused.result;
+    if (startMs >= period.endMs) period = { endMs: startMs + PERIOD_MS, spentMs: 0 };
+    const result = compute();
+    const endMs = performance.now();
+    period.spentMs += endMs - startMs;
+    reused = period.spentMs < BUDGET_MS ? undefined : { result, untilMs: endMs + PERIOD_MS };
+    return result;
   };
 }

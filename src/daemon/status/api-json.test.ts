@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { clusterStatus } from '../../../test/support/daemon-fakes.ts';
 import { memberOf, memberView, clusterViewOf } from '../../../test/support/etcd/membership.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
-import { memberSection } from '../../http/page/etcd.ts';
+import { memberSection } from '../../http/page/cluster.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { pageModel } from './page-model.ts';
 import { statusJson } from './api-json.ts';

@@ -1,18 +1,16 @@
 /** Renders one cluster: a summary row with its state, and the details below it. */
-import { count, listText } from '../../util/plural.ts';
-import { formatBytes } from '../../util/units.ts';
 import { isOutage } from '../../doctor/assessment/outage.ts';
 import type { Verdict } from '../../doctor/types.ts';
-import { memberSection, quotaSection } from './etcd.ts';
-import { findingList } from './findings.ts';
-import { newestLabelOf, protectionOf } from './summary.ts';
-import { type Content, html, type Html, name, tableContent } from './html.ts';
-import { icon, VERDICT_LABELS } from './icons.ts';
-import type { PageCluster, PageJob, PageStore } from './model.ts';
-import { timeline } from './timeline.ts';
-import { ago, exactly, formatSpan } from './times.ts';
-import { percent } from './text.ts';
 import { capitalize } from '../../util/capitalize.ts';
+import { count, listText, plural, times } from '../../util/plural.ts';
+import { formatBytes } from '../../util/units.ts';
+import { findingList } from './findings.ts';
+import { ago, type Content, exactly, formatSpan, html, type Html, icon, name, tableContent, VERDICT_LABELS } from './html.ts';
+import type { PageCluster, PageEtcd, PageJob, PageMember, PageStore } from './model.ts';
+import { newestLabelOf, protectionOf } from './summary.ts';
+import { timeline } from './timeline.ts';
+
+// § Renders one cluster: a summary row with its state, and the details below it.
 
 export interface ClusterRenderOptions {
   readonly nowMs: number;
@@ -169,4 +167,68 @@ function footnote({ role, doctorRunMs, configured, backupsOff }: PageCluster, no
     doctorRunMs !== undefined && html`Last doctor run: ${ago(doctorRunMs, nowMs)}.`,
   ].filter((part) => part !== false);
   return parts.length === 0 ? undefined : html`<p class="note">${parts.map((part) => html`${part} `)}</p>`;
+}
+
+// § Renders the members of a cluster, and their database size against the quota.
+
+export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
+  const responding = members.filter(({ role }) => role !== 'unreachable').length;
+  const isNamed = members.some((member) => member.name !== '');
+  const facts = [
+    (!isNamed || responding < members.length) &&
+      `${responding} of ${count(members.length, 'member')} ${plural(responding, 'responds', 'respond')}`,
+    quorum === false && 'there is no quorum',
+    leaderChanges > 0 && `the leader changed ${times(leaderChanges)} in the last day`,
+  ].filter((fact) => fact !== false);
+  return html`<section>
+    ${isNamed ? memberTable(members) : html`<h4>etcd</h4>`}${facts.length > 0 && html`<p class="note">${capitalize(facts.join(', '))}.</p>`}
+  </section>`;
+}
+
+function memberTable(members: readonly PageMember[]): Html {
+  const rows = members.map((member) => {
+    const { role, version, dbSize, dbSizeInUse, error } = member;
+    const size = dbSize === undefined ? '–' : formatBytes(dbSize);
+    return html`<tr class="${role}">
+      <th scope="row">${name(member.name)}${error !== undefined && html`<small class="problem">${error}</small>`}</th>
+      <td class="role">${role}</td>
+      <td>${version ?? '–'}</td>
+      <td>${size}${dbSizeInUse !== undefined && html`<small>${formatBytes(dbSizeInUse)} used</small>`}</td>
+    </tr>`;
+  });
+  return html`<table>
+    <caption>
+      etcd members
+    </caption>
+    ${tableContent(['Member', 'Role', 'Version', 'Size'], rows)}
+  </table>`;
+}
+
+function quotaSection({ usedBytes, bytes, isAssumed, reachedMs }: NonNullable<PageEtcd['quota']>, nowMs: number): Html {
+  if (bytes === undefined)
+    return html`<section>
+      <h4>Database size</h4>
+      <p>${formatBytes(usedBytes)}. The quota is unknown.</p>
+    </section>`;
+  const share = usedBytes / bytes;
+  const verdict = share >= 0.95 ? 'bad' : share >= 0.8 ? 'warn' : 'ok';
+  const filled = Math.min(100, Math.round(share * 1000) / 10);
+  const forecast =
+    reachedMs !== undefined &&
+    html`<p class="note">Full in ${formatSpan(reachedMs - nowMs)} at the current growth rate: ${exactly(reachedMs)}.</p>`;
+  const assumption =
+    isAssumed === true && html`<p class="note">The quota is assumed, because etcd does not report it. Set maintenance.quota.</p>`;
+  return html`<section class="quota">
+    <h4>Database size</h4>
+    <p><strong>${percent(share)}</strong> of the quota used: ${formatBytes(usedBytes)} of ${formatBytes(bytes)}</p>
+    <svg class="bar" viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true">
+      <rect width="100" height="1" />
+      <rect class="${verdict}" width="${filled}" height="1" /></svg
+    >${assumption}${forecast}
+  </section>`;
+}
+
+/** Rounds down, so that 100 % means full. */
+export function percent(share: number): string {
+  return `${share > 0 && share < 0.01 ? '< 1' : Math.floor(share * 100)} %`;
 }

@@ -1,4 +1,7 @@
 /** Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything. */
+import type { Verdict } from '../../doctor/types.ts';
+
+// § Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything.
 
 /** Markup that needs no escaping. */
 export class Html {
@@ -96,4 +99,98 @@ export function commands(lines: readonly string[]): Html {
         .join(''),
     );
   return new Html(`<pre><code>${each.join('\n')}</code></pre>`);
+}
+
+/** Verdicts differ by label and shape as well as by color. */
+export const VERDICT_LABELS: Readonly<Record<Verdict, string>> = { ok: 'healthy', unknown: 'unknown', warn: 'warning', bad: 'critical' };
+
+/** The symbols are defined once and referenced by {@link icon}. */
+export const SYMBOLS: Html = html`<svg class="symbols" aria-hidden="true">
+  <symbol id="ok" viewBox="0 0 24 24">
+    <circle cx="12" cy="12" r="11" />
+    <path d="M6.5 12.5l3.7 3.7 7.3-8" />
+  </symbol>
+  <symbol id="warn" viewBox="0 0 24 24">
+    <path class="shape" d="M12 1.8 23.2 21.6H.8z" />
+    <path d="M12 8.6v6M12 17.6v.9" />
+  </symbol>
+  <symbol id="bad" viewBox="0 0 24 24">
+    <path class="shape" d="M7.4 1h9.2L23 7.4v9.2L16.6 23H7.4L1 16.6V7.4z" />
+    <path d="M8 8l8 8M16 8l-8 8" />
+  </symbol>
+  <symbol id="unknown" viewBox="0 0 24 24">
+    <circle cx="12" cy="12" r="10" class="ring" />
+    <path class="dark" d="M9 9.5a3 3 0 1 1 4.4 2.6c-1 .5-1.4 1-1.4 2M12 17v.6" />
+  </symbol>
+</svg>`;
+
+/** An icon needs a text label next to it. */
+export function icon(verdict: Verdict): Html {
+  return html`<svg class="icon ${verdict}" aria-hidden="true"><use href="#${verdict}" /></svg>`;
+}
+
+const FAVICONS: Readonly<Record<Verdict, readonly [color: string, path: string]>> = {
+  ok: ['#11734f', 'M9 17l5 5 10-11'],
+  warn: ['#a86400', 'M16 8v10M16 22v2'],
+  bad: ['#b4232a', 'M10 10l12 12M22 10l-12 12'],
+  unknown: ['#566072', 'M10 16h12'],
+};
+
+/** The browser tab also shows the state. */
+export function favicon(verdict: Verdict): string {
+  const [color, path] = FAVICONS[verdict];
+  const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="8" fill="${color}"/><path d="${path}" fill="none" stroke="#fff" stroke-width="4" stroke-linecap="round"/></svg>`;
+  return `data:image/svg+xml,${encodeURIComponent(svg)}`;
+}
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+
+/** Formats a duration, such as `2 h 5 min` or `3 days`. It is rounded down, as is usual for ages. */
+export function formatSpan(ms: number): string {
+  if (ms < MINUTE) return '< 1 min';
+  if (ms < HOUR) return `${Math.floor(ms / MINUTE)} min`;
+  const hours = Math.floor(ms / HOUR);
+  const minutes = Math.floor((ms % HOUR) / MINUTE);
+  if (ms < 10 * HOUR && minutes > 0) return `${hours} h ${minutes} min`;
+  if (ms < 2 * DAY) return `${hours} h`;
+  return `${Math.floor(ms / DAY)} days`;
+}
+
+/** Formats a relative time, such as `3 h ago` or `in 20 min`. */
+export function formatRelative(ms: number, nowMs: number): string {
+  const age = nowMs - ms;
+  if (Math.abs(age) < MINUTE) return age < 0 ? 'in a moment' : 'just now';
+  return age < 0 ? `in ${formatSpan(-age)}` : `${formatSpan(age)} ago`;
+}
+
+/** Formats a day, such as `4 May`. */
+export function formatDay(ms: number): string {
+  const date = new Date(ms);
+  return `${date.getUTCDate()} ${MONTHS[date.getUTCMonth()] ?? ''}`;
+}
+
+const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
+
+/** Renders a relative time. The script shows the exact time instead while the daemon does not respond. */
+export function ago(ms: number, nowMs: number): Html {
+  const iso = isoOf(ms);
+  return html`<time datetime="${iso}" title="${exact(iso, 'minutes')}">${formatRelative(ms, nowMs)}</time>`;
+}
+
+/** Renders an exact time, such as `2026-05-04 03:12 UTC`. The script never changes it. */
+export function exactly(ms: number, precision: 'minutes' | 'seconds' = 'minutes'): Html {
+  const iso = isoOf(ms);
+  return html`<time datetime="${iso}">${exact(iso, precision)}</time>`;
+}
+
+function exact(iso: string, precision: 'minutes' | 'seconds'): string {
+  return `${iso.slice(0, precision === 'minutes' ? 16 : 19).replace('T', ' ')} UTC`;
+}
+
+/** A backup can have any date, but Date supports years only up to 275760. */
+function isoOf(ms: number): string {
+  const date = new Date(ms);
+  return Number.isNaN(date.getTime()) ? 'unknown' : `${date.toISOString().slice(0, -5)}Z`;
 }

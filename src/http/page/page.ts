@@ -1,17 +1,73 @@
-/** Renders the complete page as text. */
-import { maximum, minimum } from '../../util/arrays.ts';
+/** Renders the status page, and serves it at `GET /`. */
+import { createHash } from 'node:crypto';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
 import type { Verdict } from '../../doctor/types.ts';
+import { findingTextOf } from '../../telemetry/findings/findings.ts';
+import { maximum, minimum } from '../../util/arrays.ts';
 import { count, plural } from '../../util/plural.ts';
+import { formatBytes } from '../../util/units.ts';
+import type { Request } from '../listener.ts';
+import type { HttpResponse } from '../response.ts';
 import { clusterDetails, fact } from './cluster.ts';
 import { findingList } from './findings.ts';
-import { newestLabelOf, protectionOf, summarize } from './summary.ts';
-import { constant, html, name, type Html } from './html.ts';
-import { favicon, icon, SYMBOLS, VERDICT_LABELS } from './icons.ts';
+import { ago, constant, exactly, favicon, formatSpan, html, type Html, icon, name, SYMBOLS, tableContent, VERDICT_LABELS } from './html.ts';
 import type { PageCluster, PageModel } from './model.ts';
-import { clusterTable, type ClusterEntry } from './cluster-table.ts';
 import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
-import { ago, exactly, formatSpan } from './times.ts';
+import { newestLabelOf, protectionOf, summarize } from './summary.ts';
+
+// § Serves the status page at `GET /`.
+
+/** The page, both uncompressed and gzipped. */
+export interface RenderedPage {
+  readonly plain: Buffer;
+  readonly zipped: Buffer;
+}
+
+/** Higher levels take twice as long and barely reduce the size. */
+const GZIP_LEVEL = 4;
+
+export async function render(model: PageModel): Promise<RenderedPage> {
+  const plain = Buffer.from(renderPage(model));
+  return { plain, zipped: await promisify(gzip)(plain, { level: GZIP_LEVEL }) };
+}
+
+export function pageResponse({ plain, zipped }: RenderedPage, { headers }: Pick<Request, 'headers'>): HttpResponse {
+  const useGzip = acceptsGzip(headers['accept-encoding']);
+  return {
+    status: 200,
+    contentType: 'text/html; charset=utf-8',
+    body: useGzip ? zipped : plain,
+    headers: { ...SECURITY_HEADERS, Vary: 'Accept-Encoding', ...(useGzip ? { 'Content-Encoding': 'gzip' } : {}) },
+  };
+}
+
+function acceptsGzip(header: string | string[] = ''): boolean {
+  return /(?:^|[,\s])(?:x-)?gzip\s*(?:$|,|;(?!\s*q=0(?:\.0*)?\s*(?:$|,)))/i.test(String(header));
+}
+
+/** The page cannot load resources, send data or be framed. Its script may only fetch from the same origin. */
+const SECURITY_HEADERS: Readonly<Record<string, string>> = {
+  'Content-Security-Policy': [
+    "default-src 'none'",
+    `style-src '${hashOf(STYLES)}'`,
+    `script-src '${hashOf(SCRIPT)}'`,
+    "connect-src 'self'",
+    'img-src data:',
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+  ].join('; '),
+  'Referrer-Policy': 'no-referrer',
+  'Cross-Origin-Resource-Policy': 'same-origin',
+};
+
+function hashOf(text: string): string {
+  return `sha256-${createHash('sha256').update(text).digest('base64')}`;
+}
+
+// § Renders the complete page as text.
 
 /** The Content Security Policy contains their hashes, so these elements must contain exactly this text. */
 const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);
@@ -160,4 +216,41 @@ function overview(sorted: readonly ClusterEntry[], linked: readonly ClusterEntry
       )}
     </ul>
   </nav>`;
+}
+
+// § Renders clusters as table rows, for a page with hundreds of clusters.
+
+interface ClusterEntry {
+  /** The ID is unique on the page and stable across refreshes. */
+  readonly id: string;
+  readonly cluster: PageCluster;
+}
+
+function clusterTable(entries: readonly ClusterEntry[], nowMs: number): Html {
+  const titles = ['Cluster', 'Newest backup', 'Too old after', 'Backups', 'Size', 'Verified', 'Restore drill'];
+  const rows = entries.map((each) => row(each, nowMs));
+  return html`<table class="many">
+    ${tableContent(titles, rows)}
+  </table>`;
+}
+
+function row({ id, cluster }: ClusterEntry, nowMs: number): Html {
+  const { verdict, findings, backups, stores } = cluster;
+  const { newestMs, maxAgeMs, verifiedMs, drilledMs, complete, partial, damaged } = backups;
+  const [worst] = findings;
+  const at = (ms: number | undefined): Html | string => (ms === undefined ? 'never' : ago(ms, nowMs));
+  // One store may have fewer backups than another.
+  const bytes = maximum([0, ...stores.map((store) => store.bytes)]);
+  return html`<tr id="${id}">
+    <th scope="row">
+      ${icon(verdict)}${name(cluster.name)}<span class="hidden">: ${VERDICT_LABELS[verdict]}</span
+      >${worst !== undefined && html`<small class="problem">${findingTextOf(worst).title}</small>`}
+    </th>
+    <td>${newestMs === undefined ? 'none' : ago(newestMs, nowMs)}</td>
+    <td>${maxAgeMs === undefined ? '–' : formatSpan(maxAgeMs)}</td>
+    <td>${complete + partial + damaged}</td>
+    <td>${formatBytes(bytes)}</td>
+    <td>${at(verifiedMs)}</td>
+    <td>${at(drilledMs)}${backups.isDrillOffline === true && ', offline'}</td>
+  </tr>`;
 }

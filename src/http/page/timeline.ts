@@ -1,8 +1,7 @@
 /** Renders the last 90 days of backups, as a chart and as text. */
 import { count, plural } from '../../util/plural.ts';
-import { html, type Html } from './html.ts';
+import { formatDay, html, type Html } from './html.ts';
 import type { PageDay } from './model.ts';
-import { formatDay } from './times.ts';
 
 const HEIGHT = 40;
 const COLUMN = 10;

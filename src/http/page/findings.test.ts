@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { stepList } from './steps.ts';
+import { stepList } from './findings.ts';
 
 test('the page shows every part of a step, and escapes it', () => {
   const { markup } = stepList([

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { healthResponse } from './etcd-probes.ts';
+import { healthResponse } from './routes.ts';
 
 const reasons = ['no-space', 'too-old', 'too-old'].map((code) => ({ code, message: 'details about 10.0.0.1' }));
 
