@@ -1,6 +1,6 @@
 // @programs debian-root ip
 /**
- * Types the first screen of the README on a Debian host, and then two cases of docs/guides/restore.md. Each test
+ * Types the first screen of the README on a Debian host, and then two cases of the guides. Each test
  * continues the one before. The lines for Kubernetes have their own tests: cronjob and sidecar-patch.
  */
 import { readFileSync, realpathSync } from 'node:fs';
@@ -150,9 +150,12 @@ test('--replace without --data-dir is refused before anything is written, and pr
   expect(await readKeys()).toBe(KEYS);
 });
 
-test.each(variants(['One key'], ['One member']))('"%s" in docs/guides/restore.md brings a deleted key back', async (heading) => {
+const KEYS_CASE = { page: 'docs/guides/keys.md', heading: 'Restore individual keys' };
+const RESTORE_CASE = { page: 'docs/guides/restore.md', heading: 'One member' };
+
+test.each(variants([KEYS_CASE], [RESTORE_CASE]))('$heading in $page brings a deleted key back', async ({ page, heading }) => {
   await host.sh('etcd-warden backup');
   await deleteKeys();
-  for (const line of readCommands('docs/guides/restore.md', `## ${heading}\n`)) await type(line);
+  for (const line of readCommands(page, `## ${heading}\n`)) await type(line);
   expect(await readKeys()).toBe(KEYS);
 });

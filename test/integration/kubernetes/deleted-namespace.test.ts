@@ -88,7 +88,7 @@ test("a namespace that was deleted between two backups comes back with the guide
   await warden.backup();
   await warden.backup();
 
-  const first = await type(/^\$ (etcd-warden .+)$/m.exec(GUIDE)![1]!);
+  const first = await type(/^\$ (etcd-warden .+ namespace\/.+)$/m.exec(GUIDE)![1]!);
   expect(first).toMatch(/the deletion of namespace shop began at revision \d+ \(20/);
   const second = await type(/`(etcd-warden .+?)`/.exec(first)![1]!);
   expect(second).toContain('exit code 0');
