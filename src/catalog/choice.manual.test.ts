@@ -18,7 +18,7 @@ const PAGE = `# Which backup counts
 
 A command that gets no backup ID chooses the newest backup that is good enough for its purpose. So \`latest\` can be a different backup for \`restore\` than for \`export\`. An ID selects its backup, whatever marks it has. This page is generated from \`src/catalog/choice\` by \`npm run generate\`.
 
-Newest means by the time of the data, not by revision, because a restore can lower the revision. With [trusted keys](../guides/encryption.md), a backup without a trusted signature never counts, and an unsigned mark [never selects an older backup](../guides/encryption.md#unsigned-backups).
+Newest means by the time of the data, not by revision, because a restore can lower the revision. With [trusted keys](../guides/encryption.md#sign), a backup without a trusted signature never counts, and an unsigned mark [never selects an older backup](backups.md#signatures).
 
 ## Marks
 

@@ -183,7 +183,7 @@ export const MARKS = {
     describe: () => 'it was imported',
   },
   clone: {
-    meaning: 'It is of a [clone](../guides/backups.md#clones) whose original kept running. It is also superseded.',
+    meaning: 'It is of a [clone](backups.md#clones-with-the-same-name) whose original kept running. It is also superseded.',
     isOn: ({ clone }) => clone === true,
     describe: ({ manifest }) => `it is from a clone (cluster ${manifest.clusterId}), beside which the original kept running`,
   },
