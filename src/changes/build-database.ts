@@ -4,15 +4,21 @@
  * changes had been applied there.
  */
 import type { Bolt } from '../boltdb/bolt.ts';
-import { WardenError } from '../errors.ts';
+import type { RandomAccess } from '../boltdb/random-access.ts';
 import type { PageSink } from '../boltdb/write/sink.ts';
 import { type BoltWriter, type BucketWriter, createBoltWriter } from '../boltdb/write/writer.ts';
+import { WardenError } from '../errors.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';
 import { parseKeyValue } from '../mvcc/key-value.ts';
 import { writeLeases } from '../mvcc/leases.ts';
 import { openRecords } from '../mvcc/records.ts';
 import { mainOf } from '../mvcc/revision.ts';
+import type { Scratch } from '../mvcc/scratch.ts';
 import { damaged, entryAt, PREFIX, revisionLengthAt, type SegmentEntry, type SegmentHeader } from './segments/frames.ts';
+
+// § Builds the database as it was at a revision other than that of a backup: first the records of the backup, then those
+// of the change log. etcd rebuilds its whole index from this bucket on startup, so the result is the same as if the
+// changes had been applied there.
 
 export interface BuildOptions {
   readonly base: Bolt;
@@ -227,4 +233,38 @@ async function* untilDamage(
     if (!hasReachedTarget() || !(error instanceof WardenError && error.code === 'changes-damaged')) throw error;
     onDamageAfterTarget?.(error);
   }
+}
+
+// § A database in a scratch file. It is written in one pass, but the two meta pages at its start are written last, so
+// they stay in memory.
+
+export interface ScratchDatabase extends PageSink {
+  /** Call this after the last page. Each read returns a new buffer. */
+  access(size: number): RandomAccess;
+  close(): Promise<void>;
+}
+
+export async function createScratchDatabase(scratch: Scratch): Promise<ScratchDatabase> {
+  const file = await scratch.create();
+  /** The offset of the first page after the meta pages. */
+  let start: number | undefined;
+  let metas: Buffer = Buffer.alloc(0);
+  return {
+    write(offset, bytes) {
+      if (start === undefined) metas = Buffer.alloc((start = offset));
+      if (offset < start) return void bytes.copy(metas, offset);
+      if (offset !== start + file.size) throw damaged('the scratch file', `a page was written out of order at offset ${offset}`);
+      return file.append(bytes);
+    },
+    access: (size) => ({
+      size,
+      async read(offset, length, signal) {
+        signal?.throwIfAborted();
+        if (offset >= metas.length) return file.read(offset - metas.length, length);
+        const first = Buffer.from(metas.subarray(offset, offset + length));
+        return first.length === length ? first : Buffer.concat([first, await file.read(0, length - first.length)]);
+      },
+    }),
+    close: () => file.close(),
+  };
 }

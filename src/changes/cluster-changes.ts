@@ -5,7 +5,7 @@ import type { JobContext } from '../context.ts';
 import { withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { KeptChanges } from './retention.ts';
-import { readStoredChanges, type StoredChanges, type StoredSegment } from './segments/stored-segments.ts';
+import { readStoredChanges, type StoredChanges, type StoredSegment } from './segments/segments.ts';
 import { withBaseBackups } from './store-bases.ts';
 
 export interface ClusterChanges extends KeptChanges<StoredSegment>, StoredChanges {

@@ -6,9 +6,8 @@ import { saltOf } from '../catalog/history/fingerprints.ts';
 import { encodeKeyValue } from '../mvcc/key-value.ts';
 import { encodeRevision } from '../mvcc/revision.ts';
 import { readDatedChanges } from './dated-changes.ts';
-import { encodeEarlier, encodeRecord } from './segments/frames.ts';
-import { readStoredChanges } from './segments/stored-segments.ts';
-import { Tail } from './segments/tail.ts';
+import { encodeEarlier, encodeRecord, Tail } from './segments/frames.ts';
+import { readStoredChanges } from './segments/segments.ts';
 
 const { signal } = new AbortController();
 

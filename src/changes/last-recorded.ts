@@ -7,12 +7,11 @@ import { asError } from '../errors.ts';
 import { subOf } from '../mvcc/revision.ts';
 import type { Store } from '../store/types.ts';
 import { raceTimeout } from '../util/timeouts.ts';
-import { changesDirectory, listOtherDirectories } from './local-directory.ts';
-import { readRecordingState, readRecordingStates, type RecordingState } from './recorder-state.ts';
+import { changesDirectory, listOtherDirectories, readRecordingState, readRecordingStates, type RecordingState } from './recorder-state.ts';
 import { withChangesStores } from './cluster-changes.ts';
 import { readSegments, type ReadSegmentOptions } from './segments/read-segments.ts';
-import { readStoredChanges, type StoredSegment } from './segments/stored-segments.ts';
-import { Tail } from './segments/tail.ts';
+import { readStoredChanges, type StoredSegment } from './segments/segments.ts';
+import { Tail } from './segments/frames.ts';
 
 export interface LastRecorded {
   readonly generationId: string;

@@ -4,8 +4,7 @@ import { expiryOn, hasExpired } from '../catalog/copies.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterChanges } from './cluster-changes.ts';
 import { obsoleteSegments } from './retention.ts';
-import { chooseSegments, coverage, isCovered } from './segments/segments.ts';
-import type { StoredSegment } from './segments/stored-segments.ts';
+import { chooseSegments, coverage, isCovered, type StoredSegment } from './segments/segments.ts';
 
 /** A segment usually reaches all stores within this time of the first one. */
 const UPLOAD_SPREAD_MS = 60_000;

@@ -3,8 +3,7 @@ import type { Clearance } from '../catalog/removal/clearance.ts';
 import { asError } from '../errors.ts';
 import { removalFailureText, requirePermission } from '../store/append-only.ts';
 import type { CallOptions, Store } from '../store/types.ts';
-import { damageMarkKey } from './segments/segments.ts';
-import type { StoredSegment } from './segments/stored-segments.ts';
+import { damageMarkKey, type StoredSegment } from './segments/segments.ts';
 
 /** The outcome, for one store, of removing the segments that the recovery window no longer needs. */
 export interface ChangesLine {

@@ -2,7 +2,7 @@
 import { catalogCache, readTrustedCatalog } from '../catalog/load.ts';
 import { listClusters } from '../catalog/clusters.ts';
 import type { Catalog } from '../catalog/types.ts';
-import { readStoredChanges, type StoredSegment } from '../changes/segments/stored-segments.ts';
+import { readStoredChanges, type StoredSegment } from '../changes/segments/segments.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { openStores } from '../store/stores.ts';

@@ -30,7 +30,7 @@ import type { Store } from '../store/types.ts';
 import { chainOf } from '../etcd/error-causes.ts';
 import { provesDamage } from '../verify/verify.ts';
 import { areTrusted, type ReadSegmentOptions } from '../changes/segments/read-segments.ts';
-import { readStoredChanges } from '../changes/segments/stored-segments.ts';
+import { readStoredChanges } from '../changes/segments/segments.ts';
 import type { RecoveryPointInputs } from '../restore/changes/database.ts';
 import { randomRecoveryPoint, type RecoveryPoint } from '../restore/changes/recovery-point.ts';
 import { sourceOfRecoveryPoint } from '../restore/changes/point-in-time-source.ts';

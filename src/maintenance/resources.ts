@@ -2,9 +2,8 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Catalog } from '../catalog/types.ts';
-import { changesDirectory } from '../changes/local-directory.ts';
-import { readRecordingState } from '../changes/recorder-state.ts';
-import { readStoredChanges, type StoredSegment } from '../changes/segments/stored-segments.ts';
+import { changesDirectory, readRecordingState } from '../changes/recorder-state.ts';
+import { readStoredChanges, type StoredSegment } from '../changes/segments/segments.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { accessOf } from '../etcd/client/access.ts';

@@ -26,7 +26,7 @@ import { observedClusterOf } from '../changes/observed-cluster.ts';
 import { type ProbedCluster, probeOwnerIfUnaccepted } from '../changes/probe-owner.ts';
 import { findLiveDifference } from '../changes/recorder/live-records.ts';
 import { firstRecordOf } from '../changes/recorder/revision-chain.ts';
-import type { FirstRecord } from '../changes/segments/tail.ts';
+import type { FirstRecord } from '../changes/segments/frames.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';
 import { asError, refused, WardenError } from '../errors.ts';

@@ -2,8 +2,7 @@
 import { checkWithoutKey } from '../archive/self-checking.ts';
 import type { Trust } from '../catalog/types.ts';
 import { damaged, entryAt, revisionLengthAt } from '../changes/segments/frames.ts';
-import type { SegmentCopy } from '../changes/segments/prefetch.ts';
-import { readCopyBlocks } from '../changes/segments/read-segments.ts';
+import { readCopyBlocks, type SegmentCopy } from '../changes/segments/read-segments.ts';
 import { damageMarkKey, type Segment } from '../changes/segments/segments.ts';
 import { readSignedDigest } from '../changes/segments/signature.ts';
 import type { JobContext } from '../context.ts';

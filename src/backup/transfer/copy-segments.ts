@@ -6,7 +6,7 @@ import type { Gate } from '../../catalog/encryption-gate.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { pendingSegmentsFor } from '../../changes/pending-segments.ts';
-import { prefetchSegments, type SegmentCopy, type SegmentWithCopies } from '../../changes/segments/prefetch.ts';
+import { prefetchSegments, type SegmentCopy, type SegmentWithCopies } from '../../changes/segments/read-segments.ts';
 import { damageMarkKey, type Segment, segmentKey } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import { type ErrorDetails, errorDetails, WardenError } from '../../errors.ts';

@@ -4,27 +4,151 @@
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { decodeStream, hashStored } from '../../archive/decode.ts';
+import { loadIdentities } from '../../archive/age/identity.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
+import { decodeStream, hashStored } from '../../archive/decode.ts';
 import { finishSelfChecking } from '../../archive/self-checking.ts';
+import { readGate } from '../../catalog/encryption-gate.ts';
+import type { Clearance } from '../../catalog/removal/clearance.ts';
+import { loadSignerIfReadable, trustOf } from '../../catalog/signing.ts';
+import type { Trust } from '../../catalog/types.ts';
+import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
+import type { Signer } from '../../format/sshsig.ts';
+import { withStores } from '../../store/stores.ts';
+import type { Store, StoreNote } from '../../store/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
-import type { Clearance } from '../../catalog/removal/clearance.ts';
-import type { Trust } from '../../catalog/types.ts';
-import type { Signer } from '../../format/sshsig.ts';
-import type { Store } from '../../store/types.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+import { HOUR_MS } from '../../util/units.ts';
 import { toolName } from '../../version.ts';
-import { findFirstDifference } from './compare.ts';
+import { changesDirectory, listOtherDirectories } from '../recorder-state.ts';
 import { readEntries, type SegmentEntry } from '../segments/frames.ts';
-import { type JoinPlan, planJoins } from './join-plan.ts';
-import { JOINING_DIRECTORY, hasPlainCopy, readPlainCopy } from './plaintext-copies.ts';
 import { chooseSegments, listSegments, type Segment, segmentKey } from '../segments/segments.ts';
 import { readSignedDigest, verifyUnchanged } from '../segments/signature.ts';
 import { writeEntries } from '../segments/write-entries.ts';
+import { findFirstDifference } from './compare.ts';
+import { hasPlainCopy, JOINING_DIRECTORY, readPlainCopy, trimPlainCopies } from './plaintext-copies.ts';
 
-export interface JoinOptions {
+// § The job that joins the change log segments of a cluster in each of its stores.
+
+export interface JoinedStore extends JoinResult {
+  /** A note about the store. */
+  readonly remark?: StoreNote;
+}
+
+/**
+ * @param deletedObjects reports whether a store retains deleted objects. Nothing is joined in such a store, because
+ *   everything would be stored twice
+ */
+export async function joinChanges(
+  cluster: ClusterConfig,
+  deletedObjects: (store: StoreConfig, context: JobContext) => Promise<{ readonly stay: boolean; readonly note?: StoreNote }>,
+  askOwner: JoinOptions['askOwner'],
+  context: JobContext,
+): Promise<JoinedStore[]> {
+  const { config, logger, signal, progress, now } = context;
+  const { name, backup, changes } = cluster;
+  if (changes.keepMs === undefined) return [];
+  const directory = changesDirectory(config, cluster);
+  const identities = await loadIdentities(cluster);
+  const signing = { signer: loadSignerIfReadable(cluster, logger), trust: trustOf(cluster) };
+  const gate = await withStores(config, backup.stores, logger, (stores) => readGate(name, cluster, stores, context));
+  const { recipients } = gate;
+  const options = { directory, identities, recipients, ...signing, askOwner, logger, signal, now: now() };
+  const results = await withStores(config, changes.stores, logger, async (stores) => {
+    const done: JoinedStore[] = [];
+    for (const store of stores.filter(({ isAppendOnly }) => isAppendOnly !== true)) {
+      try {
+        const { stay, note } = await deletedObjects(config.stores[store.name]!, context);
+        if (stay) continue;
+        if (recipients.length === 0) await gate.admitPlainData(store, signal);
+        progress({ step: 'join', message: 'joining change log segments', subject: store.name });
+        done.push({ ...(await joinSegments(store, name, options)), ...(note === undefined ? {} : { remark: note }) });
+      } catch (error) {
+        signal.throwIfAborted();
+        logger.warn({ store: store.name, error: asError(error) }, 'cannot join change log segments');
+      }
+    }
+    return done;
+  });
+  // The plaintext of an earlier configuration must expire too.
+  for (const each of [directory, ...(await listOtherDirectories(config, cluster))]) await trimPlainCopies(each, now().getTime());
+  return results;
+}
+
+// § Decides which segments to join, so that a day of changes takes only tens of objects. Pure.
+
+interface JoinPlan<S> {
+  /** Each group is a contiguous range of revisions, in order. */
+  readonly groups: readonly (readonly S[])[];
+  /** Segments that another segment fully covers, because a join was interrupted or two daemons were recording. */
+  readonly covered: readonly { readonly segment: S; readonly by: S }[];
+}
+
+type Joinable = Pick<Segment, 'key' | 'generationId' | 'first' | 'last' | 'bytes' | 'storedMs' | 'encrypted'>;
+
+/** Segments that were stored in the same period are joined. */
+const PERIOD_MS = 4 * HOUR_MS;
+/** Wait this long after a period, because slow stores may still receive its segments under their old names. */
+const SETTLE_MS = 2 * HOUR_MS;
+const MAX_GROUP_BYTES = 256 * 2 ** 20;
+/** Joining fewer segments saves too little. */
+const MIN_GROUP_SEGMENTS = 10;
+/** Keeps each run short. */
+const MAX_GROUPS_PER_RUN = 12;
+
+/** @param encrypted whether to join only encrypted segments or only unencrypted ones */
+function planJoins<S extends Joinable>(segments: readonly S[], encrypted: boolean, nowMs: number): JoinPlan<S> {
+  const isSettled = ({ storedMs }: S): boolean => periodOf(storedMs) + PERIOD_MS + SETTLE_MS <= nowMs;
+  const covered: { segment: S; by: S }[] = [];
+  const groups: S[][] = [];
+  for (const own of Map.groupBy(segments, ({ generationId }) => generationId).values()) {
+    let widest: S | undefined;
+    let group: S[] = [];
+    let bytes = 0;
+    for (const segment of own.toSorted(byRange)) {
+      if (widest !== undefined && segment.last <= widest.last) {
+        if (isSettled(segment)) covered.push({ segment, by: widest });
+        continue;
+      }
+      const fits =
+        widest !== undefined &&
+        group.at(-1) === widest &&
+        segment.first <= widest.last + 1n &&
+        periodOf(segment.storedMs) === periodOf(widest.storedMs) &&
+        bytes + segment.bytes <= MAX_GROUP_BYTES;
+      widest = segment;
+      if (!fits) {
+        groups.push(group);
+        group = [];
+        bytes = 0;
+      }
+      if (!isSettled(segment) || segment.encrypted !== encrypted) continue;
+      group.push(segment);
+      bytes += segment.bytes;
+    }
+    groups.push(group);
+  }
+  return { groups: groups.filter(({ length }) => length >= MIN_GROUP_SEGMENTS).slice(0, MAX_GROUPS_PER_RUN), covered };
+}
+
+function periodOf(ms: number): number {
+  return Math.floor(ms / PERIOD_MS) * PERIOD_MS;
+}
+
+/** Among segments that start at the same revision, the widest comes first. All hosts agree on the order. */
+function byRange(a: Joinable, b: Joinable): number {
+  if (a.first !== b.first) return a.first < b.first ? -1 : 1;
+  if (a.last !== b.last) return a.last > b.last ? -1 : 1;
+  return a.key < b.key ? -1 : 1;
+}
+
+// § Joins the small segments of a store. The joined segment is written and read back before the small ones are deleted,
+// so that every change survives a crash.
+
+interface JoinOptions {
   /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */
   readonly directory: string;
   /** The same recipients as for new segments. */
@@ -42,7 +166,7 @@ export interface JoinOptions {
   readonly now: Date;
 }
 
-export interface JoinResult {
+interface JoinResult {
   readonly store: string;
   /** Number of objects written, and of small objects that they replaced. */
   readonly written: number;

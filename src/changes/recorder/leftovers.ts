@@ -6,18 +6,31 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { catalogCache, readTrustedCatalog, SLOW_STORE_TIMEOUT_MS } from '../../catalog/load.ts';
+import { loadSignerIfReadable } from '../../catalog/signing.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
-import { withStores } from '../../store/stores.ts';
+import { clusterOf, withStores } from '../../store/stores.ts';
+import type { Store } from '../../store/types.ts';
 import { ignoreErrno } from '../../util/errno.ts';
+import { refuseUntrustedLinks } from '../../util/links.ts';
 import { count } from '../../util/plural.ts';
-import { clusterChangesDirectory, hasSameRecipients, listOtherDirectories } from '../local-directory.ts';
-import { readRecordingStates, type RecordingState } from '../recorder-state.ts';
+import {
+  changesDirectory,
+  clusterChangesDirectory,
+  hasSameRecipients,
+  listOtherDirectories,
+  readRecordingStates,
+  type RecordingState,
+} from '../recorder-state.ts';
 import { readPrefix } from '../segments/frames.ts';
 import { PENDING } from './segment-spool.ts';
-import { encodedSegmentOf, findOlderThan, LOCAL_SEGMENT_SUFFIX, type Uploads } from './uploads.ts';
+import { encodedSegmentOf, findOlderThan, LOCAL_SEGMENT_SUFFIX, RecorderGate, Uploads } from './uploads.ts';
+
+// § Leftovers are unsent changes in the other directories of this cluster name. They come from an older layout or
+// configuration, or from another daemon. Only a backup of their generation in our stores shows that they are ours: a
+// generation ID is random, whereas clones share their cluster ID. All other leftovers stay on disk.
 
 type Context = Pick<JobContext, 'config' | 'logger' | 'signal'>;
 type Role = 'active' | 'standby';
@@ -41,7 +54,7 @@ const UNMATCHED_ADVICE =
   'the stores have no backup of their generation, or they were recorded for other encryption. A daemon with their stores and recipients uploads them. If there will be none, delete these files';
 
 /** Another daemon may still be writing its newest file. It closes each file after `changes.every`. */
-export function abandonedAfterMs({ changes }: ClusterConfig): number {
+function abandonedAfterMs({ changes }: ClusterConfig): number {
   return ABANDONED_MS + changes.everyMs;
 }
 
@@ -177,4 +190,45 @@ export async function readInheritedState(config: Config, cluster: ClusterConfig,
   if (!known.areStoresUnreachable) return candidates.find(({ generationId }) => generationId === known.generationId);
   const isAmbiguous = new Set(candidates.map(({ generationId }) => generationId)).size > 1;
   return isAmbiguous ? undefined : candidates[0];
+}
+
+// § Uploads changes that this host recorded before another daemon became active, for example during a store outage. The
+// other daemon may have recorded only what etcd still had.
+
+export interface DeliveryResult {
+  /** Number of files that are still missing from a store, including those that were too recent to upload. */
+  readonly waiting: number;
+}
+
+export async function deliverChanges({ cluster: name }: { readonly cluster: string }, context: JobContext): Promise<DeliveryResult> {
+  const cluster = clusterOf(context.config, name);
+  await refuseUntrustedLinks(changesDirectory(context.config, cluster));
+  return withStores(context.config, cluster.changes.stores, context.logger, async (stores) => {
+    const uploads = openUploads(cluster, stores, new RecorderGate(cluster, context), context);
+    await uploads.recover(abandonedAfterMs(cluster));
+    const undecided = await new Leftovers(cluster, uploads, 'standby', context).collect();
+    await uploads.send();
+    const left = await readdir(changesDirectory(context.config, cluster)).catch((): string[] => []);
+    return { waiting: undecided + uploads.queued.length + left.filter((file) => file.endsWith(LOCAL_SEGMENT_SUFFIX)).length };
+  });
+}
+
+export function openUploads(
+  cluster: ClusterConfig,
+  stores: readonly Store[],
+  gate: RecorderGate,
+  { config, logger, signal }: Pick<JobContext, 'config' | 'logger' | 'signal'>,
+): Uploads {
+  const { name, encryption } = cluster;
+  return new Uploads({
+    cluster: name,
+    directory: changesDirectory(config, cluster),
+    stores,
+    gate,
+    loadSigner: () => loadSignerIfReadable(cluster, logger),
+    logger,
+    signal,
+    // Without an identity, this host cannot read its own segments to join them.
+    keepPlain: encryption.recipients.length > 0 && encryption.identity === undefined,
+  });
 }

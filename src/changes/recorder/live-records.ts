@@ -4,7 +4,7 @@ import type { ClusterAccess } from '../../etcd/types.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { Manifest } from '../../format/types.ts';
 import { RevisionChain } from './revision-chain.ts';
-import { Tail } from '../segments/tail.ts';
+import { Tail } from '../segments/frames.ts';
 
 const PROGRESS_INTERVAL_MS = 500;
 

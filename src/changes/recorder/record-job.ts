@@ -19,22 +19,23 @@ import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Break } from './revision-chain.ts';
-import { Checkpoints, type PredictStall } from './checkpoints.ts';
-import { openUploads } from './deliver.ts';
-import { changesDirectory } from '../local-directory.ts';
-import { Leftovers, readInheritedState } from './leftovers.ts';
-import { type EndedHistory, type BackupNeed, readRecordingState, type RecordingState, writeRecordingState } from '../recorder-state.ts';
+import { AuthMonitor, Checkpoints, type PredictStall } from './monitors.ts';
+import { Leftovers, openUploads, readInheritedState } from './leftovers.ts';
+import {
+  type BackupNeed,
+  changesDirectory,
+  type EndedHistory,
+  readRecordingState,
+  type RecordingState,
+  writeRecordingState,
+} from '../recorder-state.ts';
 import { readTail } from '../last-recorded.ts';
 import { Recorder } from './recorder.ts';
-import { RecorderGate } from './recorder-gate.ts';
+import { RecorderGate, type Uploads } from './uploads.ts';
 import type { RecordingReport } from './recording-report.ts';
-import { readBackups, connectToCluster } from './recorder-probe.ts';
-import { coverage } from '../segments/segments.ts';
+import { chooseStart, connectToCluster, meetsNeed, type NewestBackup, readBackups, type Start } from './start-position.ts';
+import { coverage, readStoredChanges } from '../segments/segments.ts';
 import { PENDING } from './segment-spool.ts';
-import { chooseStart, meetsNeed, type NewestBackup, type Start } from './start-position.ts';
-import { readStoredChanges } from '../segments/stored-segments.ts';
-import type { Uploads } from './uploads.ts';
-import { AuthMonitor } from './auth-monitor.ts';
 
 /** After this time, the daemon restarts the job, which frees what its clients have accumulated. */
 const MAX_RUN_MS = 6 * 60 * 60_000;

@@ -14,9 +14,9 @@ import { watchMember } from '../../etcd/client/watch.ts';
 import type { Store } from '../../store/types.ts';
 import { type Break, RevisionChain } from './revision-chain.ts';
 import { Leases } from './leases.ts';
-import { connectToCluster } from './recorder-probe.ts';
+import { connectToCluster } from './start-position.ts';
 import { SegmentSpool, type SegmentSpoolOptions } from './segment-spool.ts';
-import { Tail } from '../segments/tail.ts';
+import { Tail } from '../segments/frames.ts';
 import { type UploadOptions, Uploads } from './uploads.ts';
 
 export interface RecordRequest extends Omit<SegmentSpoolOptions, 'cluster' | 'uploads' | 'leases' | 'syncedMs' | 'earlier'> {

@@ -3,8 +3,7 @@ import { saltOf } from '../../catalog/history/fingerprints.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import { RevisionChain, type ChainBatch } from './revision-chain.ts';
-import { readEntries, type SegmentEntry } from '../segments/frames.ts';
-import { Tail } from '../segments/tail.ts';
+import { readEntries, type SegmentEntry, Tail } from '../segments/frames.ts';
 
 const salt = saltOf({ cluster: 'prod', clusterId: '1' });
 

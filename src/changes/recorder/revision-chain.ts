@@ -5,8 +5,7 @@
 import type { WatchResponse, WatchEvent } from '../../etcd/transport/watch-parser.ts';
 import { encodeKeyValue, parseKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
-import { encodeEarlier, encodeRecord, PREFIX } from '../segments/frames.ts';
-import { type FirstRecord, MAX_REPLAYED_REVISIONS, Tail, TAIL_REVISIONS } from '../segments/tail.ts';
+import { encodeEarlier, encodeRecord, type FirstRecord, MAX_REPLAYED_REVISIONS, PREFIX, Tail, TAIL_REVISIONS } from '../segments/frames.ts';
 
 /** Why the contiguous range of revisions ended after `last`. */
 export interface Break {

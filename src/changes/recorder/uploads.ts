@@ -9,21 +9,28 @@ import { basename, join } from 'node:path';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { decodeBytes } from '../../archive/decode.ts';
 import { finishSelfChecking } from '../../archive/self-checking.ts';
+import { type Gate, openGate, readGate } from '../../catalog/encryption-gate.ts';
+import type { Catalog } from '../../catalog/types.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
+import { withoutHeadroom } from '../../disk/headroom.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { Signer } from '../../format/sshsig.ts';
-import { Semaphore, semaphoresByName } from '../../util/semaphore.ts';
-import { withoutHeadroom } from '../../disk/headroom.ts';
+import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { encodeHeader, readPrefix } from '../segments/frames.ts';
-import type { RecorderGate } from './recorder-gate.ts';
-import { unresolvedLeases } from './leases.ts';
-import { keepPlainCopy } from '../join/plaintext-copies.ts';
-import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
-import { SegmentWriter } from '../segments/signature.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { isErrno } from '../../util/errno.ts';
 import { makeOwnedDirectory } from '../../util/owner.ts';
+import { Semaphore, semaphoresByName } from '../../util/semaphore.ts';
+import { keepPlainCopy } from '../join/plaintext-copies.ts';
+import { encodeHeader, readPrefix } from '../segments/frames.ts';
+import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.ts';
+import { SegmentWriter } from '../segments/signature.ts';
+import { unresolvedLeases } from './leases.ts';
+
+// § Uploads closed local segments: compresses and encrypts each one, then sends it to every store. An encoded segment
+// stays in the directory until all stores have it, whatever happens to the daemon.
 
 export interface UploadOptions {
   readonly cluster: string;
@@ -303,5 +310,52 @@ async function putOnce(store: Store, key: string, body: Buffer, signal: AbortSig
   } catch (error) {
     // An earlier attempt stored the object, but its response was lost.
     if (!(error instanceof WardenError && error.code === 'object-exists')) throw error;
+  }
+}
+
+// § Keeps the gate of the change log up to date. A recorder runs for hours, while other hosts start or stop encrypting.
+
+type Context = Pick<JobContext, 'config' | 'logger' | 'signal'>;
+
+export class RecorderGate {
+  readonly #cluster: ClusterConfig;
+  readonly #context: Context;
+  #gate: Gate | undefined;
+  #hasRefused = false;
+
+  constructor(cluster: ClusterConfig, context: Context) {
+    this.#cluster = cluster;
+    this.#context = context;
+  }
+
+  /** Reuses a listing of the backups. One that lacks a store does not overrule an earlier decision for encryption. */
+  async update(catalog: Catalog, stores: readonly Store[]): Promise<void> {
+    const gate = await openGate({ settings: this.#cluster, catalog, stores }, this.#context);
+    const wasEncrypting = (this.#gate?.recipients.length ?? 0) > 0;
+    if (catalog.unreachable.length === 0 || !wasEncrypting) this.#gate = gate;
+  }
+
+  async readRecipients(): Promise<readonly string[]> {
+    const { recipients } = this.#gate ?? (await this.#read());
+    return recipients;
+  }
+
+  /** After a refusal, the next call decides anew, because an operator may have ended it. */
+  async admitPlainData(store: Store): Promise<void> {
+    const gate = this.#gate === undefined || this.#hasRefused ? await this.#read() : this.#gate;
+    try {
+      await gate.admitPlainData(store, this.#context.signal);
+    } catch (error) {
+      if (error instanceof WardenError && error.code === 'refused') this.#hasRefused = true;
+      throw error;
+    }
+  }
+
+  async #read(): Promise<Gate> {
+    const { config, logger } = this.#context;
+    const { name, backup } = this.#cluster;
+    this.#hasRefused = false;
+    this.#gate = await withStores(config, backup.stores, logger, (stores) => readGate(name, this.#cluster, stores, this.#context));
+    return this.#gate;
   }
 }

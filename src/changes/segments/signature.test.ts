@@ -14,11 +14,9 @@ import type { Store } from '../../store/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { encodeHeader, encodeRecord, encodeTime, type SegmentEntry } from './frames.ts';
 import { joinSegments } from '../join/join.ts';
-import { prefetchSegments } from './prefetch.ts';
-import { readSegments } from './read-segments.ts';
-import { segmentKey } from './segments.ts';
+import { prefetchSegments, readSegments } from './read-segments.ts';
+import { readStoredChanges, segmentKey } from './segments.ts';
 import { SegmentWriter, readSignedDigest } from './signature.ts';
-import { readStoredChanges } from './stored-segments.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'changes-signature-'));
 afterAll(() => rmSync(directory, { recursive: true }));

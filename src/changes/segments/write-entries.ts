@@ -14,9 +14,9 @@ import {
   encodeTime,
   SEGMENT_SCHEMA,
   type SegmentEntry,
+  Tail,
 } from './frames.ts';
 import { SegmentWriter } from './signature.ts';
-import { Tail } from './tail.ts';
 
 interface Target {
   readonly tool: string;

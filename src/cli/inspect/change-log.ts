@@ -1,9 +1,8 @@
 /** The part of the change log that the arguments and flags of `changes` select. */
 import { loadIdentities } from '../../archive/age/identity.ts';
 import { compareReadings, periodOf } from '../../catalog/find.ts';
-import type { Dated } from '../../changes/dated-changes.ts';
-import { readChangesSince, type Gap } from '../../changes/changes-since.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { type Dated, type Gap, readChangesSince } from '../../changes/dated-changes.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import { clusterText } from '../../util/names.ts';
 import { parseDuration } from '../../util/units.ts';
 import { usageError, WardenError } from '../../errors.ts';

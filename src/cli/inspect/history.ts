@@ -3,7 +3,7 @@ import { newestFor } from '../../catalog/choice.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import { errorDetails, type ErrorDetails, usageError, WardenError } from '../../errors.ts';
 import type { RevisionMark } from '../../format/types.ts';
 import { snapshotSide } from '../../inspect/diff.ts';

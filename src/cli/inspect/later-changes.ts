@@ -1,7 +1,7 @@
 /** Uses the change log to supplement a backup: the value in the newest backup can be older than the lost value. */
 import { readDatedChanges } from '../../changes/dated-changes.ts';
 import type { ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import { periodOf } from '../../catalog/find.ts';
 import { collectDeletions } from '../../inspect/before-deletion/search.ts';
 import { DeletionSearch, type RevisionBeforeDeletions } from '../../inspect/revisions.ts';

@@ -2,7 +2,7 @@
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import type { RecoveryGap, RecoveryWindow, TimedRevision } from '../../changes/recovery-window.ts';
-import { lostSegmentNotes } from '../../changes/segments/stored-segments.ts';
+import { lostSegmentNotes } from '../../changes/segments/segments.ts';
 import { lackingChanges } from '../../changes/store-bases.ts';
 import type { Text } from './text.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterConfig, daemonConfig, recordingLogger } from '../../../test/support/daemon-fakes.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
+import { readStoredChanges } from '../../changes/segments/segments.ts';
 import type { LoadedConfig } from '../../config/load/load.ts';
 import { withChangeStores } from './change-stores.ts';
 

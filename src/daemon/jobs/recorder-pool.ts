@@ -3,7 +3,7 @@
  * clusters whose files are on a different disk get their own process. If that disk hangs, the other clusters continue.
  */
 import { resolve } from 'node:path';
-import { clusterChangesDirectory } from '../../changes/local-directory.ts';
+import { clusterChangesDirectory } from '../../changes/recorder-state.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { WardenError } from '../../errors.ts';
 import { type Mount, mountOf } from '../../util/mounts.ts';

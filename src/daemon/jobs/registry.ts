@@ -180,7 +180,7 @@ export const JOBS = {
     lane: 'copy',
     order: 1,
     exclusive: false,
-    run: async (request: ClusterRequest, context) => (await import('../../changes/recorder/deliver.ts')).deliverChanges(request, context),
+    run: async (request: ClusterRequest, context) => (await import('../../changes/recorder/leftovers.ts')).deliverChanges(request, context),
   },
   join: {
     lane: 'heavy',
@@ -188,7 +188,7 @@ export const JOBS = {
     exclusive: false,
     run: async ({ cluster }: ClusterRequest, context) => {
       const [{ joinChanges }, { checkDeletedObjects }] = await Promise.all([
-        import('../../changes/join/join-job.ts'),
+        import('../../changes/join/join.ts'),
         import('../../doctor/backups/deleted-objects.ts'),
       ]);
       const askOwner = () =>

@@ -7,7 +7,7 @@ import { generationFor, isIdentifiedAs } from '../../catalog/generations/owner.t
 import { unseenBackupsOf } from '../../catalog/generations/before-first-backup.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { newestPointAfter } from '../../changes/newest-point.ts';
-import type { StoredChanges } from '../../changes/segments/stored-segments.ts';
+import type { StoredChanges } from '../../changes/segments/segments.ts';
 import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { openMaintenanceClient } from '../../etcd/kv/maintenance-client.ts';

@@ -1,6 +1,5 @@
 /** Searches for objects that were deleted shortly before their namespace, as Helm and Flux do. */
-import { chooseSegments, type RevisionRange } from '../../changes/segments/segments.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { chooseSegments, type RevisionRange, type StoredSegment } from '../../changes/segments/segments.ts';
 import { objectsOf } from '../../kubernetes/json.ts';
 import { isUninstallingRelease, type KubernetesObject } from '../../kubernetes/objects.ts';
 import { locationOfKey, OPENSHIFT_KUBERNETES } from '../../kubernetes/resources.ts';

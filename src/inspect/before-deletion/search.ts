@@ -1,5 +1,5 @@
 /** Searches for the last state before a deletion: of one key or Kubernetes object, of a prefix, or of a kind. */
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { isEncryptedAtRest } from '../../mvcc/kubernetes.ts';
 import { differences, noDifferences, snapshotSide } from '../diff.ts';
 import type { Keyring } from '../keyring.ts';

@@ -3,8 +3,8 @@
  * live keys are the fallback.
  */
 import { loadIdentities } from '../../archive/age/identity.ts';
-import { readChangesSince } from '../../changes/changes-since.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { readChangesSince } from '../../changes/dated-changes.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';

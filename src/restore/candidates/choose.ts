@@ -3,7 +3,7 @@ import { acceptedBackups, newestFor } from '../../catalog/choice.ts';
 import { requireLatestWithData } from '../../catalog/generations/emptied.ts';
 import { acceptedAlternativeTo, requireSignedMarks } from '../../catalog/latest-checks.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import type { JobContext } from '../../context.ts';
 import type { PeerObservation } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';

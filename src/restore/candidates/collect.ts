@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { newestFor } from '../../catalog/choice.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { findProcessUsing } from '../../data-dir/in-use.ts';
 import { asError, messageWithHint, usageError, WardenError } from '../../errors.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';

@@ -8,7 +8,7 @@
 import { restoreRecordsIn } from '../../catalog/generations/announcements.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { clusterIdsOf } from '../../catalog/generations/cluster-ids.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { asError } from '../../errors.ts';
 import { type PortState, probeEndpoints, probePort } from '../../etcd/cluster/address-probes.ts';
 import { hex } from '../../etcd/ids.ts';

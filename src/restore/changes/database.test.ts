@@ -5,7 +5,7 @@ import { type Change, recordsOf } from '../../../test/support/database/records.t
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { Backup } from '../../catalog/types.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
-import { Tail } from '../../changes/segments/tail.ts';
+import { Tail } from '../../changes/segments/frames.ts';
 import { HistoryContinuityCheck } from './database.ts';
 
 const { signal } = new AbortController();

@@ -4,10 +4,8 @@
  * reported later decides.
  */
 import { findFirstDifference } from '../../changes/join/compare.ts';
-import { decodingBytesOf } from '../../changes/segments/prefetch.ts';
-import { readSegments, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
-import { chooseSegments, overlappingPairs, type RevisionRange } from '../../changes/segments/segments.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import { decodingBytesOf, type ReadSegmentOptions, readSegments } from '../../changes/segments/read-segments.ts';
+import { chooseSegments, overlappingPairs, type RevisionRange, type StoredSegment } from '../../changes/segments/segments.ts';
 import { WardenError } from '../../errors.ts';
 import { readAhead } from '../../store/read/read-ahead.ts';
 import { maxOf } from '../../util/values.ts';

@@ -13,8 +13,14 @@ import {
   type RestorePath,
 } from '../../changes/point-in-time.ts';
 import { readFirstMark, readMarks, type ReadSegmentOptions } from '../../changes/segments/read-segments.ts';
-import { chooseSegments, coverage } from '../../changes/segments/segments.ts';
-import { lostSegmentNotes, lostSegments, readStoredChanges, type StoredSegment } from '../../changes/segments/stored-segments.ts';
+import {
+  chooseSegments,
+  coverage,
+  lostSegmentNotes,
+  lostSegments,
+  readStoredChanges,
+  type StoredSegment,
+} from '../../changes/segments/segments.ts';
 import { dataTimeMs, firstRevision } from '../../changes/recovery-window.ts';
 import { WardenError } from '../../errors.ts';
 import { formatDurationShort } from '../../util/units.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { seedBackup } from '../../../test/support/backups/backups.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/load.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { randomRecoveryPoint } from './recovery-point.ts';
 
 const { signal } = new AbortController();

@@ -3,7 +3,7 @@ import { backupsFor, isEligible } from '../../catalog/choice.ts';
 import type { Backup, Catalog, Trust } from '../../catalog/types.ts';
 import { continuedRanges, findRestorePath, type RestorePath } from '../../changes/point-in-time.ts';
 import { firstRevision } from '../../changes/recovery-window.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { type ErrorCode, WardenError } from '../../errors.ts';
 
 /** A point in time to restore: a backup, and the change log segments that lead from it to a later revision. */

@@ -3,7 +3,7 @@ import { withFile } from '../../archive/file-access.ts';
 import { openBolt } from '../../boltdb/bolt.ts';
 import { fingerprintOf } from '../../catalog/history/fingerprints.ts';
 import { firstRecordOf } from '../../changes/recorder/revision-chain.ts';
-import { TAIL_REVISIONS } from '../../changes/segments/tail.ts';
+import { TAIL_REVISIONS } from '../../changes/segments/frames.ts';
 import { asError } from '../../errors.ts';
 import { watchMember } from '../../etcd/client/watch.ts';
 import type { WatchResponse } from '../../etcd/transport/watch-parser.ts';

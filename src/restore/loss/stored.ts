@@ -6,7 +6,7 @@ import { unseenBackupsOf } from '../../catalog/generations/before-first-backup.t
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import { type Backup, type Catalog, isImported } from '../../catalog/types.ts';
 import { MAX_SEGMENT_BYTES, readTail } from '../../changes/last-recorded.ts';
-import { readStoredChanges, type StoredChanges } from '../../changes/segments/stored-segments.ts';
+import { readStoredChanges, type StoredChanges } from '../../changes/segments/segments.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { lossSentences, type Reconstruction, type ValueCheck } from '../from-member/reconstruction.ts';

@@ -4,7 +4,7 @@ import { GENERATION_TWO, type ManifestFields } from '../../../test/support/backu
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { newerRestorePoints } from './newer-restore-points.ts';
 
 const day = (time: string): string => `2026-11-22T${time}:00.000Z`;

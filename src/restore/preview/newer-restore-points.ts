@@ -2,7 +2,7 @@
 import { backupsFor } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import { findRestorePath, restorableRanges } from '../../changes/point-in-time.ts';
-import type { StoredSegment } from '../../changes/segments/stored-segments.ts';
+import type { StoredSegment } from '../../changes/segments/segments.ts';
 import { firstRevision, revisionClock } from '../../changes/recovery-window.ts';
 
 export interface NewerRestorePoint {

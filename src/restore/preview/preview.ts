@@ -2,7 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { blame } from '../../boltdb/errors.ts';
 import type { Catalog } from '../../catalog/types.ts';
-import { readStoredChanges } from '../../changes/segments/stored-segments.ts';
+import { readStoredChanges } from '../../changes/segments/segments.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, errorDetails, type ErrorDetails, WardenError } from '../../errors.ts';

@@ -1,6 +1,6 @@
 /** Reads the running cluster as one side of a comparison. */
 import { openBolt } from '../../boltdb/bolt.ts';
-import { TAIL_REVISIONS } from '../../changes/segments/tail.ts';
+import { TAIL_REVISIONS } from '../../changes/segments/frames.ts';
 import { WardenError } from '../../errors.ts';
 import { MemberClient } from '../../etcd/client/member-client.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';

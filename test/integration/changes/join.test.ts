@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { askSoleOwner } from '../../support/backups/clearance.ts';
 import { encodeRecordStart } from '../../../src/changes/segments/frames.ts';
-import { joinChanges } from '../../../src/changes/join/join-job.ts';
+import { joinChanges } from '../../../src/changes/join/join.ts';
 import { checkDeletedObjects } from '../../../src/doctor/backups/deleted-objects.ts';
 import { encodeKeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision } from '../../../src/mvcc/revision.ts';

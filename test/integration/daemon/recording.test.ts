@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { coverage, listSegments, type RevisionRange, type Segment } from '../../../src/changes/segments/segments.ts';
-import { AuthMonitor } from '../../../src/changes/recorder/auth-monitor.ts';
+import { AuthMonitor } from '../../../src/changes/recorder/monitors.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';

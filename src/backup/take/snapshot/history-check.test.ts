@@ -7,7 +7,7 @@ import { type Random, seeded } from '../../../../test/support/random.ts';
 import { recordsOf, type Change } from '../../../../test/support/database/records.ts';
 import { type Bolt, openBolt } from '../../../boltdb/bolt.ts';
 import { saltOf } from '../../../catalog/history/fingerprints.ts';
-import { Tail } from '../../../changes/segments/tail.ts';
+import { Tail } from '../../../changes/segments/frames.ts';
 import { withNewBackup } from '../../../catalog/assemble.ts';
 import { readCatalog } from '../../../catalog/load.ts';
 import type { Catalog } from '../../../catalog/types.ts';

@@ -7,10 +7,10 @@ import type { JobContext } from '../../context.ts';
 import { encodeKeyValue } from '../../mvcc/key-value.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
-import { changesDirectory } from '../local-directory.ts';
-import { deliverChanges } from './deliver.ts';
+import { changesDirectory } from '../recorder-state.ts';
+import { deliverChanges } from './leftovers.ts';
 import { encodeRecord, SEGMENT_SCHEMA } from '../segments/frames.ts';
-import { LocalSegment } from './local-segment.ts';
+import { LocalSegment } from './segment-spool.ts';
 
 const HOUR = 60 * 60_000;
 const value = encodeKeyValue({
