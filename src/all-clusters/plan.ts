@@ -1,5 +1,5 @@
 /** Decides which clusters a command without `--cluster` works on. */
-import { usesStore } from '../config/load/cluster-scope.ts';
+import { usesStore } from '../config/load/cross-checks.ts';
 import type { LoadedConfig } from '../config/load/load.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';

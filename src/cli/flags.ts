@@ -1,5 +1,5 @@
 /** Flags that several commands share or show in their help. */
-import { NOTIFY_KINDS, urlOptionOf } from '../config/options/channels.ts';
+import { NOTIFY_KINDS, urlOptionOf } from '../config/options/daemon.ts';
 
 /** These flags connect and authenticate to etcd. */
 export const ETCD_FLAGS = ['endpoints', 'cacert', 'cert', 'key', 'tls-server-name', 'user', 'password-file'];

@@ -11,7 +11,7 @@ export interface Call {
   readonly flags: ReadonlySet<string>;
 }
 
-/** `options/flag-scope.ts` says which options each task acts on. */
+/** `options/flags.ts` says which options each task acts on. */
 export type Task = 'configure' | 'back-up' | 'assess' | 'maintain' | 'restore' | 'retain' | 'decrypt' | 'encrypt';
 
 export interface CommandTraits {

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { NOTIFY_KINDS } from '../config/options/channels.ts';
+import { NOTIFY_KINDS } from '../config/options/daemon.ts';
 import { messageFor, rejection } from './payloads.ts';
 import type { Notice } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** Completes suggested commands from the configuration of a cluster. The daemon has no command line to repeat. */
 import { DEFAULT_KEY_PREFIX, UNNAMED_CLUSTER } from '../config/options/cluster.ts';
-import { actsOnFlag } from '../config/options/flag-scope.ts';
+import { actsOnFlag } from '../config/options/flags.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';

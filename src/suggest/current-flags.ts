@@ -3,8 +3,7 @@
  * messages do not know how the current command was invoked, so the missing flags are added at print time.
  */
 import { traitsOf } from '../config/command-traits.ts';
-import { actsOnFlag } from '../config/options/flag-scope.ts';
-import { camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
+import { actsOnFlag, camelCase, flagOptions, type FlagScope } from '../config/options/flags.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';

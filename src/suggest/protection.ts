@@ -1,6 +1,6 @@
 /** Keeps a suggested command from protecting a backup less than the command or the daemon that prints it. */
 import { type Call, type CommandName, leadsToBackup, traitsOf } from '../config/command-traits.ts';
-import { actsOnFlag } from '../config/options/flag-scope.ts';
+import { actsOnFlag } from '../config/options/flags.ts';
 import { PROTECTION_FLAGS, type ProtectionFlag, protectionValuesOf } from '../config/protection.ts';
 import type { ClusterConfig } from '../config/types.ts';
 

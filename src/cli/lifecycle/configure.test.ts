@@ -3,7 +3,7 @@ import { recordedOutput } from '../../../test/support/recorded-output.ts';
 import { flagName } from '../../config/options/option.ts';
 import { OPTIONS } from '../../config/options/table.ts';
 import { COMMANDS } from '../commands.ts';
-import { actsOnFlag } from '../../config/options/flag-scope.ts';
+import { actsOnFlag } from '../../config/options/flags.ts';
 import { commandFlags } from '../help/flags.ts';
 import { buildProgram } from '../run.ts';
 import { runCli } from '../../../test/support/run-cli.ts';

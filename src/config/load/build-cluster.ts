@@ -1,18 +1,25 @@
 /** Builds the configuration of a cluster. */
-import { buildEncryption } from './build-encryption.ts';
-import { buildMaintenance } from './build-maintenance.ts';
-import { ambiguityOf, checkRetention, hasRule, type OwnRetention, withStoreRetention } from './build-retention.ts';
-import { buildSigning } from './build-signing.ts';
+import { createPublicKey } from 'node:crypto';
+import { isImageInPod } from '../../util/container.ts';
+import { orUndefined } from '../../util/fallback.ts';
+import { maskQuery } from '../../util/net/mask-query.ts';
+import { secretKeyHint } from '../../util/pod-hints.ts';
+import { publicKeyLine, RAW_KEY_LENGTH } from '../../util/ssh-fields.ts';
+import { closest, didYouMean } from '../../util/suggestions.ts';
+import { formatDuration } from '../../util/units.ts';
 import { defaultMaxAgeMs, runGaps } from '../formats/cron.ts';
 import { isLoopback } from '../formats/endpoint.ts';
-import { CLUSTER_OPTIONS } from '../options/cluster.ts';
-import type { Schedule } from '../values.ts';
-import type { Section } from './section.ts';
-import { closest, didYouMean } from '../../util/suggestions.ts';
+import { parsePrivateKey, parsePublicKeys, UnusableKey } from '../formats/signing-keys.ts';
 import { ambiguousZone } from '../formats/time-zone.ts';
-import { formatDuration } from '../../util/units.ts';
-import { isImageInPod } from '../../util/container.ts';
-import { secretKeyHint } from '../../util/pod-hints.ts';
+import { CLUSTER_OPTIONS } from '../options/cluster.ts';
+import { DEFAULT_KEEP } from '../options/maintenance.ts';
+import type { SIGNING_OPTIONS } from '../options/signing.ts';
+import type { Schedule, Secret, Values } from '../values.ts';
+import { ambiguityOf, checkRetention, hasRule, type OwnRetention, withStoreRetention } from './build-retention.ts';
+import { maskText, unreadable } from './problems.ts';
+import type { Section } from './section.ts';
+
+// § Builds the configuration of a cluster.
 
 export const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
 
@@ -205,4 +212,136 @@ export function warnAboutTimeZone(path: string, section: Section): void {
 
 function withScheme(endpoint: string, secure: boolean): string {
   return /^https?:\/\//.test(endpoint) ? endpoint : `${secure ? 'https' : 'http'}://${endpoint}`;
+}
+
+// § Builds the encryption settings, with what their origin says about the operator's intent.
+
+export interface EncryptionConfig {
+  readonly recipients: readonly string[];
+  readonly identity: Secret | undefined;
+  /**
+   * * `named`: the file or a flag names the identity.
+   * * `found`: it is a credential or an environment variable, or the default file has it for this store.
+   * * `borrowed`: it may not fit these backups. The default file has it for other stores, or it is a variable beside a file.
+   */
+  readonly identityOrigin?: 'named' | 'found' | 'borrowed';
+  /**
+   * What the default file says about the data of a call with flags.
+   * * `inherited`: the key comes from it.
+   * * `unread`: a mistake in it may hide a key.
+   * * `same-store`: it uses this store, but seemingly for another etcd.
+   */
+  readonly hostFile?: 'inherited' | 'unread' | 'same-store' | undefined;
+  /** A value of `--recipients` is empty, which usually means that a shell variable is not set. */
+  readonly hasEmptyRecipientsFlag?: true;
+}
+
+function buildEncryption(section: Section, { recipients, identity }: EncryptionConfig): EncryptionConfig {
+  const originOf = (option: string): string => section.entry(`encryption.${option}`).origin.kind;
+  const isNamed = ['identity', 'identityFile'].some((option) => ['file', 'flag'].includes(originOf(option)));
+  const isBesideFile = !section.context.fileless && ['identity', 'identityFile'].some((option) => originOf(option) === 'environment');
+  const hasEmptyRecipientsFlag = section.hasEmptyFlag('encryption.recipients');
+  return {
+    recipients,
+    identity,
+    ...(identity !== undefined && { identityOrigin: isNamed ? 'named' : isBesideFile ? 'borrowed' : 'found' }),
+    ...(hasEmptyRecipientsFlag && { hasEmptyRecipientsFlag }),
+  };
+}
+
+// § Builds the part of a cluster's configuration for compaction, defragmentation and the NOSPACE alarm.
+
+const METRICS_URL = /^https?:\/\/(\{host\}|\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+)(:\d{1,5})?(\/[\x21-\x7e]*)?$/;
+
+function buildMaintenance(section: Section, { maintenance, tls }: Values<typeof CLUSTER_OPTIONS>) {
+  const { emergencyKeepMs, emergencyKeepRevisions, metricsUrl, metricsCaFile, metricsCertFile, metricsKeyFile, ...others } = maintenance;
+  section.checkPair('maintenance.metricsCertFile', 'maintenance.metricsKeyFile');
+  if (metricsUrl !== undefined && !METRICS_URL.test(metricsUrl)) {
+    const value = JSON.stringify(maskText(maskQuery(metricsUrl)));
+    section.problem('maintenance.metricsUrl', 'a URL such as http://{host}:2381/metrics', { value });
+  }
+  // If it is set, `keep` overrides the retention of etcd. Added protection must not do that, so it applies beside the default.
+  const minKeep = section.entry('maintenance.keep').isAdded === true ? maintenance.keep : undefined;
+  const isLonger = minKeep !== undefined && 'ms' in minKeep && minKeep.ms > DEFAULT_KEEP.ms;
+  return {
+    ...others,
+    ...(minKeep !== undefined && { minKeep, keep: isLonger ? minKeep : DEFAULT_KEEP }),
+    emergencyKeep: { revisions: emergencyKeepRevisions, ms: emergencyKeepMs },
+    /** These options give way to NOSPACE, or to etcd's own retention, unless they are set. Undefined if the user has not set the option. */
+    setBy: {
+      compaction: maintenance.compaction === 'off' ? setBy(section, 'compaction') : undefined,
+      emergencyKeep: setBy(section, 'emergencyKeep', 'emergencyKeepRevisions'),
+      allowSingleMember: setBy(section, 'allowSingleMember'),
+      settle: setBy(section, 'settle'),
+      keep: minKeep === undefined ? setBy(section, 'keep') : undefined,
+    },
+    metrics: {
+      /** `{host}` stands for the host of each member. If undefined, the member's client URL is used. */
+      url: metricsUrl,
+      caFile: metricsCaFile ?? tls.caFile,
+      certFile: metricsCertFile ?? tls.certFile,
+      keyFile: metricsKeyFile ?? tls.keyFile,
+    },
+  };
+}
+
+function setBy(section: Section, ...paths: readonly string[]): 'flag' | 'configuration' | undefined {
+  const kinds = paths.map((path) => section.entry(`maintenance.${path}`).origin.kind);
+  if (kinds.includes('flag')) return 'flag';
+  return kinds.every((kind) => kind === 'default') ? undefined : 'configuration';
+}
+
+// § Builds the signing configuration.
+
+type Signing = Values<typeof SIGNING_OPTIONS>['signing'] & {
+  /**
+   * What the default file says about the trusted keys of a call with flags.
+   * * `inherited`: they come from it.
+   * * `if-signed`: they come from it, and apply only to stores that have a backup with their signature.
+   * * `unread`: a mistake in it may hide them, so any signer of a backup counts.
+   */
+  readonly hostFile?: 'inherited' | 'if-signed' | 'unread' | undefined;
+};
+
+function buildSigning(section: Section, { key, trusted: listed }: Signing): Signing {
+  const { fileless, uses } = section.context;
+  const isInherited = (path: string): boolean => fileless && section.entry(path).isAdded === true;
+  // What is wrong with the default file must not stop a call with flags.
+  const trusted = isInherited('signing.trusted') ? listed : trustedKeys(section, listed);
+  const isOwn = !['signing.trusted', 'signing.key', 'signing.keyFile'].some(isInherited);
+  // A host that only restores may have the same configuration file, but not the key.
+  if (isOwn && uses.includes('daemon') && trusted.length > 0 && key !== undefined) {
+    // An unusable key has already been reported.
+    const own = orUndefined(() => publicLineOf(key.read()));
+    if (own !== undefined && !trusted.includes(own))
+      section.problem('signing.trusted', 'the public key of signing.key as well', {
+        suggestion: `add '${own}', otherwise the backups of this host are not trusted`,
+      });
+  }
+  return { key, trusted };
+}
+
+/** An unreadable file stays in the list: it matches no key, whereas an empty list would trust every backup. */
+function trustedKeys(section: Section, listed: readonly string[] = []): readonly string[] {
+  const { files, uses } = section.context;
+  const keys = listed.flatMap((item) => {
+    if (item.startsWith('ssh-')) return [item];
+    try {
+      return parsePublicKeys(files.read(item));
+    } catch (error) {
+      if (!uses.includes('stores')) return [item];
+      if (error instanceof UnusableKey) section.problem('signing.trusted', `${error.message}, in ${item}`);
+      else
+        section.problem('signing.trusted', 'readable public key files', {
+          value: JSON.stringify(item),
+          ...unreadable(item, error),
+        });
+      return [item];
+    }
+  });
+  return [...new Set(keys)];
+}
+
+function publicLineOf(text: string): string {
+  return publicKeyLine(createPublicKey(parsePrivateKey(text)).export({ type: 'spki', format: 'der' }).subarray(-RAW_KEY_LENGTH));
 }

@@ -1,7 +1,6 @@
 /** Builds the top level of the configuration. */
 import { isLoopback } from '../formats/endpoint.ts';
-import { NOTIFY_KINDS, type NotifyKind, secretOptionOf, urlOptionOf } from '../options/channels.ts';
-import { DAEMON_OPTIONS } from '../options/daemon.ts';
+import { DAEMON_OPTIONS, NOTIFY_KINDS, type NotifyKind, secretOptionOf, urlOptionOf } from '../options/daemon.ts';
 import type { Section } from './section.ts';
 import type { Secret } from '../values.ts';
 

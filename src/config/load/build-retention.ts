@@ -1,6 +1,6 @@
 /** Combines the retention options of a cluster with those of its stores. */
 import type { CLUSTER_OPTIONS } from '../options/cluster.ts';
-import type { STORE_LIFECYCLE_OPTIONS } from '../options/store-lifecycle.ts';
+import type { STORE_LIFECYCLE_OPTIONS } from '../options/store.ts';
 import { RETENTION, STORE_RETENTION_OPTIONS } from '../options/store-retention.ts';
 import { WardenError } from '../../errors.ts';
 import { fieldOf, type Values } from '../values.ts';

@@ -1,12 +1,11 @@
 /** Builds the configuration of a store. */
 import { isLoopback } from '../formats/endpoint.ts';
 import { checkAmazonBucket, checkGoogleBucket } from '../formats/store-address.ts';
-import { AZURE_STORE_OPTIONS, GS_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS } from '../options/store.ts';
+import { AZURE_STORE_OPTIONS, GS_STORE_OPTIONS, LOCAL_STORE_OPTIONS, S3_STORE_OPTIONS, STORE_LIFECYCLE_OPTIONS } from '../options/store.ts';
 import { warnAboutTimeZone } from './build-cluster.ts';
 import { buildStoreRetention, type OwnRetention } from './build-retention.ts';
 import type { Section } from './section.ts';
 import type { UnexpandedValue } from './unexpanded.ts';
-import { STORE_LIFECYCLE_OPTIONS } from '../options/store-lifecycle.ts';
 
 export interface LocalStoreConfig extends ReturnType<typeof buildLocalStore>, OwnRetention {
   /** Why a daemon job must not touch this store. Set only in the configuration of such a job. */

@@ -1,13 +1,18 @@
-/** Chooses and reads the configuration file. */
+/** Chooses and reads the configuration file, and summarizes it. */
+import { createHash } from 'node:crypto';
 import { resolve } from 'node:path';
-import { command } from '../../util/quote.ts';
-import { readFailure, type FileAccess } from './file-access.ts';
-import type { Environment, Flags } from './given-values.ts';
-import { envNameOfFlag, type Origin } from '../options/option.ts';
-import { isDenied, permissionHint, SUDO_HINT } from '../../util/permission.ts';
-import { type ConfigProblem, unreadable } from './problems.ts';
-import { DEFAULT_FILE } from './default-file.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
+import { isDenied, permissionHint, SUDO_HINT } from '../../util/permission.ts';
+import { command } from '../../util/quote.ts';
+import { envNameOfFlag, type Origin } from '../options/option.ts';
+import { OPTIONS } from '../options/table.ts';
+import { DEFAULT_FILE } from './default-file.ts';
+import { type FileAccess, readFailure } from './file-access.ts';
+import type { Environment, Flags } from './given-values.ts';
+import { type ConfigProblem, maskCredentials, unreadable } from './problems.ts';
+import type { FileContent, FileSection } from './yaml-file.ts';
+
+// § Chooses and reads the configuration file.
 
 export interface ChosenFile {
   /** An absolute path. */
@@ -76,4 +81,26 @@ function namedFile(flags: Flags, env: Environment): { path: string; origin: Orig
   const name = envNameOfFlag('config');
   const variable = env[name];
   return variable === undefined || variable === '' ? undefined : { path: variable, origin: { kind: 'environment', name } };
+}
+
+// § Summarizes a configuration file, so that `status` can tell whether the daemon has loaded it.
+
+/** Comments and the order of the keys do not count. Secrets do not either, because the digest is stored in etcd. */
+export function fileDigestOf({ daemon, clusters, stores }: FileContent): string {
+  const lines = [
+    ...linesOf('', daemon),
+    ...[...clusters].flatMap(([name, section]) => linesOf(`clusters.${name}.`, section)),
+    ...[...stores].flatMap(([name, section]) => linesOf(`stores.${name}.`, section)),
+  ];
+  return createHash('sha256').update(JSON.stringify(lines.toSorted())).digest('hex').slice(0, 16);
+}
+
+function linesOf(prefix: string, { scope, given }: FileSection): string[] {
+  return (scope === undefined ? [] : OPTIONS[scope]).flatMap(({ path, format }) => {
+    const value = given.get(path)?.value;
+    if (value === undefined) return [];
+    const text = String(value);
+    const isPlainSecret = format === 'secret' && !/^(env|file|credential):/.test(text);
+    return [`${prefix}${path}=${isPlainSecret ? '' : maskCredentials(text)}`];
+  });
 }

@@ -1,21 +1,22 @@
 /** Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions. */
+import { pushAll } from '../../util/arrays.ts';
+import { howToMakePrivate } from '../../util/permission.ts';
+import { closest, didYouMean } from '../../util/suggestions.ts';
 import { azureEndpoint, isGoogleEndpoint } from '../formats/store-address.ts';
+import { envName, envNameOfFlag, flagName, type Option, type Origin } from '../options/option.ts';
+import { STORE_TYPES, type StoreType } from '../options/store.ts';
+import { OPTIONS, WATCHED } from '../options/table.ts';
+import { protectionVariablesOf } from '../protection.ts';
+import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import type { ChosenFile } from './choose-file.ts';
 import { DEFAULT_FILE } from './default-file.ts';
 import type { FileAccess } from './file-access.ts';
-import { givenNames, INSECURE_TRANSPORT, type Environment, type Flags } from './given-values.ts';
-import { envName, envNameOfFlag, flagName, type Option, type Origin } from '../options/option.ts';
-import { STORE_TYPES, type StoreType } from '../options/store.ts';
-import { OPTIONS } from '../options/table.ts';
-import { WATCHED } from '../options/watched.ts';
-import type { ConfigProblem } from './problems.ts';
+import { type Environment, type Flags, givenNames, INSECURE_TRANSPORT } from './given-values.ts';
+import type { ConfigError, ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
-import { pushAll } from '../../util/arrays.ts';
-import { closest, didYouMean } from '../../util/suggestions.ts';
-import { protectionVariablesOf } from '../protection.ts';
-import type { ClusterConfig, Config, StoreConfig } from '../types.ts';
 import type { FileContent } from './yaml-file.ts';
-import { howToMakePrivate } from '../../util/permission.ts';
+
+// § Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions.
 
 interface LoadContext {
   readonly flags: Flags;
@@ -198,4 +199,50 @@ function warnAboutSimilarNames(loading: LoadContext, prefix: string, names: read
     const suggestion = closest(name.slice(prefix.length), suffixes);
     if (suggestion !== undefined) loading.warnings.push(`${name} is unknown; did you mean ${prefix}${suggestion}?`);
   }
+}
+
+// § With several clusters, a warning or a missing file concerns only the commands that use its cluster.
+
+/** Which clusters a command uses. Without `--cluster`, `selected` means none, and `selected-or-all` means all. */
+export type ClusterScope = 'all' | 'selected' | 'selected-or-all';
+
+/** What loading has found about one of several clusters. */
+export interface ClusterNotes {
+  readonly warnings: readonly string[];
+  /** A file or a secret of the cluster, or of one of its stores, cannot be read. */
+  readonly error: ConfigError | undefined;
+  /** The stores of its backups and its change log, whatever `--from` and `--to` say. */
+  readonly storesInFile: readonly string[];
+}
+
+export function usedClustersOf({ clusters }: Config, scope: ClusterScope, selected: string | undefined): string[] {
+  const names = Object.keys(clusters);
+  const usesAll = scope === 'all' || (scope === 'selected-or-all' && selected === undefined);
+  return usesAll ? names : names.filter((name) => name === selected);
+}
+
+/** Returns `prod` for `clusters.prod.endpoints`. */
+export function clusterOfPath(path: string): string | undefined {
+  return /^clusters\.([^.]+)\./.exec(path)?.[1];
+}
+
+/**
+ * Returns the clusters that a problem affects, if it spares the others. A mistake in the file or in a flag spares none.
+ * @param namedStores the stores of `--from` and `--to`
+ */
+export function affectedClustersOf(problem: ConfigProblem, config: Config, namedStores: readonly string[]): string[] | undefined {
+  if (problem.isUnreadable !== true || problem.origin.kind === 'flag') return undefined;
+  const cluster = clusterOfPath(problem.path);
+  if (cluster !== undefined) return [cluster];
+
+  const store = /^stores\.([^.]+)\./.exec(problem.path)?.[1];
+  if (store === undefined || namedStores.includes(store) || config.watched !== undefined) return undefined;
+  const clusters = Object.values(config.clusters);
+  const users = clusters.filter((each) => usesStore(each, store));
+  return users.length === clusters.length ? undefined : users.map(({ name }) => name);
+}
+
+/** Commands use all stores for a cluster that has none. */
+export function usesStore({ backup: { stores } }: ClusterConfig, store: string): boolean {
+  return stores.length === 0 || stores.includes(store);
 }

@@ -6,22 +6,29 @@ import { withKeepVariables, withProtection, withProtectionVariables } from './ad
 import { buildCluster } from './build-cluster.ts';
 import { buildDaemon } from './build-daemon.ts';
 import { buildStore } from './build-store.ts';
-import { chooseFile, type ChosenFile } from './choose-file.ts';
+import { chooseFile, type ChosenFile, fileDigestOf } from './choose-file.ts';
 import { blameClusterDefaults, CLUSTER_DEFAULTS, INHERITABLE_OPTIONS } from './cluster-defaults.ts';
-import { affectedClustersOf, type ClusterNotes, clusterOfPath, type ClusterScope, usedClustersOf } from './cluster-scope.ts';
+import {
+  affectedClustersOf,
+  checkFileAccess,
+  checkWithFile,
+  checkWithoutFile,
+  type ClusterNotes,
+  clusterOfPath,
+  type ClusterScope,
+  usedClustersOf,
+  warnAboutChangesDirectory,
+  warnAboutTypos,
+} from './cross-checks.ts';
 import { DEFAULT_FILE } from './default-file.ts';
-import { checkFileAccess, checkWithFile, checkWithoutFile, warnAboutChangesDirectory, warnAboutTypos } from './cross-checks.ts';
 import { realFiles, type FileAccess } from './file-access.ts';
-import { fileDigestOf } from './file-digest.ts';
 import type { FormatContext } from '../formats/value-formats.ts';
 import { etcdctlForcesTls, etcdctlGiven, mergeGiven, type Environment, type Flags } from './given-values.ts';
 import { UNNAMED_CLUSTER } from '../options/cluster.ts';
 import { envNameOfFlag, type Option, type Origin, type Use } from '../options/option.ts';
-import { OPTIONS } from '../options/table.ts';
+import { OPTIONS, WATCHED, watchedGiven } from '../options/table.ts';
 import { belowPrefix, splitClusterName } from '../store-prefix.ts';
-import { WATCHED, watchedGiven } from '../options/watched.ts';
-import { joinedStoresWarningsOf } from './joined-stores.ts';
-import { lookAlikeWarningsOf, withLookAlikes } from './look-alikes.ts';
+import { checkStoreSlips, joinedStoresWarningsOf, lookAlikeWarningsOf, type NewStoreWarning, withLookAlikes } from './slips.ts';
 import { ConfigError, type ConfigProblem } from './problems.ts';
 import { resolveSection, type Entry, type Given, type GivenValue } from './schema.ts';
 import { findCredentialPath, isPlain } from './secret.ts';
@@ -33,7 +40,6 @@ import { readYaml, type FileContent, type FileSection } from './yaml-file.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { permissionHint } from '../../util/permission.ts';
 import { isStandaloneContainer } from '../../util/container.ts';
-import { checkStoreSlips, type NewStoreWarning } from './store-slips.ts';
 
 export interface LoadInput {
   /** The result of commander's `opts()`. Flags that are not configuration options are ignored. */

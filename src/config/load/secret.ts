@@ -1,21 +1,20 @@
-/**
- * Resolves secrets from files, environment variables, systemd credentials or the configuration file. Secrets are
- * checked during loading, so that a missing secret is a configuration error instead of a failure of the next backup.
- */
+/** Resolves secrets from files, environment variables, systemd credentials or the configuration file. */
 import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../../errors.ts';
+import { isImageInPod } from '../../util/container.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { withoutLineBreaks } from '../../util/line-breaks.ts';
-import { readFailure, type FileAccess } from './file-access.ts';
+import { howToMakePrivate, isDenied, permissionHintFor } from '../../util/permission.ts';
+import { secretKeyHint } from '../../util/pod-hints.ts';
 import type { SecretValidator } from '../formats/secret-validators.ts';
 import type { Origin } from '../options/option.ts';
-import { HIDDEN_PATH_NOTE, mayBePastedSecret } from './pasted-secret.ts';
+import type { Secret, SecretSource } from '../values.ts';
+import { type FileAccess, readFailure } from './file-access.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
-import type { Secret, SecretSource } from '../values.ts';
-import { howToMakePrivate, isDenied, permissionHintFor } from '../../util/permission.ts';
-import { isImageInPod } from '../../util/container.ts';
-import { secretKeyHint } from '../../util/pod-hints.ts';
+
+// § Resolves secrets from files, environment variables, systemd credentials or the configuration file. Secrets are
+// checked during loading, so that a missing secret is a configuration error instead of a failure of the next backup.
 
 export interface SecretContext {
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -298,4 +297,20 @@ function warnWhenReadable(path: string, option: string, context: SecretContext):
 function rank(origin: Origin): number {
   if (origin.kind === 'environment') return origin.name.startsWith('ETCDCTL_') ? 1 : 2;
   return origin.kind === 'flag' ? 3 : 0;
+}
+
+// § Keeps a secret out of errors if it was pasted in place of the path of its file.
+
+export const HIDDEN_PATH_NOTE = 'its value is not shown, because it may be a secret instead of a path';
+
+const EVIDENT_PATH = /^(?:\.{0,2}\/|credential:)|\.[a-z]{3,4}$/;
+/** An encoded key can start with a slash too. */
+const BASE64_KEY = /^[A-Za-z0-9+/]{40,}=*$/;
+
+/** Whether the value of a file option neither looks like a path nor names a file. */
+export function mayBePastedSecret({ given, value }: Entry, files: FileAccess): boolean {
+  if (given === undefined) return false;
+  const text = String(given).trim();
+  const looksLikePath = EVIDENT_PATH.test(text) && !BASE64_KEY.test(text);
+  return !looksLikePath && files.stat(String(value)) === undefined;
 }

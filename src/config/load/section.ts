@@ -1,10 +1,9 @@
 /** One section of the configuration (the top level, a cluster or a store) while it is validated and converted. */
 import type { FormatName, Option, Use } from '../options/option.ts';
 import { isEmptyList } from './given-values.ts';
-import { HIDDEN_PATH_NOTE, mayBePastedSecret } from './pasted-secret.ts';
+import { HIDDEN_PATH_NOTE, mayBePastedSecret, resolveSecret, type SecretContext } from './secret.ts';
 import { type ConfigProblem, unreadable } from './problems.ts';
 import { setNested, type Entry } from './schema.ts';
-import { resolveSecret, type SecretContext } from './secret.ts';
 import { fieldOf, type Schedule, type Secret, type TimeWindow, type Values } from '../values.ts';
 
 export type Entries = Map<string, Entry>;

@@ -1,17 +1,17 @@
 /** Reads a configuration file and reports unknown keys and structural errors. schema.ts validates the values. */
 import { createRequire } from 'node:module';
-import type { Document, LineCounter, Node, YAMLMap } from 'yaml';
+import type { Alias, Document, LineCounter, Node, Scalar, YAMLMap } from 'yaml';
+import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
+import { expectedInYaml } from '../../util/yaml-errors.ts';
 import { NAME, NAME_EXPECTED } from '../formats/store-address.ts';
 import { LISTS, type Option, type Origin } from '../options/option.ts';
-import { OPTIONS, type Scope } from '../options/table.ts';
 import { STORE_TYPES } from '../options/store.ts';
+import { OPTIONS, type Scope } from '../options/table.ts';
+import { CLUSTER_DEFAULTS, INHERITABLE_OPTIONS, meansOff, withClusterDefaults } from './cluster-defaults.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Given, GivenValue } from './schema.ts';
-import { expectedInYaml } from '../../util/yaml-errors.ts';
-import { closest, didYouMean, oneOf } from '../../util/suggestions.ts';
-import { CLUSTER_DEFAULTS, INHERITABLE_OPTIONS, meansOff, withClusterDefaults } from './cluster-defaults.ts';
-import { foreignFileOf } from './foreign-file.ts';
-import { indexYaml, type YamlIndex } from './yaml-index.ts';
+
+// § Reads a configuration file and reports unknown keys and structural errors. schema.ts validates the values.
 
 const require = createRequire(import.meta.url);
 
@@ -251,4 +251,54 @@ function keyText(key: unknown): string {
 
 function startOf(node: unknown): number | undefined {
   return (node as { range?: readonly [number, number, number] | null } | null | undefined)?.range?.[0];
+}
+
+// § Finds duplicate keys and the targets of aliases in one pass. The library would search the map for each key, and the
+// document for each alias.
+
+interface YamlIndex {
+  /** Each key that repeats an earlier one of its map. */
+  readonly duplicateKeys: readonly Scalar[];
+  readonly aliasTargets: ReadonlyMap<Alias, Node | undefined>;
+}
+
+function indexYaml(document: Document, { isAlias, isMap, isScalar, visit }: typeof import('yaml')): YamlIndex {
+  const duplicateKeys: Scalar[] = [];
+  const aliasTargets = new Map<Alias, Node | undefined>();
+  const anchors = new Map<string, Node>();
+  visit(document, {
+    Node(_, node) {
+      if (isAlias(node)) aliasTargets.set(node, anchors.get(node.source));
+      else if (node.anchor !== undefined) anchors.set(node.anchor, node);
+      if (!isMap(node)) return;
+      const seen = new Set<unknown>();
+      for (const key of node.items.map((pair) => pair.key).filter(isScalar)) {
+        if (seen.has(key.value)) duplicateKeys.push(key);
+        seen.add(key.value);
+      }
+    },
+  });
+  return { duplicateKeys, aliasTargets };
+}
+
+// § Recognizes the files of other programs, which would otherwise get an error for each key.
+
+const ETCD_KEYS =
+  /^(?:(?:listen|advertise|initial-advertise)-(?:client|peer|metrics)-urls|initial-cluster.*|(?:data|wal)-dir|(?:client|peer)-transport-security|quota-backend-bytes|auto-compaction-.*)$/;
+const RANCHER_KEYS = /^(?:etcd-(?:snapshot|s3|arg|expose).*|tls-san|cluster-init|write-kubeconfig-mode)$/;
+const OWN_KEYS = /^(?:clusters|clusterDefaults|stores|watch)$/;
+
+/**
+ * @param keys the keys at the top level
+ * @returns what the file is, to follow "this is"
+ */
+function foreignFileOf(keys: readonly string[], text: string): string | undefined {
+  const has = (pattern: RegExp): boolean => keys.some((key) => pattern.test(key));
+  // A kubeconfig has `clusters` too.
+  if (keys.includes('contexts') && keys.includes('users')) return 'a kubeconfig file';
+  if (has(OWN_KEYS)) return undefined;
+  if (keys.includes('apiVersion') && keys.includes('kind')) return 'a Kubernetes manifest';
+  if (has(RANCHER_KEYS)) return 'the configuration file of k3s or RKE2';
+  if (has(ETCD_KEYS)) return "etcd's own configuration file";
+  return /^(?:export )?ETCD_(?!WARDEN_)\w+=/m.test(text) ? "etcd's own environment file" : undefined;
 }

@@ -3,8 +3,7 @@ import { placeholder } from './flags.ts';
 import { describeDefault, envName, flagName, type Option } from './option.ts';
 import { STORE_RETENTION_OPTIONS } from './store-retention.ts';
 import { OBJECT_STORE_TYPES, STORE_TYPES, type StoreType } from './store.ts';
-import { OPTIONS } from './table.ts';
-import { WATCHED, WATCHED_OPTIONS } from './watched.ts';
+import { OPTIONS, WATCHED, WATCHED_OPTIONS } from './table.ts';
 
 interface Row {
   readonly option: Option;

@@ -1,6 +1,6 @@
 /** Implements `member replace`. */
 import { refuseBesideSuccessor } from '../../backup/succession/guard.ts';
-import { actsOnFlag } from '../../config/options/flag-scope.ts';
+import { actsOnFlag } from '../../config/options/flags.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { type DataPaths, inspectDataDir } from '../../data-dir/data-dir.ts';

@@ -17,8 +17,7 @@ import {
   usesStores,
 } from '../../../src/config/command-traits.ts';
 import { loadConfig, type LoadedConfig } from '../../../src/config/load/load.ts';
-import { actsOnFlag } from '../../../src/config/options/flag-scope.ts';
-import { type FlagOption, flagOptions } from '../../../src/config/options/flags.ts';
+import { actsOnFlag, type FlagOption, flagOptions } from '../../../src/config/options/flags.ts';
 import { storeAddressOf } from '../../../src/config/store-locations.ts';
 import { secretsOf } from '../../../src/config/store-secrets.ts';
 import type { StoreConfig } from '../../../src/config/types.ts';

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { temporaryDirectory } from '../../../test/support/watchdog.ts';
-import type { ClusterScope } from './cluster-scope.ts';
+import type { ClusterScope } from './cross-checks.ts';
 import { loadConfig, type LoadedConfig } from './load.ts';
 
 const stores = {

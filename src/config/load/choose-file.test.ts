@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { fileDigestOf } from './file-digest.ts';
+import { fileDigestOf } from './choose-file.ts';
 import { readYaml } from './yaml-file.ts';
 
 function digestOf(cluster: string): string {
