@@ -1,23 +1,22 @@
-/**
- * Runs a probe in a temporary copy of a service's unit. systemd loads a unit with a new name on demand, so no
- * `daemon-reload` applies anybody's unfinished edits.
- */
+/** Runs a probe in a temporary copy of a service's unit. */
 import { randomBytes } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeWithMode } from '../disk/atomic-write.ts';
 import { asError, type ErrorDetails } from '../errors.ts';
 import { listServices } from '../init/installed-service.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';
 import { readText } from '../platform/instances/files.ts';
 import { serviceDirectives } from '../platform/instances/unit-files.ts';
 import { type Properties, runTool, showUnits } from '../platform/start/tools.ts';
-import { writeWithMode } from '../disk/atomic-write.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { runBinary } from '../util/run-binary.ts';
-import { problemText, type ProbeReport, type ProbeScope } from './probe-protocol.ts';
+import { type ProbeReport, type ProbeScope, problemText } from './probe-protocol.ts';
 import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';
-import { startFailureOf } from './start-failure.ts';
 import { type InstalledUnit, isRunning } from './units.ts';
+
+// § Runs a probe in a temporary copy of a service's unit. systemd loads a unit with a new name on demand, so no
+// `daemon-reload` applies anybody's unfinished edits.
 
 export const RUNTIME_UNITS = '/run/systemd/system';
 /** systemd ends the probe first, unless it still waits for a mount. */
@@ -99,4 +98,32 @@ async function removeProbe(name: string, paths: readonly string[]): Promise<void
   await runTool(['systemctl', 'stop', name], signal);
   await runTool(['systemctl', 'reset-failed', name], signal);
   await Promise.allSettled(paths.map((path) => rm(path, { recursive: true, force: true })));
+}
+
+// § Explains from its journal why the unit of a probe did not start. Pure.
+
+/** systemd logs these while it loads a unit, such as for each directive of a later version, and goes on. */
+const LOAD_WARNING = /^\/\S+:\d+: (Unknown |.*\bignoring\b)|Proceeding anyway/i;
+/** systemd 257 logs this for each optional credential that the host lacks, and goes on. */
+const SKIPPED_CREDENTIAL = /^Couldn't read inherited credential .*, skipping/;
+const CREDENTIALS_FAILURE = /243\/CREDENTIALS|at step CREDENTIALS/;
+const SELINUX_ADVICE = [
+  'SELinux may forbid systemd to read a file of LoadCredential=, such as one in /root (admin_home_t) or of RKE2 (rke2_tls_t).',
+  '`ausearch -m avc -ts recent` shows a denial. Allow it with audit2allow, or load a copy in /etc, as in docs/reference/systemd.md#selinux',
+].join(' ');
+
+/**
+ * The first lines have the cause, and later ones only its effects.
+ * @returns an empty string if the journal has no cause
+ */
+export function startFailureOf(unit: string, journal: string, isSelinuxEnforcing: boolean): string {
+  const lines = journal.replaceAll(`${unit}: `, '').split('\n');
+  const causes = lines.filter((line) => !isHarmless(line));
+  const cause = causes.slice(0, 2).join('; ');
+  const mayBeDenied = isSelinuxEnforcing && CREDENTIALS_FAILURE.test(journal) && !cause.includes('No such file');
+  return mayBeDenied ? `${cause}. ${SELINUX_ADVICE}` : cause;
+}
+
+function isHarmless(line: string): boolean {
+  return line.trim() === '' || line.startsWith('Starting ') || LOAD_WARNING.test(line) || SKIPPED_CREDENTIAL.test(line);
 }
