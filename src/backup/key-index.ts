@@ -28,7 +28,7 @@ import type { CollectedRecords } from '../inspect/index/collect.ts';
 import { subjectOf } from '../inspect/index/reader.ts';
 import { temporaryName } from '../disk/temporary-files.ts';
 import type { GrowingFile, Store } from '../store/types.ts';
-import { LOG_MESSAGES } from '../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../telemetry/logger.ts';
 import { pushAll } from '../util/arrays.ts';
 import { confirmStored } from './take/stores/confirm.ts';
 import { storedFields } from './take/manifest.ts';

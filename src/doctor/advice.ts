@@ -4,7 +4,7 @@
  */
 import { CERTIFICATE_FAULT_CODES } from '../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../telemetry/findings/findings.ts';
-import { LEADERSHIP_FINDINGS } from '../telemetry/findings/leadership.ts';
+import { LEADERSHIP_FINDINGS } from '../telemetry/findings/members.ts';
 import { QUOTA_FINDINGS } from '../telemetry/findings/quota.ts';
 import { UPGRADE_FINDINGS } from '../telemetry/findings/upgrade.ts';
 import type { Step } from '../step.ts';

@@ -6,7 +6,7 @@
  */
 import type { Config, Receiver } from '../config/types.ts';
 import { asError } from '../errors.ts';
-import { isWorseForm } from '../telemetry/findings/worse-forms.ts';
+import { isWorseForm } from '../telemetry/findings/findings.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import { minimum } from '../util/arrays.ts';

@@ -12,7 +12,7 @@
  * (2) It would page for both forms.
  */
 import type { Receiver } from '../config/types.ts';
-import { isWorseForm } from '../telemetry/findings/worse-forms.ts';
+import { isWorseForm } from '../telemetry/findings/findings.ts';
 import type { Condition, IsUnchecked, Notice } from './types.ts';
 
 /** `replaced`: the problem is absent, but a worse form of it is present. */

@@ -1,3 +1,5 @@
+/** The interface of the log, and the messages that tools match. */
+
 /** Pass an error in the field `error`: an Error, or an object with `code` and `message`. */
 export interface Logger {
   debug(fields: Readonly<Record<string, unknown>>, message: string): void;
@@ -40,3 +42,22 @@ export function observeCreatedStores(logger: Logger, onCreated: (path: string) =
     child: (fields) => observeCreatedStores(logger.child(fields), onCreated),
   };
 }
+
+/** Log messages that tools/demo matches. Both sides use these constants, so the wording is free to change. */
+export const LOG_MESSAGES = {
+  memberChosen: 'member chosen',
+  snapshotChecked: 'snapshot checked',
+  backupPublished: 'backup published',
+  backupRemoved: 'backup removed',
+  backupSkipped: 'scheduled backup skipped because the previous backup is still running',
+  backupStopped: 'backup stopped',
+  keyIndexBuilt: 'key index built',
+  slotNotRecorded: 'schedule slot was not recorded in etcd',
+  continuingWithoutLock: 'continuing without the cluster lock',
+  compacted: 'compacted',
+  defragStarted: 'defragmenting member',
+  defragFinished: 'member defragmented',
+  leadershipMoved: 'leadership transferred',
+  noSpaceDisarmed: 'NOSPACE disarmed',
+  maintenanceRefused: 'maintenance refused',
+} as const;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { isShortfall } from '../../src/format/backup-warnings.ts';
-import { hasAlert } from '../../src/telemetry/findings/behavior.ts';
+import { hasAlert } from '../../src/telemetry/findings/types.ts';
 import { codesWhere, FINDINGS } from '../../src/telemetry/findings/findings.ts';
 import { UPGRADE_FINDINGS } from '../../src/telemetry/findings/upgrade.ts';
 import { METRICS, type MetricDefinition } from '../../src/telemetry/metric-table.ts';

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { timeOfId } from '../../src/format/ids.ts';
-import { LOG_MESSAGES } from '../../src/telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../src/telemetry/logger.ts';
 import { startAzurite, type Azurite } from '../../test/support/stores/azurite.ts';
 import { startCluster, type Cluster } from '../../test/support/etcd/cluster.ts';
 import { churnUntil } from '../../test/support/etcd/churn.ts';

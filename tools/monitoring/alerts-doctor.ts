@@ -1,5 +1,5 @@
 /** Defines the alerts on doctor findings. */
-import { type Behavior, hasAlert } from '../../src/telemetry/findings/behavior.ts';
+import { type Behavior, hasAlert } from '../../src/telemetry/findings/types.ts';
 import { codesWhere, FINDINGS, type FindingCode } from '../../src/telemetry/findings/findings.ts';
 import { reported } from './alerts-backups.ts';
 import type { Alert, AlertGroup } from './types.ts';

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { LOG_MESSAGES } from '../../src/telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../src/telemetry/logger.ts';
 import { seeded } from '../../test/support/random.ts';
 import { runWarden } from '../../test/support/run-warden.ts';
 import { printLine, printTitle } from '../demo/output.ts';

@@ -17,7 +17,7 @@ import { goesByDays } from '../../retention/rules.ts';
 import { expendableBackups, rulesByStore } from '../../retention/stores.ts';
 import type { RetentionInput, RetentionVerdict } from '../../retention/types.ts';
 import type { StoreNote, Store } from '../../store/types.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { pruneFilesOnlyStores } from '../files/prune.ts';
 import { askOwner, refuseStranger, uncheckedOwnerNotesOf } from './ask-owner.ts';
 import { DROPPED, recordDropped } from './dropped.ts';

@@ -6,7 +6,7 @@ import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { canReuseBackup } from './concurrent-backup.ts';
 import type { GenerationAssignment } from '../../catalog/generations/assignment.ts';
 import { type BackupResult, resultOfConcurrentBackup } from './manifest.ts';

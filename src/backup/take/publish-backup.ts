@@ -11,7 +11,7 @@ import type { Signer } from '../../format/sshsig.ts';
 import type { Manifest } from '../../format/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { command } from '../../util/quote.ts';
 import { toolName } from '../../version.ts';
 import type { BackupFiles } from '../files/files.ts';

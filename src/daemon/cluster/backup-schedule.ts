@@ -6,7 +6,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
 import { filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
 import { sendHeartbeat } from '../../notify/heartbeat.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import type { PostBackupTasks } from './post-backup/tasks.ts';
 import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type JobFailure } from './context.ts';

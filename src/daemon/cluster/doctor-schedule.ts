@@ -5,8 +5,7 @@
 import type { ClusterConfig } from '../../config/types.ts';
 import type { DoctorRun, Finding, DoctorState } from '../../doctor/types.ts';
 import { WardenError, withRetryNote } from '../../errors.ts';
-import { findingTextOf } from '../../telemetry/findings/findings.ts';
-import { isWorseForm } from '../../telemetry/findings/worse-forms.ts';
+import { findingTextOf, isWorseForm } from '../../telemetry/findings/findings.ts';
 import { awaitsAcceptance, type StoredBackups } from './post-backup/stored-backups.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';

@@ -7,7 +7,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, withRetryNote } from '../../errors.ts';
 import type { QuotaWarning, Rule } from '../../maintenance/planner/types.ts';
 import type { RoundResult } from '../../maintenance/types.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type JobFailure } from './context.ts';
 import { isActive } from './leader-election.ts';

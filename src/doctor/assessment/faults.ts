@@ -3,7 +3,7 @@ import { knownQuorum, QUORUM_UNKNOWN } from '../../etcd/cluster/cluster-view.ts'
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { CERTIFICATE_FAULT_CODES } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
-import { RECOVERY_FINDINGS } from '../../telemetry/findings/recovery.ts';
+import { RECOVERY_FINDINGS } from '../../telemetry/findings/members.ts';
 import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
 import type { Finding } from '../types.ts';
 import { type Assessment, endsProtection } from './assess.ts';

@@ -1,6 +1,6 @@
 /** Evaluates leadership stability from two metrics samples of each member, and explains the result. Pure. */
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
-import { LEADERSHIP_FINDINGS } from '../../telemetry/findings/leadership.ts';
+import { LEADERSHIP_FINDINGS } from '../../telemetry/findings/members.ts';
 import { HEALTH_THRESHOLDS } from '../../telemetry/thresholds.ts';
 import { maximum, minimum } from '../../util/arrays.ts';
 import { listText, plural, times } from '../../util/plural.ts';

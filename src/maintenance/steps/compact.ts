@@ -10,7 +10,7 @@
  */
 import { asError, errorDetails } from '../../errors.ts';
 import { ownKey } from '../../etcd/kv/own-keys.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { maximum } from '../../util/arrays.ts';
 import { AGAIN, poll } from '../../util/polling.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';

@@ -9,7 +9,7 @@ import { MAX_LAG } from '../../etcd/cluster/voters.ts';
 import { includesTimeout, upstreamMessage } from '../../etcd/error-causes.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { MemberStatus } from '../../etcd/types.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { memberText } from '../../util/names.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { formatBytes, formatDurationShort } from '../../util/units.ts';

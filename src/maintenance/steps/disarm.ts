@@ -5,7 +5,7 @@
 import { ownKey } from '../../etcd/kv/own-keys.ts';
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { asError, WardenError } from '../../errors.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import { nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';

@@ -2,7 +2,7 @@
 import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { WardenError } from '../../errors.ts';
 import { transferLeadership } from '../../etcd/client/leadership-transfer.ts';
-import { LOG_MESSAGES } from '../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import type { Action, ClusterState } from '../planner/types.ts';
 import { memberOf, nameOf, unexpectedResult, withStepClient, type StepOutcome, type StepContext } from './step-context.ts';
 

@@ -1,16 +1,14 @@
 /** All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes. */
 import { BACKUP_FINDINGS, SHORTFALL_TEXT } from './backups.ts';
-import type { Behavior, Need } from './behavior.ts';
 import { CERTIFICATE_FINDINGS } from './certificates.ts';
 import { DAEMON_FINDINGS } from './daemon.ts';
-import { HOST_FINDINGS } from './host.ts';
-import { LEADERSHIP_FINDINGS } from './leadership.ts';
-import { LOG_FINDINGS } from './log.ts';
-import { MEMBER_FINDINGS, UNREACHED_TEXT } from './members.ts';
+import { HOST_FINDINGS, LOG_FINDINGS } from './host.ts';
+import { LEADERSHIP_FINDINGS, MEMBER_FINDINGS, RECOVERY_FINDINGS, UNREACHED_TEXT } from './members.ts';
 import { QUOTA_FINDINGS } from './quota.ts';
-import { RECOVERY_FINDINGS } from './recovery.ts';
-import type { FindingRow, FindingText } from './types.ts';
+import type { Behavior, FindingRow, FindingText, Need } from './types.ts';
 import { UPGRADE_FINDINGS } from './upgrade.ts';
+
+// § All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes.
 
 /** The generated alerts have this order. */
 const TABLE = {
@@ -78,3 +76,27 @@ export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   'etcd logs': LOG_FINDINGS,
   'The daemon': DAEMON_FINDINGS,
 };
+
+// § Findings that can take the place of another one when its problem gets worse. The milder one is then absent, but not resolved.
+
+/** Each scale runs from the mildest form to the worst. */
+const SCALES: readonly (readonly FindingCode[])[] = [
+  ['defragmentation-due', 'full-of-data', 'quota-soon', 'quota-near', 'no-space'],
+  ['live-data-grows', 'quota-near', 'no-space'],
+  ['defrag-lacks-space', 'defrag-paused'],
+  ['certificate-expires-soon', 'certificate-expires-very-soon', 'certificate-expired'],
+  ['member-down', 'no-spare-member', 'foreign-member'],
+  ['member-disk-filling', 'member-disk-low'],
+  // A doctor run reports the cause of frequent elections as a part of `leader-changes`.
+  ['slow-disk', 'leader-changes'],
+  ['starved-member', 'leader-changes'],
+  ['late-heartbeats', 'leader-changes'],
+  ['slow-peers', 'leader-changes'],
+  ['too-old', 'no-backup'],
+  ['drill-overdue', 'drill-failed'],
+  ['encryption-keys-untried', 'encryption-key-missing'],
+];
+
+export function isWorseForm(code: string, milder: string): boolean {
+  return SCALES.some((scale: readonly string[]) => scale.includes(milder) && scale.indexOf(code) > scale.indexOf(milder));
+}

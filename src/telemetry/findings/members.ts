@@ -1,3 +1,4 @@
+/** The findings about members, their leadership and their recovery. */
 import { actWithNote } from './remedy.ts';
 import type { FindingRow, FindingText } from './types.ts';
 
@@ -260,5 +261,107 @@ export const MEMBER_FINDINGS = {
     why: 'At the limit, etcd accepts no new client connections.',
     act: 'Look for a client that leaks connections (`ss -tn` on the host of the member). Otherwise raise the limit (`LimitNOFILE=` of the unit, or of the container runtime), and restart etcd.',
     behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
+  },
+} as const satisfies Readonly<Record<string, FindingRow>>;
+
+export const LEADERSHIP_FINDINGS = {
+  'leader-changes': {
+    verdict: 'bad',
+    title: 'the leader keeps changing',
+    why: 'Each leader election blocks all writes for a second or more, and requests fail.',
+    act: 'Run `etcd-warden doctor`: it identifies the member at fault, and whether its disk, network or CPU is too slow.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+  },
+  'leader-changed': {
+    verdict: 'warn',
+    title: 'the leader changed frequently',
+    why: 'Each leader election blocks all writes for a second or more. The problem may recur.',
+    act: 'Run `etcd-warden doctor --log FILE` on the etcd log to see when the elections happened.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['quorum'], standby: false, notify: 'if-lasting', alert: 'none-command-only' },
+  },
+  'slow-disk': {
+    verdict: 'warn',
+    title: 'a disk is too slow for etcd',
+    why: 'Writes wait for the disks of a majority of the members. If the leader stalls for half a second or more, the other members soon elect a new leader.',
+    act: 'Move other workloads that write to this disk elsewhere, or give etcd a faster disk.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+  },
+  'starved-member': {
+    verdict: 'warn',
+    title: 'a member is starved of CPU',
+    why: 'The member delays writes. When it is the leader, it sends heartbeats late, and the other members elect a new leader.',
+    act: 'Check for a CPU limit on etcd, an overloaded host, swapping, or a hypervisor that pauses the VM.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+  },
+  'late-heartbeats': {
+    verdict: 'warn',
+    title: 'the leader sends heartbeats late',
+    why: 'If heartbeats are a second late, the other members elect a new leader.',
+    act: 'Check whether the leader is starved of CPU or has a slow disk.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+  },
+  'slow-peers': {
+    verdict: 'warn',
+    title: 'latency between members is high',
+    why: 'Writes wait for responses from a majority of the members. With the default timeouts, late responses also trigger leader elections.',
+    act: 'Check whether the network or a member is slow. If the latency is due to distance, raise `--heartbeat-interval` and `--election-timeout` on all members.',
+    behavior: { scope: 'cluster', foundBy: 'doctor', needs: ['every-voter'], standby: false, notify: 'if-lasting', alert: 'active-daemon' },
+  },
+} as const satisfies Readonly<Record<string, FindingRow>>;
+
+const TWO_CLUSTERS = 'Clients of the two clusters see different data, and what they write to the superseded one never reaches the other.';
+const JOIN = actWithNote(
+  'Save what was written to the superseded cluster, then run `etcd-warden recover --join HOST` on each of its members.',
+  'If the recovery was undone or overruled, run `etcd-warden recover --undo` there instead. `etcd-warden doctor` prints the commands: docs/guides/recovery.md.',
+);
+
+export const RECOVERY_FINDINGS = {
+  'cluster-superseded': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'this cluster is superseded by another',
+    why: `A recovery has made a different cluster the one that counts. ${TWO_CLUSTERS}`,
+    ...JOIN,
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
+  },
+  'superseded-running': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'a superseded cluster runs beside this one',
+    why: TWO_CLUSTERS,
+    ...JOIN,
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
+  },
+  'recovery-contested': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'a recovery is contested: two clusters have a claim',
+    why: 'The old cluster kept its quorum during the recovery, or it was recovered twice. The recovery may have been the mistake, and clients may have written to both clusters.',
+    ...actWithNote(
+      'Compare the writes of both clusters, then run `etcd-warden accept-cluster` on the one to keep.',
+      'If the old cluster certainly kept its quorum, nothing is pruned until then; otherwise, `hold` the backups to keep: docs/guides/recovery.md.',
+    ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
+  },
+  'cluster-disputed': {
+    verdict: 'bad',
+    urgent: true,
+    title: 'two clusters run, and the one in use may be the wrong one',
+    why: 'Hosts that start without their data form a new cluster. It can have a quorum and most of the endpoints, while a member without a quorum has the real data.',
+    ...actWithNote(
+      'Stop or replace no member until you know which cluster has the real data.',
+      '`etcd-warden doctor` shows the evidence and the next steps: docs/guides/troubleshooting.md.',
+    ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'at-once', alert: 'active-daemon' },
+  },
+  'fewer-voters': {
+    verdict: 'warn',
+    title: 'the cluster has fewer voters than before its restore',
+    why: 'It tolerates fewer failures than it was built for.',
+    ...actWithNote(
+      'Add the missing members: docs/guides/recovery.md.',
+      'If the smaller cluster is intended, run `etcd-warden accept-cluster --voters N`.',
+    ),
+    behavior: { scope: 'cluster', foundBy: 'daemon', needs: ['quorum'], standby: true, notify: 'if-lasting', alert: 'active-daemon' },
   },
 } as const satisfies Readonly<Record<string, FindingRow>>;

@@ -5,7 +5,7 @@ import { MemberClient } from '../../../etcd/client/member-client.ts';
 import type { Candidate, ClusterAccess } from '../../../etcd/types.ts';
 import type { RevisionMark } from '../../../format/types.ts';
 import { temporaryName } from '../../../disk/temporary-files.ts';
-import { LOG_MESSAGES } from '../../../telemetry/log-messages.ts';
+import { LOG_MESSAGES } from '../../../telemetry/logger.ts';
 import { receiveSnapshot, type AttemptResult, type SpooledSnapshot, type ReceiveOptions } from './attempt.ts';
 import { clusterText } from '../../../util/names.ts';
 import type { Warn } from '../../../format/backup-warnings.ts';

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { type FindingCode, FINDINGS } from './findings.ts';
-import { isWorseForm } from './worse-forms.ts';
+import { type FindingCode, FINDINGS, isWorseForm } from './findings.ts';
 
 const CODES = Object.keys(FINDINGS) as FindingCode[];
 const PAIRS = CODES.flatMap((milder) => CODES.filter((code) => isWorseForm(code, milder)).map((worse) => ({ milder, worse })));
