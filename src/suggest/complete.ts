@@ -1,7 +1,8 @@
 /** Completes etcd-warden commands, so that an operator can paste them unchanged. */
 import type { Command, Note, Step } from '../step.ts';
 import { command } from '../util/quote.ts';
-import { splitCommand } from './words.ts';
+
+// § Completes etcd-warden commands, so that an operator can paste them unchanged.
 
 /** Returns the flags that `etcd-warden ARGS` lacks to reach the intended cluster and stores. */
 export type FlagsFor = (args: readonly string[]) => readonly string[];
@@ -22,4 +23,23 @@ export function withCommands(step: Step, complete: (line: string) => string): St
   const inCommand = (each: Command): Command => (typeof each === 'string' ? complete(each) : each);
   const inNote = (note: Note): Note => (typeof note === 'string' ? note.split('\n').map(complete).join('\n') : note);
   return { ...step, commands: step.commands.map(inCommand), notes: step.notes?.map(inNote) };
+}
+
+// § Splits a command line into words, as a shell does with the quoting of `util/quote.ts`.
+
+/** Quoted parts and escaped characters belong to their word. Double quotes only enclose a `$(printf ...)`. */
+const WORD = / *((?:'[^']*'|"(?:'[^']*'|[^"'])*"|\\.|[^\s|;&<>])+)/gy;
+const QUOTING = /'([^']*)'|\\(.)/g;
+
+export interface FirstCommand {
+  readonly words: readonly string[];
+  /** The index in the line at which the command ends. A pipe, a redirection or another command may follow. */
+  readonly end: number;
+}
+
+export function splitCommand(line: string): FirstCommand {
+  const matches = [...line.matchAll(WORD)];
+  const words = matches.map(([, word = '']) => word.replaceAll(QUOTING, '$1$2'));
+  const end = matches.reduce((length, [text]) => length + text.length, 0);
+  return { words, end };
 }

@@ -4,10 +4,8 @@ import { actsOnFlag } from '../config/options/flags.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
-import { fileUseOf } from './file-use.ts';
-import { protectionFlags } from './protection.ts';
+import { fileUseOf, missingFlagsFrom, protectionFlags, type Suggestion } from './suggestion.ts';
 import { credentialFlags, nameableStores, storeFlags } from './store-flags.ts';
-import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
 export type KnownConfig = Pick<Config, 'file' | 'clusters' | 'stores'> & Partial<Pick<Config, 'watched' | 'storePrefix' | 'settingsFor'>>;
 

@@ -8,12 +8,17 @@ import type { ClusterConfig } from '../config/types.ts';
 import { optionalFlag } from '../util/quote.ts';
 import type { FlagsFor } from './complete.ts';
 import { configuredFlags, type KnownConfig, settingsAsFlags } from './config-flags.ts';
-import { type FileUse, fileUseOf } from './file-use.ts';
+import {
+  completeText,
+  type FileUse,
+  fileUseOf,
+  missingFlagsFrom,
+  protectionFlagNames,
+  protectionFlags,
+  type Suggestion,
+} from './suggestion.ts';
 import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from './given-flags.ts';
-import { completeText } from './in-text.ts';
-import { protectionFlagNames, protectionFlags } from './protection.ts';
 import { canFlagsReach } from './store-flags.ts';
-import { missingFlagsFrom, type Suggestion } from './suggestion.ts';
 
 const ETCD_CONNECTION_FLAGS = ['discover', ...ETCD_ACCESS_FLAGS, 'key-prefix', 'metrics-url', 'quota'];
 /** Proxy flags are omitted, because a proxy URL may contain a password. */

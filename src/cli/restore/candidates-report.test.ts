@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Environment, Flags } from '../../config/load/given-values.ts';
 import { loadConfig, type LoadedConfig } from '../../config/load/load.ts';
 import type { DataSource } from '../../restore/candidates/types.ts';
-import { splitCommand } from '../../suggest/words.ts';
+import { splitCommand } from '../../suggest/complete.ts';
 import { settingsForFile } from '../selection.ts';
 import { planOnOtherHost } from './candidates-report.ts';
 

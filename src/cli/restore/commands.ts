@@ -7,8 +7,7 @@ import { type Platform, PLATFORM_TABLE } from '../../platform/platform-table.ts'
 import type { PlanFlags } from '../../restore/flows/plan-input.ts';
 import { completeCommand } from '../../suggest/complete.ts';
 import { BACKUP_READ_FLAGS, configuredStoresOf, ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
-import { protectionFlags } from '../../suggest/protection.ts';
-import { withStoreDirection } from '../../suggest/suggestion.ts';
+import { protectionFlags, withStoreDirection } from '../../suggest/suggestion.ts';
 import { command } from '../../util/quote.ts';
 import type { Invocation } from '../command.ts';
 import { DATABASE_FLAGS, type RestoreInvocation } from './flags.ts';

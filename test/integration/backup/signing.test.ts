@@ -14,7 +14,7 @@ import { runCli } from '../../support/run-cli.ts';
 import { signerOfJson } from '../../../src/format/signed-json.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
-import { splitCommand } from '../../../src/suggest/words.ts';
+import { splitCommand } from '../../../src/suggest/complete.ts';
 import { program } from '../../../tools/programs.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';
 import type { PlanJson } from '../../support/command-forms.ts';

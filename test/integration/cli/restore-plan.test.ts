@@ -12,7 +12,7 @@ import { encodedSnapshot, seedSnapshot } from '../../support/database/encoded-sn
 import { seedDirectory } from '../../support/backups/seeded-directory.ts';
 import { bitnamiManifest, sidecarManifest } from '../../support/kubernetes/statefulsets.ts';
 import { readManifests } from '../../../src/kubernetes/read-yaml.ts';
-import { splitCommand } from '../../../src/suggest/words.ts';
+import { splitCommand } from '../../../src/suggest/complete.ts';
 import type { PlanJson } from '../../support/command-forms.ts';
 
 const NO_MEMBER = 'http://127.0.0.1:1';

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Cluster, STABLE_LEADER, startCluster } from '../../support/etcd/cluster.ts';
 import type { LossAccount } from '../../../src/restore/loss/account/types.ts';
-import { splitCommand } from '../../../src/suggest/words.ts';
+import { splitCommand } from '../../../src/suggest/complete.ts';
 import { program } from '../../../tools/programs.ts';
 import type { Member } from '../../support/etcd/member.ts';
 import type { PrintedPlan } from '../../support/restore/follow-plan.ts';

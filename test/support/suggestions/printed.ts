@@ -1,5 +1,5 @@
 /** Collects the etcd-warden commands in the output of the tests. `setup/suggestions.ts` follows them after each file. */
-import { splitCommand } from '../../../src/suggest/words.ts';
+import { splitCommand } from '../../../src/suggest/complete.ts';
 import { lostProtectionOf } from './protection.ts';
 
 /** A command starts a line, a code span or the text after a colon, or follows a pipe or `sudo`. */
