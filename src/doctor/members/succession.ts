@@ -1,12 +1,13 @@
 /** Reports clusters that run beside each other after a recovery, and keeps other advice away from them. Pure. */
+import type { Side, SuccessionState } from '../../backup/succession/types.ts';
+import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { areLocal } from '../../etcd/cluster/peer-urls.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import type { Succession } from '../../format/succession.ts';
 import { graphOf, isReversed, isUndone } from '../../format/succession-graph.ts';
+import type { Succession } from '../../format/succession.ts';
+import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { memberLocation, type Step } from '../../step.ts';
-import type { Side, SuccessionState } from '../../backup/succession/types.ts';
-import { successionVerdictOf } from '../../backup/succession/verdict.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import { MEMBER_FINDINGS } from '../../telemetry/findings/members.ts';
 import { remedyWithNote } from '../../telemetry/findings/remedy.ts';
@@ -15,7 +16,8 @@ import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 import { disputeFinding, namesOf } from './dispute.ts';
-import { recoverInPods, rejoinPodsSteps, statefulSetAt, statefulSetOf } from './succession-pods.ts';
+
+// § Reports clusters that run beside each other after a recovery, and keeps other advice away from them. Pure.
 
 const SELECTION_CODES: ReadonlySet<Finding['code']> = new Set(['no-backup', 'generation-unaccepted', 'writes-left-behind'] as const);
 
@@ -279,4 +281,40 @@ function writesText({ sides, records, stored }: SuccessionState, clusterId: stri
 
 function acceptCommand(clusterId: string): string {
   return command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
+}
+
+// § The steps after a recovery in a StatefulSet. Pods have no `--join`, and the host in the record is only a workstation. Pure.
+
+const WORKSTATION = 'a host with kubectl and etcd-warden';
+
+/** Returns `NAMESPACE/NAME`, or undefined for a recovery on hosts. Older records lack `statefulSet`, so only their addresses show pods. */
+function statefulSetOf({ statefulSet, members }: Succession): string | undefined {
+  return statefulSet ?? statefulSetAt(members.flatMap(({ peerUrls }) => peerUrls));
+}
+
+function statefulSetAt(urls: readonly string[]): string | undefined {
+  const pods = statefulSetOfUrls(urls);
+  return pods && `${pods.namespace ?? 'NAMESPACE'}/${pods.name}`;
+}
+
+function recoverInPods(statefulSet: string, ...args: readonly string[]): Pick<Step, 'where' | 'commands'> {
+  return { where: WORKSTATION, commands: [command('etcd-warden', 'recover', '--statefulset', statefulSet, ...args)] };
+}
+
+/** Names do not show whether both clusters share a StatefulSet: another Kubernetes cluster can have the same ones. */
+function rejoinPodsSteps(side: Side, winner: string, statefulSet: string): Step[] {
+  return [
+    {
+      title: `if cluster ${winner} runs in the same StatefulSet: replace ${namesOf(side)}`,
+      ...recoverInPods(statefulSet),
+      answer: 'what each PVC has, what it would do and what is lost, then a question',
+      decision: true,
+    },
+    {
+      title: `if cluster ${winner} runs elsewhere: point the clients to it, and stop ${namesOf(side)}`,
+      commands: [],
+      notes: ['before you scale a StatefulSet to 0, check that it does not have `whenScaled: Delete`, which would delete its PVCs'],
+      decision: true,
+    },
+  ];
 }
