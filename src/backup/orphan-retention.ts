@@ -3,8 +3,7 @@ import { retentionView } from '../catalog/retention-view.ts';
 import type { Catalog } from '../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../config/types.ts';
 import { timeOfId } from '../format/ids.ts';
-import { wouldKeep } from '../retention/apply.ts';
-import { policyOn } from '../retention/stores.ts';
+import { policyOn, wouldKeep } from '../retention/apply.ts';
 
 /**
  * Returns a predicate for whether retention would keep a backup with the time of a given ID on any of the stores. The

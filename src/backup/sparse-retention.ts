@@ -4,7 +4,7 @@ import type { ClusterConfig, Config } from '../config/types.ts';
 import { keptCountOf } from '../retention/forecast.ts';
 import { optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy } from '../retention/rules.ts';
-import { policyOn } from '../retention/stores.ts';
+import { policyOn } from '../retention/apply.ts';
 import { targetStoresOf } from '../store/stores.ts';
 import { DAY_MS } from '../util/units.ts';
 

@@ -2,7 +2,7 @@
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { clusterPrefix, dataKey, manifestKey } from '../format/object-keys.ts';
 import { describePolicy, isEmptyPolicy } from '../retention/rules.ts';
-import { policyOn, promisedAgeMs } from '../retention/stores.ts';
+import { policyOn, promisedAgeMs } from '../retention/apply.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import type { Store } from '../store/types.ts';
 import { plural } from '../util/plural.ts';

@@ -1,6 +1,6 @@
 /** Presents the catalog to the retention rules, and derives which copies each store should have. */
 import { isShortfall } from '../format/backup-warnings.ts';
-import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
+import { longestKeptMs, policyOn, wantedBackups } from '../retention/apply.ts';
 import type { ClusterPolicy } from '../retention/types.ts';
 import { countsFor, isRestorableFrom } from './choice.ts';
 import { isIntendedFor, isRetiredOn, sourcesOf } from './copies.ts';

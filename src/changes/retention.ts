@@ -5,8 +5,7 @@
 import { backupsFor, isRestorableFrom } from '../catalog/choice.ts';
 import { isIdentifiedAs } from '../catalog/generations/owner.ts';
 import type { Catalog } from '../catalog/types.ts';
-import { type BaseBackup, neededBases } from '../retention/base-backups.ts';
-import { periodStart } from '../retention/period.ts';
+import { type BaseBackup, neededBases, periodStart } from '../retention/base-backups.ts';
 import { coverage, type RevisionRange, type Segment } from './segments/segments.ts';
 import { firstRevision, revisionClock } from './recovery-window.ts';
 import { contestedIdsOf } from '../catalog/generations/successions.ts';

@@ -15,7 +15,7 @@ import { addCluster, type AddedCluster, findServices, type Services } from '../i
 import { probeServices } from '../installed/prove-service.ts';
 import type { LossAccount } from '../restore/loss/account/types.ts';
 import { describePolicy } from '../retention/rules.ts';
-import { policyOn } from '../retention/stores.ts';
+import { policyOn } from '../retention/apply.ts';
 import { clusterText } from '../util/names.ts';
 import { maskQueriesIn } from '../util/net/mask-query.ts';
 import { count } from '../util/plural.ts';

@@ -11,7 +11,7 @@ import { readNearestFreeBytes } from '../disk/free-space.ts';
 import { refused, type WardenError } from '../errors.ts';
 import { flagsOf, NO_RULES, optionsOf, RECOMMENDED } from '../retention/recommended.ts';
 import { describePolicy, reasonsByRule } from '../retention/rules.ts';
-import { longestKeptMs, policyOn, wantedBackups } from '../retention/stores.ts';
+import { longestKeptMs, policyOn, wantedBackups } from '../retention/apply.ts';
 import type { ClusterPolicy, KeepRules, RetentionBackup, RetentionPolicy } from '../retention/types.ts';
 import { count } from '../util/plural.ts';
 import { DAY_MS } from '../util/units.ts';

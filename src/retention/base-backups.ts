@@ -3,6 +3,9 @@
  * earlier backup and the change log after that backup.
  */
 
+// § Finds the base backups that point-in-time recovery needs. Each point in the recovery window is rebuilt from an
+// earlier backup and the change log after that backup.
+
 export interface BaseBackup {
   readonly id: string;
   readonly revision: bigint;
@@ -109,4 +112,19 @@ function nextStart(all: readonly BaseBackup[], inRange: readonly BaseBackup[], a
   const starts = [...inRange.map(({ revision }) => revision), ...all.flatMap(({ first, revision }) => [first, revision + 1n])];
   for (const start of starts) if (start > at && (next === undefined || start < next)) next = start;
   return next;
+}
+
+/**
+ * Returns the start of a period that ends now. A gap without backups or changes counts as at most half of the period.
+ * Otherwise a clock that is weeks ahead would make everything expire at once.
+ * @param times the times of backups and changes, in epoch ms
+ */
+export function periodStart(nowMs: number, periodMs: number, times: readonly number[]): number {
+  let [atMs, ageMs] = [nowMs, 0];
+  for (const timeMs of times.filter((time) => time <= nowMs).toSorted((a, b) => b - a)) {
+    const countedMs = Math.min(atMs - timeMs, periodMs / 2);
+    if (ageMs + countedMs >= periodMs) break;
+    [atMs, ageMs] = [timeMs, ageMs + countedMs];
+  }
+  return atMs - (periodMs - ageMs);
 }

@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { applyRetention, guardsAgainst } from './apply.ts';
-import { expendableBackups, wantedBackups } from './stores.ts';
+import { applyRetention, expendableBackups, guardsAgainst, wantedBackups } from './apply.ts';
 import type { RetentionInput, RetentionVerdict } from './types.ts';
 
 const HOUR_MS = 3_600_000;

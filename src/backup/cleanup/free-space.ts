@@ -11,7 +11,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { JobContext } from '../../context.ts';
 import { isEmptyPolicy } from '../../retention/rules.ts';
-import { expendableBackups, policyOn } from '../../retention/stores.ts';
+import { expendableBackups, policyOn } from '../../retention/apply.ts';
 import type { RetentionVerdict } from '../../retention/types.ts';
 import { StoreFull } from '../../disk/store-full.ts';
 import type { Store } from '../../store/types.ts';

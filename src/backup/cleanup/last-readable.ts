@@ -3,7 +3,7 @@ import { loadIdentities } from '../../archive/age/identity.ts';
 import { isRestorableFrom } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { expendableBackups } from '../../retention/stores.ts';
+import { expendableBackups } from '../../retention/apply.ts';
 import type { RetentionInput } from '../../retention/types.ts';
 import type { Store } from '../../store/types.ts';
 import { findRecipientMismatch, hasOwnIdentity, probeReadability, type Readability } from '../identity-check.ts';

@@ -4,7 +4,7 @@ import { backupsOfCluster } from '../../catalog/generations/owner.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { NO_RULES } from '../../retention/recommended.ts';
 import { describePolicy, isEmptyPolicy } from '../../retention/rules.ts';
-import { rulesByStore } from '../../retention/stores.ts';
+import { rulesByStore } from '../../retention/apply.ts';
 import type { ClusterPolicy, KeepRules } from '../../retention/types.ts';
 import type { StoreNote } from '../../store/types.ts';
 import { DAY_MS, HOUR_MS } from '../../util/units.ts';

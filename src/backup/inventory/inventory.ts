@@ -20,7 +20,7 @@ import { errorDetails } from '../../errors.ts';
 import { type FilesGap, filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
 import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
 import { describePolicy } from '../../retention/rules.ts';
-import { policyOn } from '../../retention/stores.ts';
+import { policyOn } from '../../retention/apply.ts';
 import { drillsOn, type DrillSummary } from '../../verify/drill-summary.ts';
 import { proofHistory, provableBackups } from '../../verify/proof/history.ts';
 import { summarizeVerification, type VerificationPolicy, type VerificationSummary } from '../../verify/verification-plan.ts';

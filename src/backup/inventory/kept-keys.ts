@@ -5,7 +5,7 @@ import type { Backup } from '../../catalog/types.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { NeededKey } from '../../format/types.ts';
 import { nameOf } from '../../kubernetes/encryption/needed-keys.ts';
-import { longestKeptMs, policyOn } from '../../retention/stores.ts';
+import { longestKeptMs, policyOn } from '../../retention/apply.ts';
 import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
 import type { BackupLimit } from './limits.ts';

@@ -9,7 +9,7 @@ import type { ClusterChanges } from '../../changes/cluster-changes.ts';
 import { windowStart } from '../../changes/retention.ts';
 import { coverage, type RevisionRange } from '../../changes/segments/segments.ts';
 import { isEmptyPolicy, reasonsByRule } from '../../retention/rules.ts';
-import { policyOn } from '../../retention/stores.ts';
+import { policyOn } from '../../retention/apply.ts';
 import type { ClusterPolicy, RetentionBackup } from '../../retention/types.ts';
 import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';

@@ -68,7 +68,7 @@ export const definition = defineCommand({
       async ({ stores, cluster, settings, catalog: listed }) => {
         const [{ previewVerdicts }, { rulesByStore }, { readChangesAndBases }, { windowJson }] = await Promise.all([
           import('../../../backup/cleanup/verdicts.ts'),
-          import('../../../retention/stores.ts'),
+          import('../../../retention/apply.ts'),
           import('../../../changes/cluster-changes.ts'),
           import('../../../changes/recovery-window.ts'),
         ]);

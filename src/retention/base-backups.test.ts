@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { periodStart } from './period.ts';
+import { periodStart } from './base-backups.ts';
 
 const days = (...given: readonly number[]): number[] => given.map((day) => day * 86_400_000);
 

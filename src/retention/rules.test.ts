@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { calendarNames } from './calendar.ts';
+import { calendarNames } from './rules.ts';
 
 const at = (time: string, zone: string) => calendarNames(Date.parse(time), zone);
 
