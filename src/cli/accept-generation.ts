@@ -22,8 +22,6 @@ import { printNote } from './output/terminal.ts';
 import { labelled, type Text } from './output/text.ts';
 import { withCatalog } from './selection.ts';
 
-// § The part of `accept-cluster` for a cluster that another tool has restored or rebuilt.
-
 const FIRST_BACKUP = 'its next backup starts a new generation, so take one now';
 
 /** @param choose decides a contested recovery */
@@ -89,7 +87,7 @@ function nameOf({ id, clusterId, firstId }: Generation): string {
   return `cluster ${clusterId} (generation ${id}, since ${firstId})`;
 }
 
-// § The one way in which `accept-cluster` records a history: after its account.
+// The one way in which `accept-cluster` records a history: after its account.
 
 /**
  * Does not prompt: the command itself is the operator's decision, and it removes no data.

@@ -7,7 +7,7 @@ import { quote } from '../util/quote.ts';
 import { SHORT_FLAGS } from './flags.ts';
 import { RENAMED_FLAGS } from './foreign-syntax.ts';
 
-// § Accepts etcdctl-style command lines: `--flag=true`, and flags before the command.
+// Accepts etcdctl-style command lines: `--flag=true`, and flags before the command.
 
 export interface AdaptedArgs {
   readonly args: readonly string[];
@@ -83,7 +83,7 @@ function optionOf(command: Command, name: string): Option | undefined {
   return command.options.find(({ long }) => long === `--${name}`) ?? command.options.find(({ long }) => long === `--no-${name}`);
 }
 
-// § Warns about a flag whose earlier value is dropped. That is no error, because scripts override their defaults this way.
+// Warns about a flag whose earlier value is dropped. That is no error, because scripts override their defaults this way.
 
 interface GivenFlag {
   readonly option: Option;
@@ -111,7 +111,7 @@ function repetitionWarningsOf(given: readonly GivenFlag[]): string[] {
   });
 }
 
-// § Finds a time that the shell has split at its spaces. Its second part would become a key, a prefix or a file name.
+// Finds a time that the shell has split at its spaces. Its second part would become a key, a prefix or a file name.
 
 const DATE = /^\d{4}-\d\d-\d\d$/;
 const DATE_AND_CLOCK = /^\d{4}-\d\d-\d\d[T ]\d\d:[\d:.,]+$/i;

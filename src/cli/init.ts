@@ -27,8 +27,6 @@ import { confirm, terminalQuestion } from './output/prompt.ts';
 import { probeText } from './output/service-probe.ts';
 import { fields, indented, labelled, render, type Text, verbatim } from './output/text.ts';
 
-// § The prompts and the output of `init`.
-
 export async function init(invocation: Invocation<[typeof DRY_RUN, typeof YES, typeof ACCEPT_CLUSTER]>): Promise<CommandResult> {
   const { options, context, json, output } = invocation;
   const dryRun = options.dryRun === true;
@@ -226,7 +224,7 @@ async function showLoss(invocation: Invocation, { config, draft }: InitPlan): Pr
   return showLossOfFlag({ ...invocation, context }, config.clusters[draft.cluster]!);
 }
 
-// § The output of `init --record`.
+// The output of `init --record`.
 
 const SETUP_FLAGS = ['to', 'encrypt', 'acceptCluster'];
 

@@ -4,7 +4,7 @@ import { openSpecialFile, readSpecialKind } from '../disk/special-file.ts';
 import { asError, WardenError } from '../errors.ts';
 import { describeFailure } from './output/failure.ts';
 
-// § Writes the file of `--termination-message`. Kubernetes shows its text in the pod status.
+// Writes the file of `--termination-message`. Kubernetes shows its text in the pod status.
 
 /** The kubelet reads at most this many bytes. */
 const MAX_BYTES = 4096;
@@ -18,8 +18,6 @@ export async function writeTerminationMessage(path: string, failure: Error | rea
     throw new WardenError('disk-failed', `cannot write the termination message to ${path}: ${asError(error).message}`);
   });
 }
-
-// § Reads and writes the small files that report on a run: its metrics and its termination message.
 
 const STALLED_READER_TIMEOUT_MS = 10_000;
 

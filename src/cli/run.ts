@@ -15,8 +15,6 @@ import { describeFailure, printFailure } from './output/failure.ts';
 import { type Output, terminalOutput } from './output/terminal.ts';
 import { render } from './output/text.ts';
 
-// § Parses a command line, and runs its command.
-
 /** The commands that write a metrics file. */
 const UNATTENDED_COMMANDS: ReadonlySet<string> = new Set(['backup', 'run']);
 
@@ -109,8 +107,6 @@ function adviceFor({ code, message }: CommanderError, argv: readonly string[], c
     return '--cluster takes the name of a configured cluster; `status` always queries every member, and `defrag --all` defragments all members';
   return undefined;
 }
-
-// § Builds the command-line parser: commands, flags and help.
 
 export type Dispatch = (definition: NamedCommand, args: readonly string[], options: Readonly<Record<string, unknown>>) => Promise<void>;
 

@@ -15,8 +15,6 @@ import { printNote } from '../output/terminal.ts';
 import { colored, type Text } from '../output/text.ts';
 import { writeTerminationMessage } from '../report-files.ts';
 
-// § Runs a command on every cluster of the configuration.
-
 /**
  * @param onRefusal gets the error of a command line that cannot cover all clusters, before it is thrown
  * @returns the exit code of the worst cluster
@@ -79,7 +77,7 @@ async function reportFailures({ request: { options, output } }: WholeRun, failur
   await writeTerminationMessage(path, failures).catch((error: unknown) => printNote(output, asError(error).message));
 }
 
-// § Runs a command on one of several clusters, as if `--cluster` had named it.
+// Runs a command on one of several clusters, as if `--cluster` had named it.
 
 /** A command that covers all clusters. */
 interface WholeRun {
@@ -146,7 +144,7 @@ function headlineOf(outcome: ClusterOutcome): string {
   return outcome.result.summary?.line ?? `exit code ${outcome.exitCode}`;
 }
 
-// § The three ways to print a command that covers all clusters. Each keeps only what it prints later.
+// The three ways to print a command that covers all clusters. Each keeps only what it prints later.
 
 interface View {
   /** Called before the work on a cluster starts. */

@@ -16,8 +16,6 @@ import type { GetInvocation } from './flags.ts';
 import { applyCommand, getCommand, type GetVariant, overwriteText, targetArgs } from './get-command.ts';
 import { type InspectedSnapshot, isPut, type Sources } from './shared.ts';
 
-// § Says when the requested data was deleted, and which command reads its last state. It affects only notes and errors.
-
 /** All searches of one instance share one deadline. */
 export class DeletionHints {
   readonly #invocation: GetInvocation;
@@ -109,7 +107,7 @@ export class DeletionHints {
   }
 }
 
-// § Says when the deletion of a namespace began, and which command restores it with its objects.
+// Says when the deletion of a namespace began, and which command restores it with its objects.
 
 export interface NamespaceName {
   readonly registry: string;
@@ -185,7 +183,7 @@ async function findContents(
   };
 }
 
-// § The search behind the hints on deleted keys and namespaces, and the phrases that those hints share.
+// The search behind the hints on deleted keys and namespaces, and the phrases that those hints share.
 
 export interface Lead {
   /** `unfinished`: the search gave up, so the advice is a command that searches further. */

@@ -15,7 +15,7 @@ import type { GetInvocation } from './flags.ts';
 import { selectionFlags } from './objects.ts';
 import { isPut, LIVE, type Sources } from './shared.ts';
 
-// § Builds the complete `get` commands that hints suggest, as variants of the current one. None inherits --yes, which
+// Builds the complete `get` commands that hints suggest, as variants of the current one. None inherits --yes, which
 // confirms only what the typed command writes.
 
 /** A part that is left out stays as the user typed it. */
@@ -104,7 +104,7 @@ function givenSwitches({ options }: GetInvocation, names: readonly (keyof GetInv
   return names.filter((name) => options[name] === true).map((name) => `--${flagOf(name)}`);
 }
 
-// § Loads the API server's keys for `get`, and says how to restore the objects that stay encrypted.
+// Loads the API server's keys for `get`, and says how to restore the objects that stay encrypted.
 
 /** The data that `get` shows. */
 export interface ShownData {

@@ -145,7 +145,7 @@ async function getLive(invocation: GetInvocation, target: Target): Promise<Comma
   }
 }
 
-// § Implements `get` for a backup or a file.
+// Implements `get` for a backup or a file.
 
 interface StoredData extends ShownData {
   readonly opened: InspectedSnapshot;
@@ -278,7 +278,7 @@ async function loadHints(invocation: GetInvocation, { opened, sources, keyring, 
   return new DeletionHints(invocation, { ...opened, held: { ...opened.held, last: at } }, sources, keyring);
 }
 
-// § Prints one key or object for `get`.
+// Prints one key or object for `get`.
 
 interface FoundKey {
   readonly key: Buffer;

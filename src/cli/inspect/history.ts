@@ -207,7 +207,7 @@ const COLUMNS: readonly Column<Row & { readonly preview?: string | undefined }>[
   { title: 'BACKUPS', wrap: true, value: ({ heldBy, recorded }) => [...heldBy, recorded === true ? CHANGE_LOG : ''].join(' ').trim() },
 ];
 
-// § Finds the changes of one key in the change log.
+// Finds the changes of one key in the change log.
 
 export interface KeyChanges {
   readonly revisions: readonly KeyRevision[];

@@ -39,8 +39,6 @@ import { applyCommand, findOwnerAdvice, getCommand, givenKeysOf, oldKeysAdvice, 
 import { deletionHint } from './later-changes.ts';
 import { keyJson, leaseJson } from './shared.ts';
 
-// § Implements `get --put` and `--put-prefix`, which write keys from a backup to the running cluster.
-
 interface PutTask {
   readonly snapshot: OpenedSnapshot;
   readonly directory: KeyDirectory;
@@ -215,7 +213,7 @@ async function buildPlan(
   );
 }
 
-// § The refusal and the warnings of `get --put` for Kubernetes objects.
+// The refusal and the warnings of `get --put` for Kubernetes objects.
 
 async function startReview(
   { loaded, context }: GetInvocation,
@@ -268,7 +266,7 @@ async function findObjectWarnings(invocation: GetInvocation, review: ObjectRevie
   return warnings;
 }
 
-// § Formats the plan and the result of `get --put`, as text and JSON.
+// Formats the plan and the result of `get --put`, as text and JSON.
 
 /** The table has the other keys. */
 const MAX_SUMMARY_KEYS = 20;

@@ -20,8 +20,6 @@ import { withChangeStores } from '../restore/change-stores.ts';
 import { settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import type { KeyInvocation } from './flags.ts';
 
-// § Helpers for the commands that inspect a snapshot: they open the snapshot with its keys, and format keys as JSON.
-
 /** The argument that selects the running cluster instead of a backup. */
 export const LIVE = 'live';
 

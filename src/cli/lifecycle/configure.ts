@@ -19,8 +19,6 @@ import { flagOf } from '../options.ts';
 import { printNote } from '../output/terminal.ts';
 import { type CommandRequest, type Options, withoutOwnFlags } from './request.ts';
 
-// § Loads the configuration of a command, and falls back to the etcd of this host.
-
 export interface CommandConfig {
   readonly loaded: LoadedConfig;
   readonly flagWarnings: readonly string[];
@@ -122,7 +120,7 @@ function loadWithStores({ definition, options, env, output }: CommandRequest, { 
   }
 }
 
-// § An empty flag usually comes from an environment variable that is not set, so it never turns a protection off.
+// An empty flag usually comes from an environment variable that is not set, so it never turns a protection off.
 
 const ADVICE = 'check whether its environment variable is set';
 
@@ -145,7 +143,7 @@ export function checkEmptyValues({ definition, options }: Pick<CommandRequest, '
   return isEmpty('backup-files') ? [`a value of --backup-files is empty, so it stores no host files: ${ADVICE}`] : [];
 }
 
-// § Warns about flags that a command accepts, but does not act on.
+// Warns about flags that a command accepts, but does not act on.
 
 export function ignoredFlagWarningsOf({ definition, args, options }: Pick<CommandRequest, 'definition' | 'args' | 'options'>): string[] {
   const warningOf = (flags: readonly string[], when: string): string[] =>
@@ -170,7 +168,7 @@ function ignoredFlagsOf(command: CommandName, flags: Flags): string[] {
   });
 }
 
-// § Checks output paths that evidently mean something else, such as `host:/srv/snapshot.db`.
+// Checks output paths that evidently mean something else, such as `host:/srv/snapshot.db`.
 
 /**
  * @returns warnings about files

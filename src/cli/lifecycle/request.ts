@@ -7,8 +7,6 @@ import type { Invocation, NamedCommand } from '../command.ts';
 import { COMMANDS } from '../commands.ts';
 import type { Output } from '../output/terminal.ts';
 
-// § What is known about a command before its configuration is loaded.
-
 export interface CliEnvironment {
   readonly env: NodeJS.ProcessEnv;
   readonly output: Output;
@@ -56,7 +54,7 @@ export function withoutOwnFlags({ options: own = [] }: NamedCommand, options: Op
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.has(name)));
 }
 
-// § Points out that an argument which was looked up in the stores is the name of a file.
+// Points out that an argument which was looked up in the stores is the name of a file.
 
 /** The names of the arguments that select a backup, in the table of the commands. */
 const BACKUP_ARGUMENT = /^[<[](id|other|source)[>\]]$/;

@@ -14,8 +14,6 @@ import { causeOf, invoke } from './invoke.ts';
 import { Reporter } from './reporter.ts';
 import { type CommandRequest, withFileHint } from './request.ts';
 
-// § Runs one command: loads its configuration, calls it, and reports its outcome.
-
 /**
  * @param onEarlyFailure gets an error that ends the command before its work, if it is reported here instead of thrown
  * @returns the exit code

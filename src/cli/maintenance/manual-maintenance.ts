@@ -28,8 +28,6 @@ import { hintLine, labelled, render, type Text } from '../output/text.ts';
 import { chosenCluster } from '../selection.ts';
 import { actionText, memberName, outagesOf, planJson, planText, refusalsText } from './plan.ts';
 
-// § Implements `compact`, `defrag` and `disarm`, with the same rules as the daemon.
-
 /** Tests substitute their own implementation. */
 export interface MaintenanceJobs {
   preview(request: MaintainRequest, context: JobContext): Promise<{ readonly observation: Observation; readonly plan: Plan }>;
@@ -311,7 +309,7 @@ function interrupted(error: unknown, reason: unknown, paused: string | undefined
   });
 }
 
-// § Tells an operator who defragments that deleted keys and old revisions stay in the file until a compaction.
+// Tells an operator who defragments that deleted keys and old revisions stay in the file until a compaction.
 
 /** Less history is the normal state of a cluster that is compacted regularly. */
 const NOTABLE_SHARE = 0.25;

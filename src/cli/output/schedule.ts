@@ -4,8 +4,6 @@ import { windowAt } from '../../config/time-window.ts';
 import type { Schedule } from '../../config/types.ts';
 import type { TimeWindow } from '../../config/values.ts';
 
-// § Computes the next scheduled backup times of a cluster.
-
 export interface NextRuns {
   readonly cron: string;
   readonly timeZone: string;
@@ -60,7 +58,7 @@ function timeAtOffset(ms: number, offsetMinutes: number): string {
   return `${new Date(ms + offsetMinutes * 60_000).toISOString().slice(0, 19)}${offsetMinutes < 0 ? '-' : '+'}${offset}`;
 }
 
-// § Computes when a maintenance or proof window opens next. Users often write it in the host's zone, which does not apply.
+// Computes when a maintenance or proof window opens next. Users often write it in the host's zone, which does not apply.
 
 export interface NextWindow {
   readonly cron: string;

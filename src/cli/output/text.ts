@@ -4,8 +4,6 @@ import { eastAsianWidth } from 'get-east-asian-width';
 import { HINT_LABEL } from '../../errors.ts';
 import { maximum } from '../../util/arrays.ts';
 
-// § Human-readable text. Line breaks depend on the terminal width, so they are added at print time.
-
 /**
  * A string is a paragraph, and an empty string an empty line. A function makes its own line breaks.
  * `undefined` and `false` print nothing.

@@ -21,8 +21,6 @@ import type { RestoreInvocation } from '../restore/flags.ts';
 import { narrow } from '../restore/plan-text.ts';
 import type { RecoverInvocation } from './flags.ts';
 
-// § What the modes of `recover` share: the screen, the confirmation, and the form of the result.
-
 export interface Call extends HostRun {
   readonly invocation: RecoverInvocation;
 }
@@ -284,8 +282,6 @@ export function clusterJson({ clusterId, members }: OldCluster): Record<string, 
     members: members.map(({ name, id, peerUrls, learner, state }) => ({ name, id, peerUrls, learner, state })),
   };
 }
-
-// § Formats a plan of `recover --plan` that restores no data.
 
 export function stepsResult(headline: string, steps: readonly Step[], outcome: 'planned' | 'healthy' = 'planned'): CommandResult {
   return { json: { outcome, steps: steps.map(stepJson) }, text: narrow([headline, '', stepsText(steps)]) };

@@ -18,8 +18,6 @@ import { chosenCluster, hasStores } from '../selection.ts';
 import { namedSourceOf, stepsResult } from './call.ts';
 import { RECOVER_FLAGS, type RecoverInvocation } from './flags.ts';
 
-// § Implements `recover --plan`: prints the manual steps for any platform, and changes nothing.
-
 export async function planRecovery(invocation: RecoverInvocation): Promise<CommandResult> {
   const { options } = invocation;
   if (options.statefulset !== undefined) {
@@ -64,7 +62,7 @@ async function planJoin(invocation: RecoverInvocation, host: string): Promise<Co
   return stepsResult(`These steps join this host to the cluster that is recovered on ${host}.`, steps);
 }
 
-// § Implements `recover --plan` without a source: plans the newest data.
+// Implements `recover --plan` without a source: plans the newest data.
 
 /** @param invocation has the flags for any disk that the search chooses, such as `--etcd` and `--salvage` */
 async function planNewestData(invocation: RecoverInvocation, call: PlanCall, given: RestoreOptions): Promise<CommandResult> {

@@ -19,8 +19,6 @@ import { asRestore, type Call, confirmScreen, namedSourceOf, remoteFlagsOf, resu
 import { RECOVER_FLAGS } from './flags.ts';
 import { continuingScreen, rebuildScreen, uncheckedText } from './rebuild-screen.ts';
 
-// § Shows, confirms and runs a rebuild, or the rest of one.
-
 const NO_BACKUP = 'the new cluster has no backup, because no store was given: run `etcd-warden backup --to STORE`, or start the daemon';
 
 export async function rebuild(given: Call, decision: RebuildDecision, request: RebuildRequest, command: Command): Promise<CommandResult> {
@@ -126,7 +124,7 @@ export function recoveredResult(call: Call, screen: Screen, rebuilt: Rebuilt, re
   );
 }
 
-// § Says what works in Kubernetes after a recovery, and what does not yet.
+// Says what works in Kubernetes after a recovery, and what does not yet.
 
 /** @param overdue the nodes that do not report, apart from those that were declared lost */
 export function healthText(health: Health | undefined, overdue: readonly string[]): Text {

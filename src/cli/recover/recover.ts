@@ -52,8 +52,6 @@ import type { RecoverInvocation } from './flags.ts';
 import { planRecovery } from './plan.ts';
 import { healthJson, healthText, rebuild, requestOf, resume } from './rebuild.ts';
 
-// § Implements `recover`: finds this host's member and the stores, and runs what is decided for them.
-
 const PLAN_HINT = 'the manual steps, add --plan to the same command';
 
 export async function recover(invocation: RecoverInvocation): Promise<CommandResult> {
@@ -205,8 +203,6 @@ async function printPlan(invocation: RecoverInvocation, reason: string): Promise
   };
 }
 
-// § Shows, confirms and runs `recover --join`.
-
 export async function join(call: Call, decision: JoinDecision, host: string): Promise<CommandResult> {
   const prepared = await prepareJoin(call, decision, host);
   const { member } = prepared;
@@ -266,8 +262,6 @@ function joinScreen(
   };
 }
 
-// § Confirms and runs the repair of this host's member, in a cluster that has a quorum.
-
 export async function repair(call: Call, { startMaySuffice }: RepairDecision): Promise<CommandResult> {
   const { invocation, context, member } = call;
   const { request, task, warnings } = await prepareRepair(call);
@@ -307,8 +301,6 @@ async function nothingBroken(call: Call): Promise<CommandResult> {
     ],
   );
 }
-
-// § Shows, confirms and runs `recover --undo`.
 
 export async function undo(call: Call, decision: UndoDecision, given: Command): Promise<CommandResult> {
   const { invocation } = call;

@@ -12,8 +12,6 @@ import { command } from '../../util/quote.ts';
 import type { Invocation } from '../command.ts';
 import { DATABASE_FLAGS, type RestoreInvocation } from './flags.ts';
 
-// § Builds the commands that a plan prints, with the flags of the current invocation.
-
 export function storeFlags({ options, loaded }: Invocation): string[] {
   const given = { directory: process.cwd(), stores: configuredStoresOf(loaded.config) };
   const own = (['call', 'store'] as const).flatMap((scope) => givenFlags(options, scope, undefined, given));
@@ -43,7 +41,7 @@ export function commandBuilderFor(
   return (name, ...args) => completeCommand(command('etcd-warden', name, ...args, ...withStoreDirection(name, flags)), flagsFor);
 }
 
-// § Collects the flags that the commands in a restore plan repeat.
+// Collects the flags that the commands in a restore plan repeat.
 
 export function planFlagsOf(
   { options, loaded }: Pick<RestoreInvocation, 'options' | 'loaded'>,

@@ -15,8 +15,6 @@ import { choiceOption, firstGiven, flagOf, type Flags, numberOption, revisionOpt
 import { repeatFlags } from '../rerun.ts';
 import { RESTORE_FLAGS, type RestoreInvocation } from './flags.ts';
 
-// § Parses the flags of `restore`. The flags of `etcdutl snapshot restore` are also accepted.
-
 type RestoreArgs = Pick<RestoreInvocation, 'arguments' | 'options'>;
 
 /** Only `recover` has `--survivor`. */
@@ -186,7 +184,7 @@ function pathOf(given: RestoreArgs, name: 'dataDir' | 'walDir' | 'fromDataDir' |
   throw usageError(`--${flagOf(name)} needs a path that is not empty`, 'check whether the environment variable is set');
 }
 
-// § Repeats the current command in a hint.
+// Repeats the current command in a hint.
 
 interface Given {
   readonly arguments: readonly string[];

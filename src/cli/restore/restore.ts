@@ -21,8 +21,6 @@ import { printPlan } from './plan.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 import { restoredJson, restoredText } from './restored.ts';
 
-// § Implements `restore`: restores, plans or previews.
-
 export function restore(invocation: RestoreInvocation): Promise<CommandResult> {
   const { context, output } = invocation;
   const print = (text: string): void => printNote(output, text);
@@ -90,7 +88,7 @@ async function confirmReplacement(invocation: RestoreInvocation, { directories, 
   await confirm(invocation, [what, ...facts].join('; '), [...facts, question].join('. '), '--plan');
 }
 
-// § Tells the operator whether an interrupted restore has replaced the data.
+// Tells the operator whether an interrupted restore has replaced the data.
 
 const OUTCOMES: Readonly<Record<SwapState, string>> = {
   'not-started': 'this run has NOT replaced any data. Run the same command to start again',

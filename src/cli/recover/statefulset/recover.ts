@@ -33,8 +33,6 @@ import type { RecoverInvocation } from '../flags.ts';
 import { QUORUM_TEXT, sourceJson, sourceText, uncheckedText } from '../rebuild-screen.ts';
 import { readExportRequest, sessionRequestOf } from './request.ts';
 
-// § Implements `recover --statefulset`: shows and confirms what is decided for the StatefulSet.
-
 export async function recoverStatefulSet(invocation: RecoverInvocation): Promise<CommandResult> {
   const context = { ...invocation.context, progress: stepProgressOf(invocation) };
   const toExport = await readExportRequest(invocation);
@@ -71,7 +69,7 @@ function nothingBroken(call: SetCall, member: string): CommandResult {
   ]);
 }
 
-// § Shows and confirms the rebuild of all pods, or the rest of one, and reports its result.
+// Shows and confirms the rebuild of all pods, or the rest of one, and reports its result.
 
 const NO_BACKUP = 'the new cluster has no backup, because no store is configured. docs/guides/kubernetes.md explains how to set backups up';
 
@@ -177,8 +175,6 @@ async function confirmAndRun(call: SetCall, prepared: PreparedRun, screen: Scree
   });
 }
 
-// § Shows and confirms the repair of one pod, in a cluster that has a quorum.
-
 export async function repair(call: SetCall, plan: SetRepair): Promise<CommandResult> {
   const { invocation, session, readings } = call;
   const { pods } = readings;
@@ -219,8 +215,6 @@ export async function repair(call: SetCall, plan: SetRepair): Promise<CommandRes
     json: { clusterId },
   });
 }
-
-// § Shows and confirms `recover --statefulset --undo`.
 
 export async function undo(call: SetCall, plan: SetUndo | SetRelease): Promise<CommandResult> {
   const { session, readings } = call;
@@ -276,7 +270,7 @@ function warningsOf(plan: SetUndo | SetRelease, { rebuild }: PodJournal): string
   return ['the old cluster had no quorum, so ETCD WILL BE DOWN again, unless its pods had only been stopped', ...cleaned];
 }
 
-// § The parts that the screens of a StatefulSet share, and their confirmation.
+// The parts that the screens of a StatefulSet share, and their confirmation.
 
 const OBJECTIONS = { 'other-history': ', but not the history of the backups', superseded: ', of a cluster that was superseded' };
 
@@ -353,7 +347,7 @@ async function confirmPlan(
   return { kind: 'confirmed', loss: screen.loss, lost: answer.lost.map(({ name }) => name) };
 }
 
-// § Implements `recover --statefulset --export`, and formats the commands that use it.
+// Implements `recover --statefulset --export`, and formats the commands that use it.
 
 async function exportSetAside(session: Session, request: ExportRequest): Promise<CommandResult> {
   const { file, dataDir } = request;
