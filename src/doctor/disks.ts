@@ -21,8 +21,6 @@ import { count } from '../util/plural.ts';
 import { formatBytes } from '../util/units.ts';
 import type { Finding } from './types.ts';
 
-// § Measures the disks of the members on this host, and says what this process cannot see of them.
-
 type Owner = Pick<MemberDisk, 'member' | 'retention'>;
 type Space = Pick<MemberDisk, 'freeBytes' | 'capacityBytes' | 'freeInodes'> & { readonly device: number };
 
@@ -115,7 +113,7 @@ async function readSpace(directory: string | undefined): Promise<Space | undefin
   return { device: dev, freeBytes: bavail * bsize, capacityBytes: blocks * bsize, freeInodes: files === 0 ? undefined : ffree };
 }
 
-// § Warns of a member's disk that is about to stop etcd. A disk that is merely well used is no finding. Pure.
+// Warns of a member's disk that is about to stop etcd. A disk that is merely well used is no finding. Pure.
 
 /** When a WAL file is full, etcd preallocates another. It exits one file after that has failed. */
 const NEXT_WAL_BYTES = 2 * WAL_FILE_BYTES;
@@ -181,7 +179,7 @@ function notesOf({ freeBytes, capacityBytes = 0, holdsWal, wal, retention }: Mem
   return flags.length === 0 ? [KEEP_WAL] : [`to keep the WAL smaller, restart etcd with ${flags.join(' ')}`, KEEP_WAL];
 }
 
-// § Words what this process cannot see of the etcd on its host, and what is not protected because of that. Pure.
+// Words what this process cannot see of the etcd on its host, and what is not protected because of that. Pure.
 
 const REMEDY = `run \`${RECORD_COMMAND}\` as root`;
 

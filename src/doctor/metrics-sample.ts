@@ -10,8 +10,6 @@ import { serverIdIn } from '../maintenance/observe/metrics-parser.ts';
 import { openPages, type PageReader } from '../maintenance/observe/metrics.ts';
 import type { Histogram } from './leadership/histogram.ts';
 
-// § The metrics that the doctor reads from a member. They are plain JSON, because the daemon keeps them for the next run.
-
 /** Counters start at zero when the member starts. */
 export interface MetricsSample extends Partial<ParsedMetrics> {
   /** When the metrics were read, in ms since the Unix epoch. */
@@ -77,7 +75,7 @@ export function clockAhead(date: string | undefined, sentMs: number, respondedMs
   return Math.round(minOffsetMs > 0 ? minOffsetMs : Math.min(0, maxOffsetMs)) + 0;
 }
 
-// § The series in a member's /metrics that show why the leader changes. All of them exist under the same names in etcd 3.4 to 3.7.
+// The series in a member's /metrics that show why the leader changes. All of them exist under the same names in etcd 3.4 to 3.7.
 
 const COUNTERS = {
   // The value of --quota-backend-bytes. A negative value means no quota.

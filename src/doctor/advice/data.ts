@@ -10,7 +10,7 @@ import { replaceAfterLearners } from './members.ts';
 import { composeNotes, goBackCommandOf } from './recover.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
-// § Advice for members that have different data, or that drop writes.
+// Advice for members that have different data, or that drop writes.
 
 export const dataSteps: Adviser = ({ code, measured }, facts) => {
   const { view, warden } = facts;
@@ -109,7 +109,7 @@ function disarmStep({ etcdctl }: AdviceFacts): Step {
   };
 }
 
-// § Advice for a running cluster that does not continue its backups.
+// Advice for a running cluster that does not continue its backups.
 
 type WayBack = Pick<NewestPoint, 'backupId' | 'args'>;
 

@@ -20,8 +20,6 @@ import { logCommand, restoreSteps, startCommands, startStep } from './recover.ts
 import { replaceSteps } from './replace.ts';
 import { type AdviceFacts, type Adviser, type DockerFacts, withoutLock } from './types.ts';
 
-// § Advice for members that are missing, foreign or not part of the quorum.
-
 /** Nothing else is possible without quorum, so only the steps that restore it matter. */
 export const quorumSteps: Adviser = ({ measured, summary = measured }, facts) => {
   const { view } = facts;
@@ -245,7 +243,7 @@ export const learnerSteps: Adviser = ({ subject }, facts) => {
   ];
 };
 
-// § Advice for an etcd under Docker, which the host may not reach, and which `recover` does not support.
+// Advice for an etcd under Docker, which the host may not reach, and which `recover` does not support.
 
 const NEIGHBOR_NOTE = `if that is another project's etcd, do not send it your credentials. Yours is then down: start it, or restore it (docs/guides/recovery.md; under Compose, ${COMPOSE_TUTORIAL})`;
 

@@ -13,7 +13,7 @@ import { command } from '../../util/quote.ts';
 import { locationOf } from '../rolling/command-builders.ts';
 import type { AdviceFacts, Adviser } from './types.ts';
 
-// § Advice for a cluster that only a restore can bring back.
+// Advice for a cluster that only a restore can bring back.
 
 const LAST_RESORT = 'a restore replaces the whole cluster, so it is the last resort if the members cannot be started';
 const ANSWER = 'the restore plan; the command changes nothing';
@@ -174,7 +174,7 @@ export function goBackCommandOf(source: readonly string[], { host, warden }: Adv
   return { commands: [warden('restore', ...source, '--plan')], answer: ANSWER };
 }
 
-// § Advice for starting or restarting etcd on a member.
+// Advice for starting or restarting etcd on a member.
 
 export function startOrRestart(label: string, setup: MemberSetup | undefined, mayHang: boolean): Pick<Step, 'title' | 'commands'> {
   if (!mayHang) return { title: `start member ${label}`, commands: startCommands(setup) };

@@ -17,8 +17,6 @@ import { locationOf } from '../rolling/command-builders.ts';
 import { onlyVoterSteps, recoverPodsStep } from './recover.ts';
 import { type AdviceFacts, withoutLock } from './types.ts';
 
-// § Advice for replacing a broken member.
-
 /** @param why the reason for the replacement */
 export function replaceSteps(member: Member, why: string, facts: AdviceFacts): readonly Step[] {
   const label = labelOf(member);
@@ -110,7 +108,7 @@ function conditionOf({ rule, message }: MemberGate): string {
   }
 }
 
-// § Advice for members that are pods of a StatefulSet.
+// Advice for members that are pods of a StatefulSet.
 
 export const KUBECTL_HOST = 'a host with kubectl';
 

@@ -1,4 +1,7 @@
-/** The one assessment of a cluster. */
+/**
+ * The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications only
+ * select from its result. It uses no clock, disk or network.
+ */
 import type { SuccessionState } from '../../backup/succession/types.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { BACKUP_FINDINGS } from '../../telemetry/findings/backups.ts';
@@ -19,9 +22,6 @@ import { assessBackups } from './backups.ts';
 import type { ClusterFacts } from './facts.ts';
 import { monitoredFindings, withDoctorRun } from './monitored.ts';
 import { isOutage } from './outage.ts';
-
-// § The one assessment of a cluster. `status`, `doctor`, the probes, the metrics, the status page and the notifications
-// only select from its result. It uses no clock, disk or network.
 
 export interface Assessment {
   /** Causes on this host and rival clusters come first. Any other cause precedes its symptoms. */
@@ -102,7 +102,7 @@ function explainFindings(findings: readonly Finding[], { view, state, causes }: 
   return view === undefined ? deferred : deferToSuccession(deferred, view, state);
 }
 
-// § Assesses the members and their quota from a single probe.
+// Assesses the members and their quota from a single probe.
 
 /** @param view must include the results of linearizable reads */
 function probedFindings(view: ClusterView | undefined): Finding[] {

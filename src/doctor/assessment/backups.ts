@@ -15,7 +15,7 @@ import type { BackupFacts } from '../backups/facts.ts';
 import type { Finding } from '../types.ts';
 import type { HostBackupFacts, RecordingFacts } from './facts.ts';
 
-// § Assesses the backups from one host. A directory store may be a different disk on each host, and then only the host
+// Assesses the backups from one host. A directory store may be a different disk on each host, and then only the host
 // that takes the backups fills its own.
 
 /** Returns the facts that one inventory provides. */
@@ -94,7 +94,7 @@ function pointingToActiveHost(finding: Finding, daemon: string, { inventory, idl
   };
 }
 
-// § Assesses the change log: whether it reaches the stores, and whether it has gaps.
+// Assesses the change log: whether it reaches the stores, and whether it has gaps.
 
 /** The lag that is tolerated on top of `changes.every`. */
 const LAG_TOLERANCE_MS = 5 * 60_000;

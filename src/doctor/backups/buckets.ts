@@ -13,8 +13,6 @@ import { hasInvalidBody } from '../../store/s3/query-setting.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { BucketFacts } from './old-versions.ts';
 
-// § Queries what a bucket does with deleted backups. This file loads the S3 client, so import it only when there is a bucket.
-
 /** `none` means that there is no such configuration, and `unsupported` that the server does not implement the request. */
 type QueryResult<T> = T | 'none' | 'unsupported' | 'denied' | { readonly failed: string };
 
@@ -108,8 +106,6 @@ async function query<T extends object>(bucket: Bucket, attempt: Attempt<T>, sign
     return isRejected || hasInvalidBody(error.cause) ? 'unsupported' : { failed: message };
   }
 }
-
-// § Queries what a bucket at Google does with deleted backups. This file loads the S3 client.
 
 async function fetchGoogleBucketFacts(bucket: Bucket, signal: AbortSignal): Promise<BucketFacts> {
   const settings = await fetchSettings(bucket, signal);

@@ -15,8 +15,6 @@ import type { Finding } from '../types.ts';
 import { type BackupFacts, type DrillFacts, failureText, type StoresInventory } from './facts.ts';
 import { evaluateRejections } from './rejections.ts';
 
-// § Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page.
-
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
 /** The maximum number of IDs in a finding. `list` shows all of them. */
@@ -280,7 +278,7 @@ function evaluateDrills({ enabled, maxAgeMs, stores }: DrillFacts, nowMs: number
   });
 }
 
-// § Evaluates whether a restored API server could decrypt the newest backup. The keys were tested when the backup was taken.
+// Evaluates whether a restored API server could decrypt the newest backup. The keys were tested when the backup was taken.
 
 type WithNeeds = Pick<InventoryBackup, 'id' | 'kubernetes'>;
 
@@ -341,7 +339,7 @@ export function evaluateEncryptionKeys(
   ];
 }
 
-// § Reports what the stores have lost. Pure.
+// Reports what the stores have lost.
 
 function evaluateLosses(inventory: StoresInventory | undefined): Finding[] {
   if (inventory === undefined) return [];
@@ -364,7 +362,7 @@ function evaluateLosses(inventory: StoresInventory | undefined): Finding[] {
   return findings;
 }
 
-// § Reports that the newest backup is stored, but falls short of its configuration. Pure.
+// Reports that the newest backup is stored, but falls short of its configuration.
 
 const UNTRUSTED = 'it has no signature from a key in signing.trusted, so restores ignore it';
 

@@ -26,8 +26,6 @@ import type { Finding } from '../types.ts';
 import { recheckEphemeralStores } from './ephemeral-stores.ts';
 import { failureText } from './facts.ts';
 
-// § Gathers the facts about the backups for `status` and `doctor`, from the same inventory that the daemon takes.
-
 export interface BackupSources extends Listing {
   readonly cluster: ClusterConfig;
   /** Must have been read before the change log was listed. */
@@ -77,7 +75,7 @@ function backupTakerOf(elected: Holder | undefined): BackupTaker {
   return isOnHost(elected, hostname()) ? { kind: 'this-host' } : { kind: 'other-host', daemon: describeHolder(elected) };
 }
 
-// § Tells `status` and `doctor` that the scheduled backups of this host fail, or that their unit cannot run.
+// Tells `status` and `doctor` that the scheduled backups of this host fail, or that their unit cannot run.
 
 type KnownBackups = Pick<HostBackupFacts, 'newestComplete' | 'takenBy' | 'maxAgeMs'> & Pick<WorkReport, 'lastServedMs'>;
 

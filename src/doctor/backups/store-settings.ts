@@ -12,8 +12,6 @@ import { findEphemeralStores } from './ephemeral-stores.ts';
 import { hiddenBackupsFinding } from './hidden-backups.ts';
 import { type BucketFacts, evaluateDefaultHold, evaluateVersioning } from './old-versions.ts';
 
-// § Inspects the stores themselves: what buckets do with deleted backups, and which disk holds each local store.
-
 export interface StoreSettings {
   readonly findings: readonly Finding[];
   readonly gaps: readonly string[];

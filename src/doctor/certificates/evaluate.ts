@@ -10,8 +10,6 @@ import type { CertificateKind, Finding } from '../types.ts';
 import { isAutoTls } from './chain.ts';
 import type { ObservedCertificate } from './types.ts';
 
-// § Evaluates certificates by their validity periods. Pure.
-
 /**
  * Automatic renewal happens earlier: cert-manager and ACME clients renew when a third of the lifetime is left, RKE2 and
  * k3s at each start in the last 90 days (120 in newer releases). kubeadm renews its one-year certificates only during
@@ -125,7 +123,7 @@ export function timeText(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }
 
-// § How to renew certificates on each platform. Since 3.2, etcd reads its certificate and key for each new client or peer
+// How to renew certificates on each platform. Since 3.2, etcd reads its certificate and key for each new client or peer
 // connection. It reads CA files only at startup (client/pkg/transport/listener.go).
 
 /** `rancher` stands for either RKE2 or k3s. */

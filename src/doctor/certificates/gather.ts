@@ -19,8 +19,6 @@ import { caChainOf, commonNameOf, isAutoTls, presentedChainOf, readCertificateFi
 import { fetchCertificate } from './handshake.ts';
 import type { ObservedCertificate } from './types.ts';
 
-// § Collects the certificates of a cluster: those on its ports, their CAs, and etcd-warden's client certificate.
-
 /** The number of concurrent handshakes, enough for all ports of a four-member cluster. */
 const MAX_CONCURRENT_HANDSHAKES = 8;
 
@@ -142,7 +140,7 @@ function namesOf({ subjectAltName, subject }: X509Certificate): string {
   return subjectAltName?.replaceAll(/(?:DNS|IP Address):/gu, '') ?? commonNameOf(subject);
 }
 
-// § Selects the TLS ports of a cluster whose certificates are checked.
+// Selects the TLS ports of a cluster whose certificates are checked.
 
 interface Port {
   readonly kind: 'server' | 'peer';
@@ -217,7 +215,7 @@ function peerPort({ peerUrls }: Member, configured: readonly Endpoint[]): Endpoi
   return refusal;
 }
 
-// § Reads the certificates that the etcd and the API server of this host name. No port presents a client certificate.
+// Reads the certificates that the etcd and the API server of this host name. No port presents a client certificate.
 
 export interface LocalCertificates extends GatheredCertificates {
   /** Files that this user may not read. That is usual for the daemon, so they are no gaps. */
@@ -290,7 +288,7 @@ export function withFiles(ports: readonly ObservedCertificate[], files: readonly
   return [...ports.map((port) => named(port)), ...files.filter((file) => !merged.has(file))];
 }
 
-// § The daemon caches valid certificates for some hours. etcd logs a warning for each connection without a client
+// The daemon caches valid certificates for some hours. etcd logs a warning for each connection without a client
 // certificate ("rejected connection on peer endpoint"), and four per hour on each port would flood its log.
 
 const CACHE_TTL_MS = 6 * 60 * 60_000;
@@ -339,7 +337,7 @@ function isObservedCertificate(value: unknown): value is ObservedCertificate {
   );
 }
 
-// § Describes the TLS ports whose certificates were not checked, so that they are not taken for ports without TLS.
+// Describes the TLS ports whose certificates were not checked, so that they are not taken for ports without TLS.
 
 const TLS_SCHEME = /(?:https|unixs):/i;
 

@@ -1,4 +1,7 @@
-/** Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. */
+/**
+ * Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The daemon
+ * assesses its backups itself (daemon/status/cluster-findings.ts).
+ */
 import { hostname } from 'node:os';
 import { type FailedCopies, readFailedCopies } from '../../backup/failed-copies.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
@@ -35,9 +38,6 @@ import { readHolders } from '../holders.ts';
 import { reportOf } from '../report.ts';
 import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, DoctorCheck, Finding } from '../types.ts';
-
-// § Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The
-// daemon assesses its backups itself (daemon/status/cluster-findings.ts).
 
 export const backups: DoctorCheck = {
   name: 'backups',
@@ -170,7 +170,7 @@ function ageText({ newestComplete, counted = 'complete', maxAgeMs, drills, inven
   ].join(', ');
 }
 
-// § Writes a small object to each store and deletes it. Only a manual `doctor` run does this.
+// Writes a small object to each store and deletes it. Only a manual `doctor` run does this.
 
 /** A store's retries can take minutes, but an operator is waiting for the result. */
 const WRITE_TEST_TIMEOUT_MS = 30_000;
@@ -213,7 +213,7 @@ async function testWrite(store: Store, nextBytes: number, context: Pick<JobConte
   }
 }
 
-// § Finds the stores that lack the newest backup, for a manual `doctor`. Its write test passes for root even if the service
+// Finds the stores that lack the newest backup, for a manual `doctor`. Its write test passes for root even if the service
 // cannot write, and the daemon reports a store only after `backup.maxAge`. Pure.
 
 interface DueCopyFacts extends Pick<BackupFacts, 'cluster' | 'newest' | 'inventory'> {
@@ -298,7 +298,7 @@ function findingOf(store: string, what: string, { cluster }: DueCopyFacts): Find
   };
 }
 
-// § Checks that the etcd user may take snapshots. A probe does not show that, because it needs no role.
+// Checks that the etcd user may take snapshots. A probe does not show that, because it needs no role.
 
 async function checkRootRole({ view, access, context }: CheckContext): Promise<Finding[]> {
   const endpoint = view.members.find(({ readMs }) => readMs !== undefined)?.endpoint;

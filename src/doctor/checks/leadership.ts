@@ -1,4 +1,7 @@
-/** Checks whether leadership is stable. If it is not, determines which member is at fault, and why. */
+/**
+ * Checks whether leadership is stable. If it is not, determines which member is at fault, and whether its disk, its CPU or
+ * the network is too slow.
+ */
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
@@ -12,9 +15,6 @@ import { sampleFailuresOf } from '../metrics-sample.ts';
 import { reportOf } from '../report.ts';
 import type { CheckContext, DoctorCheck, Finding } from '../types.ts';
 import { readUsedSettings } from '../used-settings.ts';
-
-// § Checks whether leadership is stable. If it is not, determines which member is at fault, and whether its disk, its CPU
-// or the network is too slow.
 
 const NO_LEADER = 'no leader';
 
@@ -88,7 +88,7 @@ function gapsOf(view: ClusterView, readings: readonly SamplePair[]): string[] {
   return gaps.length > 0 || readings.length > 0 ? gaps : ['no member exposes its metrics'];
 }
 
-// § Reads the heartbeat interval and election timeout of members that run on this host.
+// Reads the heartbeat interval and election timeout of members that run on this host.
 
 /** @returns undefined if no member runs on this host, or its settings cannot be read */
 export async function readCurrentTimings(

@@ -26,8 +26,6 @@ import { planRollout } from '../rolling/rolling.ts';
 import type { OpenedBackups } from '../stored-backups.ts';
 import type { CheckContext, CheckReport, DoctorCheck, Finding } from '../types.ts';
 
-// § Compares each member's database size with its quota, and finds out what uses the space.
-
 export const quota: DoctorCheck = { name: 'quota', run };
 
 async function run(checkContext: CheckContext): Promise<CheckReport> {
@@ -127,7 +125,7 @@ async function withSteps(
   return { ...finding, steps: [...before.map(stepOf), ...rolling, ...after.map(stepOf)] };
 }
 
-// § Determines what uses the space in the database, from the key index of the newest backup.
+// Determines what uses the space in the database, from the key index of the newest backup.
 
 const MAX_SHOWN_PREFIXES = 4;
 /** The index of a million keys is about 30 MB. */

@@ -31,8 +31,6 @@ import { type PeerOptions, probeHttp, probeOthers } from './peers.ts';
 import { findHold } from './recoveries.ts';
 import type { Cause, DiskFacts, HostFacts, Peers, PodFacts } from './types.ts';
 
-// § The one diagnosis of a member that does not respond, for `doctor`, `status`, the daemon and `recover`.
-
 export interface Diagnosis {
   /** Undefined if the member serves clients, or if this user cannot tell whether it runs. */
   readonly cause: Cause | undefined;
@@ -60,7 +58,7 @@ export async function diagnoseHost(
   };
 }
 
-// § Gathers the facts about a member on this host. Changes nothing. A part that fails or is late becomes a gap.
+// Gathers the facts about a member on this host. Changes nothing. A part that fails or is late becomes a gap.
 
 /** Finding the member and deciding must fit into ten seconds too. */
 const GATHER_TIMEOUT_MS = 8_000;

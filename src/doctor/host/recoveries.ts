@@ -10,8 +10,6 @@ import type { Step } from '../../step.ts';
 import { memberText } from '../../util/names.ts';
 import type { Finding } from '../types.ts';
 
-// § Looks for an unfinished recovery: in its journal, or, without root, in what it leaves on the host.
-
 export async function findInJournal(journal: OpenJournal): Promise<Finding | undefined> {
   return hasChangedHost(journal, (await findHold(journal.member)) !== undefined) ? unfinishedFinding(journal) : undefined;
 }
@@ -41,7 +39,7 @@ async function findPrivatePort({ label, effective }: EtcdInstance, signal: Abort
   return states.includes('open') ? undefined : `${label} listens only on the private address ${listen}`;
 }
 
-// § Decides whether a recovery on this host is unfinished, and names the ways out. Pure.
+// Decides whether a recovery on this host is unfinished, and names the ways out. Pure.
 
 const UNDO = 'etcd-warden recover --undo';
 

@@ -24,8 +24,6 @@ import { churnOf, type ElectionCount, electionsIn } from './leader-changes.ts';
 import { spanBetween, spanSinceStart } from './span.ts';
 import { DEFAULT_RAFT_TIMINGS, type Timings, timingsFor, timingsText } from './steps.ts';
 
-// § Evaluates leadership stability from two metrics samples of each member. Pure.
-
 export interface SamplePair {
   /** The member ID in hex. */
   readonly id: string;
@@ -123,7 +121,7 @@ function withSinceStartFallback(one: MemberStats, sinceStart: MemberStats): Memb
   return { ...one, span: { ...span, fsync, roundTrips: Object.fromEntries(roundTrips) } };
 }
 
-// § Detects member problems that will lead to leader elections, or already slow down writes. Pure.
+// Detects member problems that will lead to leader elections, or already slow down writes.
 
 interface LeadershipFinding extends Finding {
   /** The IDs of the members whose disk or CPU is at fault. */
@@ -213,7 +211,7 @@ function slowPeers(members: readonly MemberStats[], current: Timings | undefined
   };
 }
 
-// § Explains leader changes: their cost, the suspect, the evidence, and the causes that are ruled out. Pure.
+// Explains leader changes: their cost, the suspect, the evidence, and the causes that are ruled out.
 
 interface Incident {
   readonly elections: ElectionCount;
@@ -340,7 +338,7 @@ const REMEDIES: Readonly<Record<InstabilityCause, (incident: Incident) => string
   unclear: () => 'Rerun this check while the leader is changing, or pass the etcd log to `etcd-warden doctor --log FILE`.',
 };
 
-// § Formats member measurements as sentences. Pure.
+// Formats member measurements as sentences.
 
 function namesOf(members: readonly Pick<MemberStats, 'name'>[]): string {
   return listText(members.map(({ name }) => name));
@@ -386,7 +384,7 @@ export function secondsText(seconds: number): string {
   return formatDurationShort(Math.max(1, seconds * 1000));
 }
 
-// § Says which findings the metrics cannot rule out. A restart of the daemon or of a member discards the evidence. Pure.
+// Says which findings the metrics cannot rule out. A restart of the daemon or of a member discards the evidence.
 
 /** Stalls and elections come in bursts, which a few seconds can miss. */
 const MIN_OBSERVED_MS = MINUTE_MS;

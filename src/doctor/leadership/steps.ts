@@ -11,8 +11,6 @@ import { planRollout, type Setting } from '../rolling/rolling.ts';
 import type { CheckContext } from '../types.ts';
 import type { InstabilityCause } from './cause.ts';
 
-// § The first steps against leader changes, with commands for this cluster.
-
 export interface Remedy {
   /** Member IDs in hex. */
   readonly suspects: readonly string[];
@@ -73,7 +71,7 @@ function processStep(member: Member): Step {
   };
 }
 
-// § Computes heartbeat-interval and election-timeout. All members need the same values. Pure.
+// Computes heartbeat-interval and election-timeout. All members need the same values. Pure.
 
 export interface Timings {
   readonly heartbeatMs: number;

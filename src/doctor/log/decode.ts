@@ -8,7 +8,7 @@ import { ANY_WINDOW, requireWindow } from '../../archive/zstd/long-frame.ts';
 import { splitAtFrames } from '../../archive/zstd/split-stream.ts';
 import { usageError } from '../../errors.ts';
 
-// § Opens a log that may be compressed with gzip or zstd, and may start with a byte order mark. The text is returned as
+// Opens a log that may be compressed with gzip or zstd, and may start with a byte order mark. The text is returned as
 // latin1, one character per byte, because that is several times faster than UTF-8. Relevant lines are decoded later.
 
 export interface LogBytes {
@@ -108,7 +108,7 @@ async function* recode(bytes: AsyncIterable<Buffer>, encoding: string): AsyncGen
   for await (const chunk of bytes) yield Buffer.from(decoder.decode(chunk, { stream: true })).toString('latin1');
 }
 
-// § Identifies the type of a file that contains no etcd log lines.
+// Identifies the type of a file that contains no etcd log lines.
 
 export interface Format {
   /** Completes the sentence `this is not an etcd log, but`. */

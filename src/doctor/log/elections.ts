@@ -2,8 +2,6 @@
 import { maximum, minimum } from '../../util/arrays.ts';
 import { formatDurationShort } from '../../util/units.ts';
 
-// § The leader elections in a log, and their causes.
-
 /** What the log shows around the time of an election. Some of it is logged after the election. */
 export interface Signs {
   /** The old leader transferred leadership to its successor. */
@@ -159,8 +157,6 @@ function count(counts: Map<string, number>, id: string): void {
   counts.set(id, (counts.get(id) ?? 0) + 1);
 }
 
-// § Describes the causes of leader elections.
-
 /** Explains why the old leader lost leadership, as far as the log proves it. */
 export function reasonOf(election: Election, names: Names): string {
   const { signs, from, seenBy } = election;
@@ -190,7 +186,7 @@ export function reasonOf(election: Election, names: Names): string {
 /** Every etcd release logs WAL syncs that take longer than this. */
 const SLOW_SYNC_MS = 1000;
 
-// § Maps hex member IDs to names. Logs show names only when a member starts or joins, so names are resolved at the end.
+// Maps hex member IDs to names. Logs show names only when a member starts or joins, so names are resolved at the end.
 
 /** A file with more members is not the log of a real cluster. */
 const MAX_MEMBERS = 1000;

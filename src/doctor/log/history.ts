@@ -4,8 +4,6 @@ import type { LogEvent, OtherCluster, Settings } from '../../etcd/log/events.ts'
 import { Exits } from '../../etcd/log/exits.ts';
 import type { Election, Elections, Signs } from './elections.ts';
 
-// § The history in one member's log: its successive leaders, and the signs of trouble before each change.
-
 /** Older signs are unrelated to an election. This is twice etcd's usual delay before it reports a lost connection. */
 const SIGN_WINDOW_BEFORE_MS = 15_000;
 /** A paused member reports the pause only after it has noticed the new leader, and a stopping member closes its connections last. */
@@ -322,7 +320,7 @@ function longest(one: Signs, other: Signs): Signs {
   return merged;
 }
 
-// § etcd logs every request that exceeds `--warning-apply-duration`, by default 100 ms. Only those of a second or more are stalls.
+// etcd logs every request that exceeds `--warning-apply-duration`, by default 100 ms. Only those of a second or more are stalls.
 
 const STALL_MS = 1_000;
 

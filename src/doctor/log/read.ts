@@ -13,8 +13,6 @@ import { isStalledRequest, isSubsecondRequest, type LogHistory } from './history
 import { Members } from './members.ts';
 import { LineScanner } from './scan.ts';
 
-// § Reads an etcd log for leader elections and fatal errors.
-
 export interface LogReport {
   readonly verdict: Verdict;
   readonly findings: readonly Finding[];
@@ -145,7 +143,7 @@ function gapsOf(members: Members, damage: string | undefined): string[] {
   return gaps;
 }
 
-// § Restores the order of events. `journalctl -r` and log viewers show the newest line first, `cat etcd.log*` starts with
+// Restores the order of events. `journalctl -r` and log viewers show the newest line first, `cat etcd.log*` starts with
 // the newest file, and exports may have no order at all.
 
 /** Within one log, times can go back by this much: etcd 3.4 logs some lines in whole seconds. */

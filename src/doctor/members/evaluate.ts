@@ -12,8 +12,6 @@ import { absences, composition, deadEndpoints, strayConditions } from './presenc
 import { replicationConditions } from './replication.ts';
 import { CHANGE_GRACE_MS, type Condition, type MembersObservation, RESTART_GRACE_MS } from './types.ts';
 
-// § Evaluates the members of a cluster from a single probe. Pure.
-
 /**
  * For `status` and other callers that have only a view.
  * @param part any other known facts
@@ -60,7 +58,7 @@ function corruption({ view }: MembersObservation): Condition[] {
   return probedAlarm('CORRUPT', view).map((finding) => ({ key: 'corrupt', graceMs: 0, finding }));
 }
 
-// § Detects differences between members that should be consistent. Pure.
+// Detects differences between members that should be consistent.
 
 export function versions({ view }: MembersObservation): Condition[] {
   const groups = Map.groupBy(
@@ -177,7 +175,7 @@ function skew(name: string, aheadMs: number, reference: string): Condition {
   return { key: `clock ${name}`, graceMs: 0, finding: { code: 'clock-skew', subject: name, measured } };
 }
 
-// § Warns of a member that will soon reach its limit of open files. Pure.
+// Warns of a member that will soon reach its limit of open files.
 
 /** etcd keeps this many file descriptors for itself, and accepts no client connection beyond the rest (embed/etcd.go). */
 const RESERVED_FILES = 150;

@@ -20,7 +20,7 @@ import type { Finding } from '../types.ts';
 import { findUpdateBug, firewallStep, laterUpdateStep, memberUpdateStep, type MovedMember } from './peer-steps.ts';
 import { type Condition, RESTART_GRACE_MS } from './types.ts';
 
-// § Compares the member list with the settings of this host, and with the peer ports that respond. A member that no peer
+// Compares the member list with the settings of this host, and with the peer ports that respond. A member that no peer
 // can connect to keeps working over its own connections, until it needs a snapshot. Pure.
 
 export interface ClosedPeerPort {
@@ -101,7 +101,7 @@ function unreachableFinding({ member, state, local }: ClosedPeerPort): Finding {
   };
 }
 
-// § Probes the peer URLs of the member list. Only the host of a member has to reach them, so other hosts probe nothing.
+// Probes the peer URLs of the member list. Only the host of a member has to reach them, so other hosts probe nothing.
 
 /** Returns the members whose client port is open, but whose peer port is not. */
 export async function findClosedPeerPorts(view: ClusterView, local: LocalMembers, signal: AbortSignal): Promise<ClosedPeerPort[]> {

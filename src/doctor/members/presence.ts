@@ -10,8 +10,6 @@ import { MINUTE_MS } from '../../util/units.ts';
 import type { Finding } from '../types.ts';
 import { CHANGE_GRACE_MS, type Condition, type MembersObservation, RESTART_GRACE_MS } from './types.ts';
 
-// § Detects members that are missing, superfluous or foreign. Pure.
-
 /** Reports failed voters. Without quorum only that is reported, because other findings would distract. */
 export function absences({ view }: MembersObservation): Condition[] {
   const voters = votersOf(view);
@@ -234,7 +232,7 @@ function foreignText({ endpoint, clusterId, advertisedBy }: Stray, view: Pick<Cl
     : `a member of cluster ${hex(clusterId)}, not of ${hex(view.clusterId)}, responds at ${whose}`;
 }
 
-// § Tells a dead voter from one that restarts, from the daemon's probes. Pure.
+// Tells a dead voter from one that restarts, from the daemon's probes.
 
 /** Longer than a slow reboot. With the minute between probes and that of `notify.after`, operators hear after 15 to 17 minutes. */
 export const DEAD_VOTER_MS: number = 14 * MINUTE_MS;

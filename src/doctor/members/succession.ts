@@ -17,8 +17,6 @@ import { command } from '../../util/quote.ts';
 import type { Finding } from '../types.ts';
 import { disputeFinding, namesOf } from './dispute.ts';
 
-// § Reports clusters that run beside each other after a recovery, and keeps other advice away from them. Pure.
-
 const SELECTION_CODES: ReadonlySet<Finding['code']> = new Set(['no-backup', 'generation-unaccepted', 'writes-left-behind'] as const);
 
 const POD_REMEDY = remedyWithNote(
@@ -283,7 +281,7 @@ function acceptCommand(clusterId: string): string {
   return command('etcd-warden', 'accept-cluster', '--cluster-id', clusterId);
 }
 
-// § The steps after a recovery in a StatefulSet. Pods have no `--join`, and the host in the record is only a workstation. Pure.
+// The steps after a recovery in a StatefulSet. Pods have no `--join`, and the host in the record is only a workstation.
 
 const WORKSTATION = 'a host with kubectl and etcd-warden';
 

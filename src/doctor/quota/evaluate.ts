@@ -22,8 +22,6 @@ import type { Finding } from '../types.ts';
 import { hasNospaceAlarm, reclaimableOf, type ReclaimableSpace, RECOMMENDED_QUOTA, remedyOf } from './remedy.ts';
 import type { QuotaFacts, QuotaFinding } from './types.ts';
 
-// § Evaluates database sizes and quotas. The thresholds match those of the alerts and of maintenance.
-
 /** The first two limits match the EtcdQuotaNear and EtcdQuotaSoonReached alerts. */
 export const LIMITS = { near: ALMOST_FULL, soonMs: 3 * 86_400_000, full: 0.8, inUse: 0.9 } as const;
 /** A young or quiet cluster needs no compaction yet. */
@@ -215,8 +213,6 @@ export function diskFindings(refusals: readonly Refusal[]): Omit<Finding, 'steps
       .map(({ member, message, hint }) => ({ code, subject: member, measured: message, remedy: hint })),
   );
 }
-
-// § Turns the quota warnings of maintenance into findings.
 
 /** The advice is a step, because notifications and `status` show steps, but no remedies. */
 export function warningFinding({ code, measured, advice }: QuotaWarning): Finding {

@@ -9,8 +9,6 @@ import { viewOf } from '../../maintenance/planner/view.ts';
 import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.ts';
 import type { QuotaFacts } from './types.ts';
 
-// § Builds the input for evaluating the quota from a maintenance probe of the members.
-
 export function quotaFacts(
   { observation: { state }, plan, samples }: Pick<MaintenanceReport, 'observation' | 'plan' | 'samples'>,
   maintenance: ClusterConfig['maintenance'],
@@ -28,7 +26,7 @@ export function quotaFacts(
   };
 }
 
-// § Determines what compacts the history, using the maintenance rules.
+// Determines what compacts the history, using the maintenance rules.
 
 /** Retention is by revision count, because the times of revisions may be unknown. */
 const KEEP = { revisions: 10_000 };

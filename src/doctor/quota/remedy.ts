@@ -8,8 +8,6 @@ import { memberText } from '../../util/names.ts';
 import { formatBytes } from '../../util/units.ts';
 import type { QuotaFacts, QuotaFinding, WardenStep } from './types.ts';
 
-// § Plans how to free space. Only if that is not enough must keys be deleted or the quota be raised.
-
 type Remedy = Pick<QuotaFinding, 'remedy' | 'before' | 'change' | 'unchanged' | 'after'>;
 
 export function remedyOf(member: MemberState, reclaimable: ReclaimableSpace, facts: QuotaFacts): Remedy {
@@ -126,7 +124,7 @@ function reclaimSteps(member: MemberState, { free, history }: ReclaimableSpace, 
   ];
 }
 
-// § Computes how much space a member can reclaim, and which quota would fit its data.
+// Computes how much space a member can reclaim, and which quota would fit its data.
 
 /** MaxQuotaBytes in etcd's server/storage/quota.go, and "System limits" in its documentation. */
 export const RECOMMENDED_QUOTA = 8 * 1024 ** 3;

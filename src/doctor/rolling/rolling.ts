@@ -13,8 +13,6 @@ import type { CheckContext } from '../types.ts';
 import { commandBuildersOf, type CommandTarget, etcdctlCommand, locationOf, wardenCommand } from './command-builders.ts';
 import { detectHostSetup } from './host-setup.ts';
 
-// § Plans a rolling change of etcd settings without an outage: one member at a time, the leader last.
-
 export type { NewSetting as Setting } from '../../platform/settings.ts';
 
 /**
@@ -32,7 +30,7 @@ export async function planRollout(
   return withPrecautions(steps, restartHazards(await findLocalMembers(cluster, view, context.signal)));
 }
 
-// § Orders a rolling change: one member at a time, the leader last. Leadership is transferred first, because an election
+// Orders a rolling change: one member at a time, the leader last. Leadership is transferred first, because an election
 // would block all writes for a second or more.
 
 export interface RollingPlan extends CommandTarget, Pick<CheckContext, 'view'> {

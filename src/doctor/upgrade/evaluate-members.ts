@@ -21,8 +21,6 @@ import {
   type Target,
 } from './releases.ts';
 
-// § Evaluates whether the members are ready for an upgrade: their health, their versions and their stored member lists.
-
 export function evaluateHealth({ members, quorum, alarms, strays }: ClusterView): Finding[] {
   const problems = [
     ...(quorum ? [] : ['the cluster has no quorum']),

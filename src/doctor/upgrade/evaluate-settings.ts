@@ -13,8 +13,6 @@ import type { Finding } from '../types.ts';
 import { namesOf, type UpgradeFacts } from './evaluate-members.ts';
 import { recommendedRelease, releaseOf } from './releases.ts';
 
-// § Evaluates what the members use today and a later release removes: settings, the v2 API and a password format.
-
 export function evaluateSettings({ view, target, settings }: UpgradeFacts): Finding[] {
   const found = new Map<string, { readonly used: Setting; readonly removed: RemovedSetting; readonly members: Member[] }>();
   for (const member of view.members) {
@@ -100,7 +98,7 @@ export function evaluateAuth({ view, auth, target }: UpgradeFacts): Finding[] {
   ];
 }
 
-// § Settings that etcd releases have removed, taken from the flag sets in the source of 3.4.45, 3.5.35, 3.6.16 and 3.7.3,
+// Settings that etcd releases have removed, taken from the flag sets in the source of 3.4.45, 3.5.35, 3.6.16 and 3.7.3,
 // and of the main branch after 3.8.0-alpha.0.
 
 export interface RemovedSetting {
@@ -172,7 +170,7 @@ export function removedBetween(from: number, to: number): readonly RemovedSettin
   return REMOVED_SETTINGS.filter(({ minor }) => minor > from && minor <= to);
 }
 
-// § Finds v2 data that outlasts `--enable-v2`. No API shows it, so only the files of a member on this host can.
+// Finds v2 data that outlasts `--enable-v2`. No API shows it, so only the files of a member on this host can.
 
 /** The last minor version with the v2 API, and whose effective member list is not the one in its database. */
 export const LAST_WITH_V2 = 5;

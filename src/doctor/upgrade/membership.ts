@@ -19,7 +19,7 @@ import { formatBytes } from '../../util/units.ts';
 import type { CheckContext } from '../types.ts';
 import { releaseOf } from './releases.ts';
 
-// § Compares the member list in a database with the live list. etcd up to 3.5 uses a different list (in its v2 store),
+// Compares the member list in a database with the live list. etcd up to 3.5 uses a different list (in its v2 store),
 // but etcd 3.6 uses the one in the database, so the differences take effect after an upgrade.
 
 /** This is plain JSON, because the daemon caches it. */
@@ -76,7 +76,7 @@ function named(member: Pick<ListedMember, 'id' | 'name'>): NamedMember {
   return { id: hex(member.id), name: labelOf(member) };
 }
 
-// § Reads the stored member list of each member in turn, from the start of a snapshot stream.
+// Reads the stored member list of each member in turn, from the start of a snapshot stream.
 
 export interface StreamedLists {
   readonly stored: ReadonlyMap<bigint, Differences>;
@@ -177,7 +177,7 @@ async function readOne(
   }
 }
 
-// § Compares the member list in the newest backup with the live list, without streaming a snapshot from a member. A
+// Compares the member list in the newest backup with the live list, without streaming a snapshot from a member. A
 // backup is older than the live list, so a list from before the backup shows whether a member has left since.
 
 export interface BackupLists extends Differences {

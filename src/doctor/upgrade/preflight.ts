@@ -36,8 +36,6 @@ import {
 import { isSame, type StreamedLists, streamLists } from './membership.ts';
 import { downgradeMinorOf, downgradeSuffix, mustUpdateFirst, recommendedRelease, releaseOf, type Target } from './releases.ts';
 
-// § Implements `doctor --upgrade`.
-
 export interface UpgradeReport extends CheckReport {
   /** The steps of the whole upgrade. The steps of a finding only fix that finding. */
   readonly steps: readonly Step[];
@@ -119,7 +117,7 @@ async function probeV2Apis({ view, access, context }: CheckContext): Promise<Rea
   return new Map(results.flatMap(([id, result]) => (result === undefined ? [] : [[id, result] as const])));
 }
 
-// § The steps of an upgrade: a backup first, then one member at a time, the leader last.
+// The steps of an upgrade: a backup first, then one member at a time, the leader last.
 
 /** All members that do not run this release yet are upgraded to it before the next stage starts. */
 export interface Stage {

@@ -5,8 +5,6 @@ import { ETCD_BUGS } from '../../etcd/known-bugs.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { maximum } from '../../util/arrays.ts';
 
-// § The etcd releases that an upgrade goes through. All of them have major version 3, so a minor version is a plain number here.
-
 export interface Target {
   readonly minor: number;
   /** Undefined means any patch release. */
@@ -87,7 +85,7 @@ export function recommendedRelease(minor: number): string {
   return `3.${minor}.${maximum([0, MIN_PATCH_FOR_UPGRADE[minor] ?? 0, MIN_RECOMMENDED_PATCH[minor] ?? 0, ...patches])}`;
 }
 
-// § Tells a downgrade from an unfinished upgrade. Pure.
+// Tells a downgrade from an unfinished upgrade. Pure.
 
 const FIRST_MINOR_WITH_DOWNGRADE_STATUS = 6;
 
