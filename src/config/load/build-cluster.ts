@@ -19,8 +19,6 @@ import { ambiguityOf, checkRetention, hasRule, type OwnRetention, withStoreReten
 import { maskText, unreadable } from './problems.ts';
 import type { Section } from './section.ts';
 
-// § Builds the configuration of a cluster.
-
 export const AGE_WITHOUT_SCHEDULE_MS = 25 * 3_600_000;
 
 /**
@@ -214,7 +212,7 @@ function withScheme(endpoint: string, secure: boolean): string {
   return /^https?:\/\//.test(endpoint) ? endpoint : `${secure ? 'https' : 'http'}://${endpoint}`;
 }
 
-// § Builds the encryption settings, with what their origin says about the operator's intent.
+// Builds the encryption settings, with what their origin says about the operator's intent.
 
 export interface EncryptionConfig {
   readonly recipients: readonly string[];
@@ -248,8 +246,6 @@ function buildEncryption(section: Section, { recipients, identity }: EncryptionC
     ...(hasEmptyRecipientsFlag && { hasEmptyRecipientsFlag }),
   };
 }
-
-// § Builds the part of a cluster's configuration for compaction, defragmentation and the NOSPACE alarm.
 
 const METRICS_URL = /^https?:\/\/(\{host\}|\[[0-9a-fA-F:.%]+\]|[A-Za-z0-9._-]+)(:\d{1,5})?(\/[\x21-\x7e]*)?$/;
 
@@ -290,8 +286,6 @@ function setBy(section: Section, ...paths: readonly string[]): 'flag' | 'configu
   if (kinds.includes('flag')) return 'flag';
   return kinds.every((kind) => kind === 'default') ? undefined : 'configuration';
 }
-
-// § Builds the signing configuration.
 
 type Signing = Values<typeof SIGNING_OPTIONS>['signing'] & {
   /**

@@ -12,8 +12,6 @@ import type { Environment, Flags } from './given-values.ts';
 import { type ConfigProblem, maskCredentials, unreadable } from './problems.ts';
 import type { FileContent, FileSection } from './yaml-file.ts';
 
-// § Chooses and reads the configuration file.
-
 export interface ChosenFile {
   /** An absolute path. */
   readonly path: string;
@@ -83,7 +81,7 @@ function namedFile(flags: Flags, env: Environment): { path: string; origin: Orig
   return variable === undefined || variable === '' ? undefined : { path: variable, origin: { kind: 'environment', name } };
 }
 
-// § Summarizes a configuration file, so that `status` can tell whether the daemon has loaded it.
+// Summarizes a configuration file, so that `status` can tell whether the daemon has loaded it.
 
 /** Comments and the order of the keys do not count. Secrets do not either, because the digest is stored in etcd. */
 export function fileDigestOf({ daemon, clusters, stores }: FileContent): string {

@@ -16,8 +16,6 @@ import type { ConfigError, ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
 import type { FileContent } from './yaml-file.ts';
 
-// § Checks that need the whole configuration: store locations, flags and environment variables without effect, and file permissions.
-
 interface LoadContext {
   readonly flags: Flags;
   readonly overridableOptions: readonly Option[];
@@ -201,7 +199,7 @@ function warnAboutSimilarNames(loading: LoadContext, prefix: string, names: read
   }
 }
 
-// § With several clusters, a warning or a missing file concerns only the commands that use its cluster.
+// With several clusters, a warning or a missing file concerns only the commands that use its cluster.
 
 /** Which clusters a command uses. Without `--cluster`, `selected` means none, and `selected-or-all` means all. */
 export type ClusterScope = 'all' | 'selected' | 'selected-or-all';

@@ -1,4 +1,7 @@
-/** Resolves secrets from files, environment variables, systemd credentials or the configuration file. */
+/**
+ * Resolves secrets from files, environment variables, systemd credentials or the configuration file. Secrets are checked
+ * during loading, so that a missing secret is a configuration error instead of a failure of the next backup.
+ */
 import { dirname, join, resolve } from 'node:path';
 import { WardenError } from '../../errors.ts';
 import { isImageInPod } from '../../util/container.ts';
@@ -12,9 +15,6 @@ import type { Secret, SecretSource } from '../values.ts';
 import { type FileAccess, readFailure } from './file-access.ts';
 import type { ConfigProblem } from './problems.ts';
 import type { Entry } from './schema.ts';
-
-// § Resolves secrets from files, environment variables, systemd credentials or the configuration file. Secrets are
-// checked during loading, so that a missing secret is a configuration error instead of a failure of the next backup.
 
 export interface SecretContext {
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -299,7 +299,7 @@ function rank(origin: Origin): number {
   return origin.kind === 'flag' ? 3 : 0;
 }
 
-// § Keeps a secret out of errors if it was pasted in place of the path of its file.
+// Keeps a secret out of errors if it was pasted in place of the path of its file.
 
 export const HIDDEN_PATH_NOTE = 'its value is not shown, because it may be a secret instead of a path';
 

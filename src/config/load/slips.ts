@@ -7,7 +7,7 @@ import type { FileAccess } from './file-access.ts';
 import { type ConfigProblem, describeOrigin } from './problems.ts';
 import type { Entry } from './schema.ts';
 
-// § Finds stores and directories that are valid, but would not be what the user meant. A directory that exists is always meant.
+// Finds stores and directories that are valid, but would not be what the user meant. A directory that exists is always meant.
 
 interface LoadContext {
   readonly prunes: boolean;
@@ -77,7 +77,7 @@ function hasCurrentDate(text: string, now: Date): boolean {
   return dates.some((date) => digitsOf(text).includes(digitsOf(date)));
 }
 
-// § Finds two stores in one value, such as `--to /srv/etcd,s3://bucket`. That is a valid path, but rarely meant.
+// Finds two stores in one value, such as `--to /srv/etcd,s3://bucket`. That is a valid path, but rarely meant.
 
 /** A separator before a path or a URL. The value is normalized, so `s3://` has become `s3:/`. */
 const BEFORE_ADDRESS = /[,;\s]+(?:\.{0,2}\/|~\/|[a-z][a-z\d]*:\/)/i;
@@ -100,7 +100,7 @@ export function joinedStoresWarningsOf(entries: readonly Entry[]): string[] {
   });
 }
 
-// § Names the characters with which a line does not mean what its author sees. Web pages and word processors put special
+// Names the characters with which a line does not mean what its author sees. Web pages and word processors put special
 // spaces and invisible characters into pasted lines. Chinese input methods produce the full-width space and colon.
 
 const LOOK_ALIKES = /[\u00a0\u2000-\u200f\u202f\u205f-\u2064\u3000\ufeff]|(?<=^[\s\w.-]+)\uff1a/u;

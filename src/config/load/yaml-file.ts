@@ -11,8 +11,6 @@ import { CLUSTER_DEFAULTS, INHERITABLE_OPTIONS, meansOff, withClusterDefaults } 
 import type { ConfigProblem } from './problems.ts';
 import type { Given, GivenValue } from './schema.ts';
 
-// § Reads a configuration file and reports unknown keys and structural errors. schema.ts validates the values.
-
 const require = createRequire(import.meta.url);
 
 /** Loads the YAML library only when needed: its 70 modules take longer to load than all others of a command without a file. */
@@ -253,7 +251,7 @@ function startOf(node: unknown): number | undefined {
   return (node as { range?: readonly [number, number, number] | null } | null | undefined)?.range?.[0];
 }
 
-// § Finds duplicate keys and the targets of aliases in one pass. The library would search the map for each key, and the
+// Finds duplicate keys and the targets of aliases in one pass. The library would search the map for each key, and the
 // document for each alias.
 
 interface YamlIndex {
@@ -281,7 +279,7 @@ function indexYaml(document: Document, { isAlias, isMap, isScalar, visit }: type
   return { duplicateKeys, aliasTargets };
 }
 
-// § Recognizes the files of other programs, which would otherwise get an error for each key.
+// Recognizes the files of other programs, which would otherwise get an error for each key.
 
 const ETCD_KEYS =
   /^(?:(?:listen|advertise|initial-advertise)-(?:client|peer|metrics)-urls|initial-cluster.*|(?:data|wal)-dir|(?:client|peer)-transport-security|quota-backend-bytes|auto-compaction-.*)$/;

@@ -2,7 +2,7 @@
 import { validateToken, validateUrl } from '../formats/secret-validators.ts';
 import type { Option } from './option.ts';
 
-// § The notification channels. Their options, flags and receivers are derived from this table.
+// The notification channels. Their options, flags and receivers are derived from this table.
 
 interface Channel {
   /** Describes the option `notify.KINDUrl`. */
@@ -49,8 +49,6 @@ export function secretOptionOf(kind: NotifyKind): ChannelOption | undefined {
 const CHANNEL_OPTIONS: readonly ChannelOption[] = NOTIFY_KINDS.flatMap((kind) => [urlOptionOf(kind), secretOptionOf(kind)]).filter(
   (option) => option !== undefined,
 );
-
-// § Top-level options: the daemon itself, and the receivers of its notifications.
 
 export const DAEMON_OPTIONS = [
   {

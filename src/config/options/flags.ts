@@ -6,8 +6,6 @@ import { envName, envNameOfFlag, flagName, type FormatName, type Option, uncapit
 import { STORE_TYPES } from './store.ts';
 import { OPTIONS } from './table.ts';
 
-// § The command-line flags, in the form that commander expects.
-
 export type FlagScope = 'call' | 'daemon' | 'cluster' | 'store';
 
 export interface FlagOption {
@@ -119,7 +117,7 @@ function isList(option: Option): boolean {
   return Array.isArray(FORMATS[option.format].coerce?.('a,b'));
 }
 
-// § Every command accepts every configuration flag, but acts on only some. This table says which, so that a flag without
+// Every command accepts every configuration flag, but acts on only some. This table says which, so that a flag without
 // effect gets a warning. Settings in the file and the environment get none, because all commands share them.
 
 const commandsWith = (task: Task): CommandName[] => commandsWhere((traits) => hasTask(traits, task));

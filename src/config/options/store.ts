@@ -8,8 +8,6 @@ import {
 } from '../formats/secret-validators.ts';
 import type { Option } from './option.ts';
 
-// § Store options.
-
 export const OBJECT_STORE_TYPES = ['s3', 'gs', 'azure'] as const;
 export const STORE_TYPES = ['local', ...OBJECT_STORE_TYPES] as const;
 
@@ -314,7 +312,7 @@ export const AZURE_STORE_OPTIONS = [
   ...limitOptions('azure'),
 ] as const satisfies readonly Option[];
 
-// § The options that state who else removes objects from a store.
+// The options that state who else removes objects from a store.
 
 export const STORE_LIFECYCLE_OPTIONS = [
   {

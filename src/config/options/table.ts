@@ -13,7 +13,7 @@ import {
   type StoreType,
 } from './store.ts';
 
-// § Options for the clusters that only `watch` knows about: the cluster options that need no access to etcd.
+// Options for the clusters that only `watch` knows about: the cluster options that need no access to etcd.
 
 /** The paths in `clusters.NAME` that apply. They keep their defaults unless overridden here. */
 const PATHS: Readonly<Record<string, Pick<Option, 'default' | 'computed'>>> = {
@@ -73,8 +73,6 @@ export function watchedGiven(top: Given): Map<string, GivenValue> {
   for (const [path, value] of top) if (path.startsWith(WATCHED)) given.set(path.slice(WATCHED.length), value);
   return given;
 }
-
-// § All options. Flags, environment variables, validation, `config print` and docs/reference/configuration.md use this table.
 
 export type Scope = 'daemon' | 'cluster' | StoreType;
 
