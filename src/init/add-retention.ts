@@ -19,8 +19,6 @@ import type { Draft } from './draft.ts';
 import { CHOICES, type EarlierChoices, type RetentionChoice, retentionFor } from './retention.ts';
 import { findInExistingStores } from './stores.ts';
 
-// § Sets the retention rules if the operator gave none. They fit each disk, and remove no backup that is already stored.
-
 /**
  * @returns warnings
  * @throws WardenError `refused` if the operator must choose the rules
@@ -139,7 +137,7 @@ function setRules(draft: Draft, section: string, rules: KeepRules): void {
   for (const [name, value] of Object.entries(optionsOf(rules))) draft.set(`${section}.${name}`, value);
 }
 
-// § Keeps the rules that `init` chooses from removing backups that other rules have kept. Pure.
+// Keeps the rules that `init` chooses from removing backups that other rules have kept. Pure.
 
 type RulesByStore = ReadonlyMap<string, KeepRules>;
 

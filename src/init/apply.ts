@@ -1,4 +1,7 @@
-/** Carries out a plan of `init`. The configuration is written last, so after a failure the next run starts afresh, with the same keys. */
+/**
+ * Carries out a plan of `init`. The configuration is written last, so after a failure the next run starts afresh, with the
+ * same or other flags.
+ */
 import { lstat, rename, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { BackupResult } from '../backup/backup.ts';
@@ -20,9 +23,6 @@ import { giveToService, isClosedToRoot } from './handover.ts';
 import type { InitContext, InitPlan } from './plan.ts';
 import { asServiceUser, readServiceUser, USER } from './service-user.ts';
 import { requireWorkingStores, withoutState } from './stores.ts';
-
-// § Carries out a plan of `init`. The configuration is written last, so after a failure the next run starts afresh, with
-// the same or other flags.
 
 export interface InitResult {
   /** Undefined if only the service can write to a store, or nothing had to change. */
@@ -100,7 +100,7 @@ export async function takeFirstBackup(plan: InitPlan, first: FirstBackup, initCo
   return { backup, warnings };
 }
 
-// § Lays out the state directories as systemd does for `DynamicUser=`. systemd would convert what root has created, but the
+// Lays out the state directories as systemd does for `DynamicUser=`. systemd would convert what root has created, but the
 // SELinux policy of RHEL lets it neither move such a directory nor change the owner of its files.
 
 const PARENT = '/var/lib';
@@ -142,7 +142,7 @@ async function layOut(name: string, user: Owner | undefined): Promise<void> {
   if (user !== undefined && uid === 0) await changeOwner(directory, user, undefined);
 }
 
-// § Replaces the first backup where only the service can write: tests the store as its user, and the snapshot as root.
+// Replaces the first backup where only the service can write: tests the store as its user, and the snapshot as root.
 
 /** The step `reach` calls access(2), which checks the real user ID: that is still root's. */
 const STEPS_AS_USER = ['write', 'read', 'list', 'delete'] as const;

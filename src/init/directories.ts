@@ -16,8 +16,6 @@ import { isClosedToRoot } from './handover.ts';
 import { ADD_USER, readServiceUser, USER } from './service-user.ts';
 import type { UsedPath } from './units.ts';
 
-// § Examines the directories that the service uses.
-
 /** systemd gives these directories to the service user at each start. */
 export function isStateDirectory(path: string): boolean {
   return /^\/var\/lib\/(private\/)?etcd-warden(-changes)?(\/|$)/.test(path);
@@ -94,7 +92,7 @@ async function requireOwnFilesOnly(path: string): Promise<void> {
   );
 }
 
-// § Recognizes a directory that holds nothing but a store of etcd-warden.
+// Recognizes a directory that holds nothing but a store of etcd-warden.
 
 const IGNORED: ReadonlySet<string> = new Set([TEMPORARY_DIRECTORY, CLUSTER_TEMPORARY_DIRECTORY, 'lost+found']);
 

@@ -20,8 +20,6 @@ import { canUserEnter, chooseOpening, MOUNTS_UNIT, mountsUnitOf, readMountTimeou
 import { credentialsDirectoryOf } from './unit-environment.ts';
 import { CERTIFICATES_UNIT, certificateUnitsOf, dropInOf, escaped, fileOf, type ServiceNeeds, type UsedPath, word } from './units.ts';
 
-// § Plans the drop-ins that let the services work with a cluster.
-
 export interface DropInRequest {
   readonly dropIns: readonly string[];
   /** Its paths are all required. The plan makes those of `optionalStores` optional. */
@@ -104,7 +102,7 @@ async function withOpening(used: UsedPath, openings: ReadonlyMap<string, StoreOp
   return { ...opened, closedParent: readsAllFiles ? undefined : opened.closedParent, isOptional: true };
 }
 
-// § Lets the services test the API server's encryption keys, without permission to read any other file.
+// Lets the services test the API server's encryption keys, without permission to read any other file.
 
 const WATCH_UNIT = 'etcd-warden-keys.path';
 
@@ -167,7 +165,7 @@ export function keysUnitsOf(path: string): Record<string, string> {
   return units;
 }
 
-// § Renders the timer for the renewals that a path unit misses. inotify watches the file behind a symbolic link, and that
+// Renders the timer for the renewals that a path unit misses. inotify watches the file behind a symbolic link, and that
 // file stays as it is when the link is swapped.
 
 export const RENEWAL_UNIT = 'etcd-warden-renewal';

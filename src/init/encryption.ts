@@ -13,8 +13,6 @@ import { clusterText } from '../util/names.ts';
 import type { Draft } from './draft.ts';
 import { findInExistingStores } from './stores.ts';
 
-// § Sets up the age keys.
-
 export const IDENTITY = 'age-identity';
 
 /** `generated` and `kept`: this host has the identity. `elsewhere`: it has only recipients. */
@@ -42,7 +40,7 @@ export async function addEncryption(draft: Draft, recipients: readonly string[])
   return kept === undefined ? 'generated' : 'kept';
 }
 
-// § Compares the key of this host with the encrypted backups that the stores already have.
+// Compares the key of this host with the encrypted backups that the stores already have.
 
 /**
  * A kept or given identity that differs only gets a warning, because it may be a rotation.

@@ -13,8 +13,6 @@ import { listInstances } from '../platform/instances/list.ts';
 import type { EtcdInstance } from '../platform/instances/types.ts';
 import { readUnitBinary, type UnitBinary } from '../platform/instances/units.ts';
 
-// § Chooses the etcd that `init` sets up backups for.
-
 export interface ChosenEtcd {
   /** Undefined if the endpoints are not those of an etcd on this host. */
   readonly name: string | undefined;
@@ -109,7 +107,7 @@ export function addressOf(endpoint: string): string {
     .replace(/\/$/, '');
 }
 
-// § Chooses the endpoints of the configuration. With only the local member, no command would reach the cluster while that member is down.
+// Chooses the endpoints of the configuration. With only the local member, no command would reach the cluster while that member is down.
 
 export interface EndpointChoice {
   readonly endpoints: readonly string[];

@@ -36,8 +36,6 @@ import { planService, type ServicePlan } from './service.ts';
 import { addStoreAccess } from './store-access.ts';
 import { findUnnamedBackups } from './stores.ts';
 
-// § Decides what `init` writes. It reads from this host, etcd and the stores, and changes nothing.
-
 const DEFAULT_STORE = '/var/lib/etcd-warden/backups';
 
 export type InitContext = Omit<JobContext, 'config'>;
@@ -256,7 +254,7 @@ async function readExisting(
   return { files: [...files, { path, content: draft.renderOwn(), exists: isSame }], movesExampleTo: movesExample ? aside : undefined };
 }
 
-// § Says that the service will discard etcd's history, which an operator who sets up backups may not expect.
+// Says that the service will discard etcd's history, which an operator who sets up backups may not expect.
 
 /** @returns sentences for the screen and for the configuration file; none if the service does not compact regularly */
 export function describeCompaction({ maintenance }: ClusterConfig): string[] {
@@ -271,7 +269,7 @@ export function describeCompaction({ maintenance }: ClusterConfig): string[] {
   ];
 }
 
-// § Lets the service's drills start the etcd binary of this host.
+// Lets the service's drills start the etcd binary of this host.
 
 /**
  * Names the unit's binary, unless the service finds it on its PATH. The drop-in then gives access to it.
@@ -288,7 +286,7 @@ async function addDrillBinary(draft: Draft, binary: UnitBinary | undefined): Pro
   return [];
 }
 
-// § Finds out before `init` writes anything that a store would refuse the plain backups.
+// Finds out before `init` writes anything that a store would refuse the plain backups.
 
 /** @throws WardenError `refused` if other users could read the backups in a directory */
 async function refuseReadableStores({ stores }: Pick<Config, 'stores'>, signal: AbortSignal): Promise<void> {

@@ -7,7 +7,7 @@ import type { KeepRules } from '../retention/types.ts';
 import { formatBytes, formatDuration, HOUR_MS } from '../util/units.ts';
 import { optionsIn, recordOf } from './config-text.ts';
 
-// § Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs.
+// Chooses retention rules whose backups fit on the disk, which is often the one that etcd needs.
 
 const SMALLEST: KeepRules = { ...NO_RULES, keepLast: 3, keepDaily: 2 };
 /** Longest first. */
@@ -50,7 +50,7 @@ export function retentionFor(databaseBytes: number, freeBytes: number, intervalM
   return { rules, warning: sentences.join('. ') };
 }
 
-// § Reads what an earlier `init` chose by measuring the cluster and the disks. These change, but the same command must
+// Reads what an earlier `init` chose by measuring the cluster and the disks. These change, but the same command must
 // write the same configuration. A file that differs in anything else is still refused.
 
 export interface EarlierChoices {

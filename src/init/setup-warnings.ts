@@ -11,8 +11,6 @@ import { runsAsService } from './installed-service.ts';
 import { findDeadProxyWarnings } from './unit-environment.ts';
 import { DISKS_UNIT } from './units.ts';
 
-// § Checks for root's `doctor` what `init` has written. Those files outlive changes of the host, and upgrades.
-
 /**
  * @returns nothing unless this is the configuration of the service
  * @throws only when the signal aborts
@@ -24,7 +22,7 @@ export async function findSetupWarnings(config: Config, signal: AbortSignal): Pr
   return warnings;
 }
 
-// § Compares the record of the local etcd with what root reads now. The service cannot do that itself.
+// Compares the record of the local etcd with what root reads now. The service cannot do that itself.
 
 /** @throws only when the signal aborts */
 async function findRecordWarnings(signal: AbortSignal): Promise<string[]> {

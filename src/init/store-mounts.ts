@@ -14,7 +14,7 @@ import { resolveLinks } from './directories.ts';
 import { exists } from './files.ts';
 import { fileOf, word } from './units.ts';
 
-// § Lets the services run while the mount of one of several stores is away. systemd resolves each path of the sandbox
+// Lets the services run while the mount of one of several stores is away. systemd resolves each path of the sandbox
 // before a start, which fails or hangs with the mount. A path inside the mount would also keep the old mount after a
 // remount. So the sandbox opens the parent of the mount point, and a separate unit waits for the mount.
 
@@ -148,7 +148,7 @@ function startLineOf(mountPoints: ReadonlySet<string>, seconds: number): string[
   return paths.length === 0 ? [] : [`ExecStart=-${start.join(' ')}`];
 }
 
-// § Chooses what to mount into the service for host files in the directories that its sandbox hides.
+// Chooses what to mount into the service for host files in the directories that its sandbox hides.
 
 /** The paths to mount, by the directory that holds them. Most directories are mounted themselves. */
 type HostFileMounts = ReadonlyMap<string, readonly string[]>;

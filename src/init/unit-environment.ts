@@ -9,8 +9,6 @@ import { proxyEnvFor } from '../util/net/proxy.ts';
 import { command } from '../util/quote.ts';
 import { APPLY_DROP_INS } from './installed-service.ts';
 
-// § Reads the environment variables and the credentials that the files of a unit give to its process.
-
 export const ENVIRONMENT_FILE = '/etc/etcd-warden/environment';
 
 export interface UnitEnvironment {
@@ -61,7 +59,7 @@ export async function readUnitEnvironment(unit: string, texts: readonly string[]
   return { inside, outside, credentials, files };
 }
 
-// § Words the proxy that `init` saves for the service, and how to remove it.
+// Words the proxy that `init` saves for the service, and how to remove it.
 
 /** The file stays, because the service does not start without it, and it can hold the keys of a store. */
 const REMOVE = `${command('sed', '-i', '-E', '/^(https?|no)_proxy=/Id', ENVIRONMENT_FILE)} && ${APPLY_DROP_INS}`;

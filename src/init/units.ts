@@ -4,8 +4,6 @@ import { MISSING_FILE } from '../platform/encryption-config.ts';
 import { isInHome, isTemporary } from '../platform/sandbox.ts';
 import { orUndefined } from '../util/fallback.ts';
 
-// § Renders the systemd files that let the hardened units work with a configuration.
-
 export const CERTIFICATES_UNIT = 'etcd-warden-certificates';
 const HEADER = '# Written by `etcd-warden init`.';
 
@@ -134,7 +132,7 @@ export function word(path: string): string {
   return /\s/.test(path) ? `"${escaped(path)}"` : escaped(path);
 }
 
-// § Renders the units through which the services measure etcd's disks. systemd skips a bind mount whose source is missing,
+// Renders the units through which the services measure etcd's disks. systemd skips a bind mount whose source is missing,
 // but does not start a service if the source has an I/O error. So the services bind symbolic links, and a unit that runs
 // before each of their starts links only the working disks. The services also start if that unit times out.
 
