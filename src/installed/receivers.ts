@@ -11,8 +11,6 @@ import { runProbe } from './run-probe.ts';
 import { findStaleInputs } from './stale-inputs.ts';
 import { type InstalledUnit, listUnitsInUse } from './units.ts';
 
-// § Finds out for `notify test` why the daemon or a timer would not notify a receiver that this command reaches.
-
 /** One way in which the service differs from this command. */
 interface Difference {
   /** The receiver that the service would not notify. Undefined if the effect is uncertain. */
@@ -104,7 +102,7 @@ async function compareWithDaemon(config: Config, inPod: boolean, signal: AbortSi
   return [];
 }
 
-// § Asks the daemon of this host or pod what it has loaded.
+// Asks the daemon of this host or pod what it has loaded.
 
 const TIMEOUT_MS = 5_000;
 

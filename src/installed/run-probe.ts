@@ -1,4 +1,7 @@
-/** Runs a probe in a temporary copy of a service's unit. */
+/**
+ * Runs a probe in a temporary copy of a service's unit. systemd loads a unit with a new name on demand, so no `daemon-
+ * reload` applies anybody's unfinished edits.
+ */
 import { randomBytes } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,9 +17,6 @@ import { runBinary } from '../util/run-binary.ts';
 import { type ProbeReport, type ProbeScope, problemText } from './probe-protocol.ts';
 import { PROBE_TIMEOUT_MS, probeArgvOf, type ProbeRequest, probeUnitOf } from './probe-unit.ts';
 import { type InstalledUnit, isRunning } from './units.ts';
-
-// § Runs a probe in a temporary copy of a service's unit. systemd loads a unit with a new name on demand, so no
-// `daemon-reload` applies anybody's unfinished edits.
 
 export const RUNTIME_UNITS = '/run/systemd/system';
 /** systemd ends the probe first, unless it still waits for a mount. */
@@ -100,7 +100,7 @@ async function removeProbe(name: string, paths: readonly string[]): Promise<void
   await Promise.allSettled(paths.map((path) => rm(path, { recursive: true, force: true })));
 }
 
-// § Explains from its journal why the unit of a probe did not start. Pure.
+// Explains from its journal why the unit of a probe did not start. Pure.
 
 /** systemd logs these while it loads a unit, such as for each directive of a later version, and goes on. */
 const LOAD_WARNING = /^\/\S+:\d+: (Unknown |.*\bignoring\b)|Proceeding anyway/i;
