@@ -8,8 +8,6 @@ import { QUOTA_FINDINGS } from './quota.ts';
 import type { Behavior, FindingRow, FindingText, Need } from './types.ts';
 import { UPGRADE_FINDINGS } from './upgrade.ts';
 
-// § All findings that etcd-warden can report. Scripts, alerts and notification receivers match on the codes.
-
 /** The generated alerts have this order. */
 const TABLE = {
   ...LEADERSHIP_FINDINGS,
@@ -77,7 +75,7 @@ export const FINDING_TOPICS: Readonly<Record<string, Topic>> = {
   'The daemon': DAEMON_FINDINGS,
 };
 
-// § Findings that can take the place of another one when its problem gets worse. The milder one is then absent, but not resolved.
+// Findings that can take the place of another one when its problem gets worse. The milder one is then absent, but not resolved.
 
 /** Each scale runs from the mildest form to the worst. */
 const SCALES: readonly (readonly FindingCode[])[] = [
