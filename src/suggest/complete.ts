@@ -2,8 +2,6 @@
 import type { Command, Note, Step } from '../step.ts';
 import { command } from '../util/quote.ts';
 
-// § Completes etcd-warden commands, so that an operator can paste them unchanged.
-
 /** Returns the flags that `etcd-warden ARGS` lacks to reach the intended cluster and stores. */
 export type FlagsFor = (args: readonly string[]) => readonly string[];
 
@@ -25,7 +23,7 @@ export function withCommands(step: Step, complete: (line: string) => string): St
   return { ...step, commands: step.commands.map(inCommand), notes: step.notes?.map(inNote) };
 }
 
-// § Splits a command line into words, as a shell does with the quoting of `util/quote.ts`.
+// Splits a command line into words, as a shell does with the quoting of `util/quote.ts`.
 
 /** Quoted parts and escaped characters belong to their word. Double quotes only enclose a `$(printf ...)`. */
 const WORD = / *((?:'[^']*'|"(?:'[^']*'|[^"'])*"|\\.|[^\s|;&<>])+)/gy;

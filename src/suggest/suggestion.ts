@@ -20,8 +20,6 @@ import { withQueryPlaceholders } from '../util/net/mask-query.ts';
 import { command } from '../util/quote.ts';
 import { completeCommand, type FlagsFor } from './complete.ts';
 
-// § Decides which of the available flags a suggested command lacks.
-
 export interface Suggestion extends Call {
   readonly name: CommandName;
   readonly usesEtcd: boolean;
@@ -96,7 +94,7 @@ function isUseful({ stores, ...suggestion }: Suggestion, flag: string): boolean 
   return stores.some((address) => parseStoreAddress(address, '/').kind === type);
 }
 
-// § Finds the suggested commands in a message, and completes them.
+// Finds the suggested commands in a message, and completes them.
 
 /** A command is in backticks, or is all that a hint consists of. */
 const START = `(?<=\`|^${HINT_LABEL})`;
@@ -121,7 +119,7 @@ function completeEtcdctl(line: string, cluster: ConnectionSettings | undefined):
   return unsetConflictingEnv(`${line} ${command(...flags)}`);
 }
 
-// § Decides how a suggested command gets the configuration file.
+// Decides how a suggested command gets the configuration file.
 
 /** `implied` means by default, and `named` with `--config`. `as-flags` spells its settings out, because a flag of the suggestion excludes a file. */
 export type FileUse = 'none' | 'implied' | 'named' | 'as-flags';
@@ -134,7 +132,7 @@ export function fileUseOf(file: string | undefined, suggestion: Suggestion): Fil
   return file === DEFAULT_FILE && !namesStore ? 'implied' : 'named';
 }
 
-// § Keeps a suggested command from protecting a backup less than the command or the daemon that prints it.
+// Keeps a suggested command from protecting a backup less than the command or the daemon that prints it.
 
 /** Returns the names of the flags that this call needs, or passes on to the commands that it prints. */
 export function protectionFlagNames(name: CommandName, call: Call): ProtectionFlag[] {
