@@ -26,25 +26,20 @@ import { createMetrics, type Metrics } from '../telemetry/metrics.ts';
 import { BinaryReplaced, STALL_TIMEOUT_MS } from './jobs/child-process.ts';
 import { systemClock, type Clock } from './clock.ts';
 import type { ClusterStatus } from './cluster/controller.ts';
-import { Advisor } from './status/advisor.ts';
+import { Advisor, findingsOf } from './status/findings.ts';
 import { createElectionCounter, type ElectionCounter } from './raft-election-counter.ts';
-import { conditionsOf, isCheckedByStandby } from './status/notification-conditions.ts';
-import type { DiskMonitor, ProbeDisk } from './jobs/disk-monitor.ts';
-import { FindingMetrics } from './status/finding-metrics.ts';
-import { uncheckedIn } from './status/unchecked.ts';
-import { findingsOf } from './status/cluster-findings.ts';
-import type { AbandonedJobs } from './jobs/abandoned-jobs.ts';
+import { conditionsOf, FindingMetrics, isCheckedByStandby, uncheckedIn } from './status/conditions.ts';
+import { type AbandonedJobs, createHangTrackers, type DiskMonitor, type ProbeDisk } from './jobs/hung-disks.ts';
 import { isListing, readiness, SCHEDULER_STUCK_MS, statusText } from './status/readiness.ts';
 import { JobQueue, type JobExecutor } from './jobs/queue.ts';
-import { createHangTrackers } from './jobs/hang-trackers.ts';
 import { startLeadership, isActive, type StartLeadership } from './cluster/leader-election.ts';
 import { MountedFiles } from './mounted-files.ts';
 import { Endings } from './notified/endings.ts';
 import type { RecordClient } from './notified/record-keeper.ts';
 import { ClusterDiscovery } from './cluster/cluster-discovery.ts';
 import { pageModel } from './status/page-model.ts';
-import { readQuotaFromMetrics, type ReadQuota } from './cluster/quota-cache.ts';
-import { openStatusClient, type OpenStatusClient } from './cluster/quota/size-probe.ts';
+import { type Observe, observeWithClient, type ReadQuota, readQuotaFromMetrics } from './cluster/observer.ts';
+import { openStatusClient, type OpenStatusClient } from './cluster/cut-schedule.ts';
 import { createDiskProbe, createJobExecutor, type HangTrackers } from './jobs/executor.ts';
 import { Scheduler } from './scheduler.ts';
 import {
@@ -57,7 +52,6 @@ import {
   withRefusedReload,
 } from './systemd.ts';
 import { jobJson, statusJson } from './status/api-json.ts';
-import { observeWithClient, type Observe } from './cluster/observer.ts';
 import { type Assess, assessWithClient } from './cluster/succession-monitor.ts';
 
 export interface DaemonOptions {
@@ -227,7 +221,7 @@ class Daemon {
     try {
       this.#metrics.set('etcd_warden_build_info', { version, node: process.versions.node }, 1);
       await this.#abandonedJobs.tick();
-      if (this.#pod !== undefined) await (await import('./sidecar/startup.ts')).startSidecar(this.#pod, this.#options);
+      if (this.#pod !== undefined) await (await import('./sidecar.ts')).startSidecar(this.#pod, this.#options);
       await this.#apply(this.#config);
       started.resolve();
       const [probes, api] = (['probes', 'api'] as const).map((name) => {

@@ -2,14 +2,16 @@
 import { createHash } from 'node:crypto';
 import { packConfig } from '../config/pack.ts';
 import { storeIdsOf, storeLocationsOf } from '../config/store-locations.ts';
-import type { Config } from '../config/types.ts';
+import type { ClusterConfig, Config } from '../config/types.ts';
 import { asError } from '../errors.ts';
+import type { Metrics } from '../telemetry/metrics.ts';
 import { minimum } from '../util/arrays.ts';
 import { MAX_SLEEP_MS } from './clock.ts';
-import { type ClusterMetrics, createClusterMetrics } from './cluster/cluster-metrics.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from './cluster/controller.ts';
-import { configurationFor } from './jobs/environment.ts';
 import { initCounters } from './cluster/job-metrics.ts';
+import { configurationFor } from './jobs/child-process.ts';
+
+// § Drives all configured clusters: it calls each controller's `tick` whenever work may be due.
 
 const OBSERVE_INTERVAL_MS = 60_000;
 /**
@@ -171,4 +173,57 @@ function settingsOf(name: string, config: Config): string {
   return createHash('sha256')
     .update(packConfig(configurationFor(name, config)))
     .digest('hex');
+}
+
+// § The metrics as one cluster's controller sees them. A job or a probe may end long after a reload has removed its
+// cluster or store. Nothing would update or remove the series that it then sets, so they would alert permanently.
+
+interface ClusterMetrics extends Metrics {
+  /** Removes the series of the stores that the cluster no longer has, and ignores later values for them. */
+  configure(config: ClusterConfig): void;
+  /** Removes all series of the cluster, and ignores later calls: a new controller may have the same name. */
+  close(): void;
+}
+
+function createClusterMetrics(metrics: Metrics, config: ClusterConfig): ClusterMetrics {
+  const removedStores = new Set<string>();
+  let stores = storesOf(config);
+  let isClosed = false;
+
+  function accepts({ store = '' }: { readonly store?: string }): boolean {
+    return !isClosed && !removedStores.has(store);
+  }
+
+  return {
+    ...metrics,
+    set(name, labels, value) {
+      if (accepts(labels)) metrics.set(name, labels, value);
+    },
+    add(name, labels, by) {
+      if (accepts(labels)) metrics.add(name, labels, by);
+    },
+    observe(name, labels, value) {
+      if (accepts(labels)) metrics.observe(name, labels, value);
+    },
+    remove(name, labels) {
+      if (!isClosed) metrics.remove(name, labels);
+    },
+    forgetCluster(cluster, names) {
+      if (!isClosed) metrics.forgetCluster(cluster, names);
+    },
+    configure(next) {
+      for (const store of stores) removedStores.add(store);
+      stores = storesOf(next);
+      for (const store of stores) removedStores.delete(store);
+      for (const store of removedStores) metrics.forgetStore(config.name, store);
+    },
+    close() {
+      isClosed = true;
+      metrics.forgetCluster(config.name);
+    },
+  };
+}
+
+function storesOf({ backup, changes }: ClusterConfig): readonly string[] {
+  return [...backup.stores, ...changes.stores];
 }

@@ -7,7 +7,7 @@ import type { ScannedCluster, DiscoveryResult } from '../../backup/inventory/dis
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
-import { findingsOf } from '../status/cluster-findings.ts';
+import { findingsOf } from '../status/findings.ts';
 import type { JobRequest } from '../jobs/registry.ts';
 import { ClusterDiscovery } from './cluster-discovery.ts';
 

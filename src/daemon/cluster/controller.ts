@@ -29,15 +29,13 @@ import {
 } from './leader-election.ts';
 import { MaintenanceSchedule, type MaintenanceStatus } from './maintenance-schedule.ts';
 import { ProtectionTracker, protectionStateFile } from './protection-tracker.ts';
-import type { ReadQuota } from './quota-cache.ts';
-import { CutSchedule } from './quota/cut-schedule.ts';
-import type { OpenStatusClient } from './quota/size-probe.ts';
+import { type Observation, type Observe, Observer, type QuotaForecast, type ReadQuota } from './observer.ts';
+import { CutSchedule, type OpenStatusClient } from './cut-schedule.ts';
 import { RecorderSupervisor } from './recorder-supervisor.ts';
 import { Repair } from './repair.ts';
-import { ServedSlots } from './served-slots.ts';
+import { ServedSlots } from './slots.ts';
 import { drillStateFile, slotStateFile, type StoreIds } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
-import { Observer, type Observation, type Observe, type QuotaForecast } from './observer.ts';
 import { type Assess, SuccessionMonitor, type SuccessionStatus } from './succession-monitor.ts';
 import { recordAttempt } from '../../backup/failed-attempts.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
@@ -55,7 +53,7 @@ export interface ControllerPorts extends Omit<ClusterContext, 'leadership' | 'st
 /** The input for readiness, the API, notifications and `systemctl status`. */
 export interface ClusterStatus extends ScheduleStatus, StoredBackups {
   readonly cluster: string;
-  /** Set if the cluster was discovered in a store and is not configured. See discovered-cluster.ts. */
+  /** Set if the cluster was discovered in a store and is not configured. See cluster-discovery.ts. */
   readonly isDiscovered?: true;
   /** The configuration file, for suggested commands. Set only with `isDiscovered`. */
   readonly file?: string | undefined;

@@ -10,7 +10,7 @@ import { awaitsAcceptance, type StoredBackups } from './post-backup/stored-backu
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { CERTIFICATE_METRICS, recordDoctorRun } from './job-metrics.ts';
-import { ScheduledTask } from './scheduled-task.ts';
+import { ScheduledTask } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
 
 /** The first doctor run waits this long for the inventory, so that it does not have to list the stores itself. */

@@ -5,7 +5,7 @@ import type { DrillResult } from '../../drill/drill.ts';
 import { failedDrill, isArchivedResult, overdueMs, type DrillSummary, type DrillRecord } from '../../verify/drill-summary.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
-import { ScheduledTask } from './scheduled-task.ts';
+import { ScheduledTask } from './slots.ts';
 import type { StateFile } from '../../disk/state-file.ts';
 import type { DrillState } from './state-files.ts';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';

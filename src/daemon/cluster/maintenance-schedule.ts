@@ -12,7 +12,7 @@ import { retryDelayMs } from '../clock.ts';
 import { failureAt, type ClusterContext, type JobFailure } from './context.ts';
 import { isActive } from './leader-election.ts';
 import { recordRound, recordRoundError, summaryOf, type RoundSummary, REFUSAL_METRICS } from './job-metrics.ts';
-import { NoticeLog } from './quota/notice-log.ts';
+import { NoticeLog } from './cut-schedule.ts';
 import { clockIsSet, slotsOf, type Slots } from './slots.ts';
 import type { ClusterSignals } from './observer.ts';
 

@@ -7,8 +7,7 @@ import { memberOf, clusterViewOf } from '../../../test/support/etcd/membership.t
 import { WardenError } from '../../errors.ts';
 import type { ClusterView, Member, MemberStatus } from '../../etcd/types.ts';
 import { samplesFile } from '../../maintenance/samples.ts';
-import type { ReadQuota } from './quota-cache.ts';
-import { Observer, type ClusterSignals, type Observe } from './observer.ts';
+import { type ClusterSignals, type Observe, Observer, type ReadQuota } from './observer.ts';
 
 const MIB = 1024 ** 2;
 const MINUTE = 60_000;

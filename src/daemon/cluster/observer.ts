@@ -3,10 +3,6 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { FailedProbe } from '../../doctor/assessment/facts.ts';
 import { missingVotersOf } from '../../doctor/members/presence.ts';
 import { asError, errorDetails } from '../../errors.ts';
-import { probeFailureOf } from '../../etcd/error-causes.ts';
-import { isRejection, isUnknown } from '../../etcd/cluster/voters.ts';
-import { hex } from '../../etcd/ids.ts';
-import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
 import {
   absentOf,
   hasOnlyDeadEndpoints,
@@ -15,19 +11,25 @@ import {
   partitionedIn,
   statusesOf,
 } from '../../etcd/cluster/cluster-view.ts';
-import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
+import { isRejection, isUnknown } from '../../etcd/cluster/voters.ts';
+import { probeFailureOf } from '../../etcd/error-causes.ts';
+import { hex } from '../../etcd/ids.ts';
+import type { ClusterView, Divergence, MemberStatus } from '../../etcd/types.ts';
+import { quotaOf } from '../../maintenance/observe/metrics-parser.ts';
+import { PartitionTimer } from '../../maintenance/partition-timer.ts';
 import { FileGrowthTracker, forecast, soonest } from '../../maintenance/planner/forecast.ts';
 import { isOutOfRoom, pausesWholeCluster } from '../../maintenance/planner/free-pages.ts';
+import { crossedThresholds, type Crossing } from '../../maintenance/planner/thresholds.ts';
 import type { AlarmState, Quota } from '../../maintenance/planner/types.ts';
-import { PartitionTimer } from '../../maintenance/partition-timer.ts';
 import type { SamplesFile } from '../../maintenance/samples.ts';
 import type { Samples } from '../../maintenance/types.ts';
+import type { Logger } from '../../telemetry/logger.ts';
 import type { Metrics } from '../../telemetry/metrics.ts';
 import { maximum } from '../../util/arrays.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
-import { QuotaCache, type ReadQuota } from './quota-cache.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+
+// § Probes an etcd cluster at least once a minute, for metrics, readiness, the API and maintenance.
 
 export type Observe = (cluster: ClusterConfig, signal: AbortSignal, logger: Logger) => Promise<ClusterView>;
 
@@ -387,4 +389,57 @@ function recordQuota(metrics: Metrics, cluster: string, members: readonly Member
 function recordForecast(metrics: Metrics, cluster: string, found: QuotaForecast | undefined): void {
   if (found?.reachedMs === undefined) metrics.remove('etcd_warden_etcd_quota_reached_timestamp_seconds', { cluster });
   else metrics.set('etcd_warden_etcd_quota_reached_timestamp_seconds', { cluster }, found.reachedMs / 1000);
+}
+
+// § Determines each member's quota with few requests. Since etcd 3.6.6, members report it in their status.
+
+/** Reads the metrics endpoint of one member. */
+export type ReadQuota = (
+  cluster: ClusterConfig,
+  endpoint: string,
+  signal: AbortSignal,
+) => Promise<{ readonly memberId: string | undefined; readonly quotaBytes?: number | undefined }>;
+
+export const readQuotaFromMetrics: ReadQuota = async (cluster, endpoint, signal) => {
+  const [{ openMetrics }, { accessOf }] = await Promise.all([
+    import('../../maintenance/observe/metrics.ts'),
+    import('../../etcd/client/access.ts'),
+  ]);
+  return openMetrics(accessOf(cluster), cluster.maintenance.metrics).read(endpoint, { signal });
+};
+
+/** A quota changes only when its member restarts, and reading the metrics takes several milliseconds. */
+const CACHE_TTL_MS = 10 * 60_000;
+
+class QuotaCache {
+  readonly #read: ReadQuota;
+  readonly #logger: Logger;
+  /** Per member. Failed attempts are cached too, so that unavailable metrics are not requested every minute. */
+  readonly #cache = new Map<bigint, { readonly atMs: number; readonly quotaBytes?: number | undefined }>();
+
+  constructor(read: ReadQuota, logger: Logger) {
+    this.#read = read;
+    this.#logger = logger;
+  }
+
+  /**
+   * Never rejects.
+   * @returns the configured quota, or etcd's default, if the member does not report one
+   */
+  async fetch(cluster: ClusterConfig, status: MemberStatus, monotonicMs: number, signal: AbortSignal): Promise<Quota> {
+    const { endpoint, memberId: id, dbSizeQuota } = status;
+    const before = this.#cache.get(id);
+    if (dbSizeQuota === undefined && (before === undefined || monotonicMs - before.atMs >= CACHE_TTL_MS)) {
+      let quotaBytes = before?.quotaBytes;
+      try {
+        const found = await this.#read(cluster, endpoint, signal);
+        // Behind a load balancer, a different member may have responded.
+        if (found.memberId === undefined || found.memberId === id.toString(16)) quotaBytes = found.quotaBytes;
+      } catch (error) {
+        this.#logger.debug({ endpoint, error: asError(error) }, "cannot read a member's metrics, so its quota is unknown");
+      }
+      this.#cache.set(id, { atMs: monotonicMs, quotaBytes });
+    }
+    return quotaOf(status, { quotaBytes: this.#cache.get(id)?.quotaBytes }, cluster.maintenance.quota);
+  }
 }

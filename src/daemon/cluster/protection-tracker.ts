@@ -4,12 +4,17 @@
  */
 import { join } from 'node:path';
 import type { BackupInventory } from '../../backup/inventory/inventory.ts';
-import { assessCluster } from '../../doctor/assessment/assess.ts';
-import { asError } from '../../errors.ts';
-import { backupFactsOf, type BackupStatus } from './backup-facts.ts';
-import type { ClusterContext } from './context.ts';
 import type { StateFile } from '../../disk/state-file.ts';
-import { isTime, clusterStateFile, type StoreIds } from './state-files.ts';
+import { assessCluster } from '../../doctor/assessment/assess.ts';
+import type { BackupTaker, HostBackupFacts, RecordingFacts } from '../../doctor/assessment/facts.ts';
+import type { BackupFacts } from '../../doctor/backups/facts.ts';
+import { asError } from '../../errors.ts';
+import type { ClusterContext } from './context.ts';
+import type { LeadershipState } from './leader-election.ts';
+import { clusterStateFile, isTime, type StoreIds } from './state-files.ts';
+
+// § Tracks when the backups of a cluster last changed between healthy and unhealthy. This cannot be derived from the
+// stores alone, because retention removes most old backups.
 
 export interface ProtectionState {
   /** Whether the backups are healthy. The state file stores the field under this name. */
@@ -84,4 +89,27 @@ export function protectionStateFile(stateDir: string, cluster: string, storeIds?
     encode: (state) => ({ ...state }),
     decode: ({ inOrder, sinceMs }) => (typeof inOrder === 'boolean' && isTime(sinceMs) ? { inOrder, sinceMs } : undefined),
   });
+}
+
+// § Selects the facts about the backups from the daemon's state.
+
+/** The part of `ClusterStatus` that is about the backups. */
+interface BackupStatus extends BackupFacts {
+  readonly cluster: string;
+  readonly leadership: LeadershipState | undefined;
+  readonly recording?: RecordingFacts | undefined;
+  readonly isDiscovered?: true;
+  readonly file?: string | undefined;
+}
+
+export function backupFactsOf(status: BackupStatus): HostBackupFacts {
+  const { leadership, recording } = status;
+  const isKeptFromBackups = leadership?.role === 'standby' && leadership.stopsBackups === true;
+  const idleDaemon = isKeptFromBackups ? { name: leadership.leader, hasStandby: true } : undefined;
+  return { ...status, takenBy: backupTakerOf(status), idleDaemon, changesKeepMs: recording?.keepMs };
+}
+
+function backupTakerOf({ cluster, leadership, isDiscovered, file }: BackupStatus): BackupTaker {
+  if (isDiscovered === true) return { kind: 'watched', cluster, file };
+  return leadership?.role === 'standby' ? { kind: 'other-host', daemon: leadership.leader } : { kind: 'this-process' };
 }

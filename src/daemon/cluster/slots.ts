@@ -1,13 +1,22 @@
 /**
  * Decides which scheduled backup to take. A slot is a time that matches the cron expression.
- *
  * Each slot must run at most once, even if the wall clock jumps, so the state holds ranges of handled slots, not only
  * the last one. If a clock runs an hour ahead for a while, the daemon neither repeats slots when the clock is set back,
  * nor skips all slots until the wrong time has passed.
  */
-import { runsOf, type Runs } from '../../config/formats/cron.ts';
+import { type Runs, runsOf } from '../../config/formats/cron.ts';
 import type { Schedule } from '../../config/types.ts';
+import { asError } from '../../errors.ts';
+import { abortAfter } from '../../util/timeouts.ts';
 import { MAX_SLEEP_MS } from '../clock.ts';
+import type { ClusterContext } from './context.ts';
+import type { Candidacy } from './leader-election.ts';
+
+// § Decides which scheduled backup to take. A slot is a time that matches the cron expression.
+//
+// Each slot must run at most once, even if the wall clock jumps, so the state holds ranges of handled slots, not only
+// the last one. If a clock runs an hour ahead for a while, the daemon neither repeats slots when the clock is set back,
+// nor skips all slots until the wrong time has passed.
 
 /** Both ends are inclusive. All times are in Unix milliseconds. */
 export type Range = readonly [fromMs: number, toMs: number];
@@ -155,4 +164,98 @@ function countMissed(slots: Slots, state: SlotState, due: number, newestBackupMs
 function jitter(slots: Slots, due: number, { jitterMs, random }: SlotContext): number {
   const next = slots.next(due) ?? Infinity;
   return Math.floor(random() * Math.min(jitterMs, (next - due) / 2));
+}
+
+// § Learns from etcd when a scheduled backup was last stored. The stores do not show the backups in another host's directory.
+
+const POLL_INTERVAL_MS = 20_000;
+
+interface ServedSlotsContext extends ClusterContext, Pick<Candidacy, 'readLastServedMs'> {
+  readonly hasFailed: () => boolean;
+}
+
+export class ServedSlots {
+  readonly #context: ServedSlotsContext;
+  #hasBeenStandby = false;
+  /** On the monotonic clock. */
+  #polledMs = -Infinity;
+  #lastServedMs: number | undefined;
+
+  constructor(context: ServedSlotsContext) {
+    this.#context = context;
+  }
+
+  /** In Unix milliseconds. Undefined for a daemon that has always been active. */
+  get lastServedMs(): number | undefined {
+    return this.#lastServedMs;
+  }
+
+  tick(): void {
+    const { clock, hasFailed, leadership } = this.#context;
+    const isStandby = leadership()?.role === 'standby';
+    if (isStandby) this.#hasBeenStandby = true;
+    // The daemon that has yielded to this one still retries, and may succeed first.
+    const mayBeServedByOther = isStandby || (this.#hasBeenStandby && hasFailed());
+    if (!mayBeServedByOther || clock.monotonicMs() - this.#polledMs < POLL_INTERVAL_MS) return;
+    this.#polledMs = clock.monotonicMs();
+    void this.#poll();
+  }
+
+  async #poll(): Promise<void> {
+    const { readLastServedMs, stopping, wake } = this.#context;
+    const servedMs = await readLastServedMs(abortAfter(POLL_INTERVAL_MS, stopping));
+    if (servedMs === undefined || servedMs === this.#lastServedMs) return;
+    this.#lastServedMs = servedMs;
+    wake();
+  }
+}
+
+// § Runs a scheduled task for one cluster, one run at a time.
+
+export class ScheduledTask {
+  readonly #context: Pick<ClusterContext, 'logger' | 'stopping'>;
+  /** Called after each run. */
+  readonly #onRunEnd: () => void;
+  #slots: Slots | undefined;
+  #run: Promise<void> | undefined;
+
+  constructor(schedule: Schedule, context: Pick<ClusterContext, 'logger' | 'stopping'>, onRunEnd: () => void) {
+    this.#context = context;
+    this.#onRunEnd = onRunEnd;
+    this.#slots = slotsOf(schedule);
+  }
+
+  configure(schedule: Schedule): void {
+    this.#slots = slotsOf(schedule);
+  }
+
+  get isScheduled(): boolean {
+    return this.#slots !== undefined;
+  }
+
+  nextMs(nowMs: number): number | undefined {
+    return clockIsSet(nowMs) ? this.#slots?.next(nowMs) : undefined;
+  }
+
+  /**
+   * @param due receives the latest slot, and returns the task to run, or undefined if nothing is due
+   * @returns when to call this again
+   */
+  tick(nowMs: number, due: (slotMs: number | undefined) => (() => Promise<void>) | undefined): number {
+    const { logger, stopping } = this.#context;
+    if (this.#slots === undefined) return Infinity;
+    if (this.#run === undefined && !stopping.aborted && clockIsSet(nowMs)) {
+      this.#run = due(this.#slots.latest(nowMs))?.()
+        .catch((error: unknown) => logger.error({ error: asError(error) }, 'unexpected error in a scheduled task'))
+        .finally(() => {
+          this.#run = undefined;
+          this.#onRunEnd();
+        });
+    }
+    return this.#slots.next(nowMs) ?? Infinity;
+  }
+
+  async close(): Promise<void> {
+    await this.#run;
+  }
 }

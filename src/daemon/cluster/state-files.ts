@@ -6,7 +6,11 @@ import { join } from 'node:path';
 import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import { isRecord } from '../../util/values.ts';
 import type { DrillSummary } from '../../verify/drill-summary.ts';
+import { NO_CLUSTER } from '../jobs/registry.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
+
+// § The files in the state directory that hold the daemon's state for each cluster. They are caches: if a file is
+// missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
 
 /** Returns `storeIdsOf` for the stores of the cluster, which a reload can change. */
 export type StoreIds = () => readonly string[];
@@ -87,4 +91,13 @@ function isRange(value: unknown): value is Range {
 /** The value must be within the range of Date, because croner throws outside it. */
 export function isTime(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && Math.abs(value) <= 8.64e15;
+}
+
+/** Persists the names of the watched clusters. Otherwise a restarted daemon would not notice a cluster that has lost all its backups. */
+export function knownClustersFile(stateDir: string): StateFile<readonly string[]> {
+  return clusterStateFile<readonly string[]>(join(stateDir, 'watched.json'), NO_CLUSTER, {
+    empty: [],
+    encode: (names) => ({ names }),
+    decode: ({ names }) => (Array.isArray(names) ? names.filter((name) => typeof name === 'string') : undefined),
+  });
 }

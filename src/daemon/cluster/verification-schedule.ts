@@ -7,7 +7,7 @@ import type { VerifyLine } from '../../verify/verify.ts';
 import { pushAll } from '../../util/arrays.ts';
 import type { ClusterContext } from './context.ts';
 import { isActive } from './leader-election.ts';
-import { ScheduledTask } from './scheduled-task.ts';
+import { ScheduledTask } from './slots.ts';
 
 export class VerificationSchedule {
   readonly #context: ClusterContext;

@@ -6,15 +6,11 @@ import type { Config, StoreConfig } from '../../config/types.ts';
 import { readMounts } from '../../util/mounts.ts';
 import { MAX_TIMER_MS } from '../../util/timeouts.ts';
 import type { Logger } from '../../telemetry/logger.ts';
-import { type ChildOptions, KILL_TIMEOUT_MS, describeJob, runInChild } from './child-process.ts';
-import type { DiskMonitor, ProbeDisk } from './disk-monitor.ts';
-import { configurationFor, closeBlockedStores } from './environment.ts';
-import type { AbandonedJobs } from './abandoned-jobs.ts';
+import { type ChildOptions, closeBlockedStores, configurationFor, describeJob, KILL_TIMEOUT_MS, runInChild } from './child-process.ts';
+import type { AbandonedJobs, DiskMonitor, ProbeDisk } from './hung-disks.ts';
 import type { JobExecutor } from './queue.ts';
 import { NO_CLUSTER, type JobRequest, type JobKind } from './registry.ts';
-import { disksOf, RecorderPool } from './recorder-pool.ts';
-import type { OpenProcess, ProcessOptions } from './shared-process.ts';
-import { WorkerPool } from './worker-pool.ts';
+import { disksOf, type OpenProcess, type ProcessOptions, RecorderPool, WorkerPool } from './process-pools.ts';
 import { networkEnvironment } from '../../util/net/environment.ts';
 
 /** What the daemon knows about hung disks and processes. */

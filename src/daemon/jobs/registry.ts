@@ -229,7 +229,7 @@ export const JOBS = {
     run: async (request: DiscoveryRequest, context) =>
       (await import('../../backup/inventory/discovery.ts')).discoverClusters(request, context),
   },
-  /** Bypasses the queue. This is a process that hosts other jobs (shared-process.ts). */
+  /** Bypasses the queue. This is a process that hosts other jobs (process-pools.ts). */
   host: {
     lane: 'unqueued',
     order: 0,
@@ -238,7 +238,7 @@ export const JOBS = {
       if (!signal.aborted) await once(signal, 'abort');
     },
   },
-  /** Bypasses the queue. It is started by disk-monitor.ts. */
+  /** Bypasses the queue. It is started by hung-disks.ts. */
   probe: {
     lane: 'unqueued',
     order: 0,

@@ -2,14 +2,62 @@
 import { constants, setPriority } from 'node:os';
 import { unpackConfig } from '../../config/pack.ts';
 import type { JobContext, ProgressEvent } from '../../context.ts';
-import { WardenError, asError } from '../../errors.ts';
 import { markDisksHung, registerDisk } from '../../disk/disk-timeout.ts';
+import { asError, WardenError } from '../../errors.ts';
 import { fieldsForLog, serializeError } from '../../telemetry/fields.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import { exitProcess } from '../../util/runtime/exit.ts';
 import { BUILD_ID } from './build-id.ts';
-import { JOBS, type JobRequest } from './registry.ts';
-import type { ChildMessage, ParentMessage, StartMessage } from './ipc-messages.ts';
+import { type JobRequest, JOBS } from './registry.ts';
+
+// § The IPC messages between the daemon and a job's process. The job refuses to start unless both are the same build:
+// after an upgrade, the old daemon starts jobs of the new build until it is restarted.
+
+/** Never change the shape of `error`: daemons of other versions read it too. */
+export type ChildMessage =
+  | { readonly type: 'progress'; readonly event: ProgressEvent }
+  | {
+      readonly type: 'log';
+      readonly level: 'debug' | 'info' | 'warn' | 'error';
+      readonly fields: Readonly<Record<string, unknown>>;
+      readonly message: string;
+    }
+  | { readonly type: 'result'; readonly result?: unknown }
+  | {
+      readonly type: 'error';
+      readonly code: string;
+      readonly message: string;
+      readonly hint?: string | undefined;
+      /** Set if the installed binary is a different build than the daemon. */
+      readonly replaced?: true;
+    }
+  /** Wraps a message from one of the jobs that share the process. */
+  | { readonly type: 'from'; readonly id: string; readonly message: ChildMessage };
+
+interface StartMessage {
+  readonly type: 'start';
+  /** The daemon's `BUILD_ID`. */
+  readonly version: string;
+  readonly job: JobRequest;
+  /** The output of `packConfig`. It contains secrets, so it must not reach a file or the command line. */
+  readonly configuration: string;
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+/**
+ * `yield`: other jobs are waiting for this job. `hangs`: the disks of these directories are not responding. `to`: a
+ * message for one of the jobs that share the process.
+ *
+ * `hangs` keeps its shape, because it can arrive before `start`, which compares the builds.
+ */
+export type ParentMessage =
+  | StartMessage
+  | { readonly type: 'yield' }
+  | { readonly type: 'stop' }
+  | { readonly type: 'hangs'; readonly folders: readonly string[] }
+  | { readonly type: 'to'; readonly id: string; readonly message: StartMessage | { readonly type: 'stop' } };
+
+// § The job's side of the IPC channel: it receives the job, runs it, sends one result and exits.
 
 /** If the daemon dies, the job gets this long to abort uploads and remove temporary files. */
 const ORPHAN_GRACE_MS = 5_000;
@@ -20,7 +68,7 @@ type Send = (message: ChildMessage) => void;
 
 export function serveJob(runJob: RunJob): void {
   const own = new RunningJob(runJob, send);
-  /** The jobs that share this process (shared-process.ts). */
+  /** The jobs that share this process (process-pools.ts). */
   const hostedJobs = new Map<string, RunningJob>();
   const abort = (reason: string): void => {
     for (const job of [own, ...hostedJobs.values()]) job.abort(reason);

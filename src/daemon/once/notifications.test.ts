@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { messageFor } from '../../notify/payloads.ts';
 import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { Condition } from '../../notify/types.ts';
-import { JobResults } from './job-results.ts';
+import { JobResults } from './parts.ts';
 import { uncheckedByBackup, uncheckedByParts, withFailedParts } from './notifications.ts';
 import { planNotices } from './plan-notices.ts';
 

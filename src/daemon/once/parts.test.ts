@@ -2,8 +2,7 @@ import { expect, test } from 'vitest';
 import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { JobKind } from '../jobs/registry.ts';
-import { JobResults } from './job-results.ts';
-import { exitCodeOf, type Part, partsOf } from './parts.ts';
+import { exitCodeOf, JobResults, type Part, partsOf } from './parts.ts';
 
 type Ended = Partial<Record<JobKind, unknown>>;
 

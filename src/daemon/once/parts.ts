@@ -1,7 +1,7 @@
 /** Derives from the jobs of a single run which of its parts succeeded, and its exit code. */
 import { backupShortcomingsOf, pruneShortcomingsOf } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { type ErrorCode, errorDetails, ERRORS, explained } from '../../errors.ts';
+import { asError, type ErrorCode, errorDetails, ERRORS, explained } from '../../errors.ts';
 import { caveatTexts } from '../../maintenance/observe/caveats.ts';
 import { noticeText, obstaclesOf } from '../../maintenance/obstacles.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
@@ -10,7 +10,37 @@ import { formatBytes } from '../../util/units.ts';
 import { isArchivedResult } from '../../verify/drill-summary.ts';
 import type { VerifyLine } from '../../verify/verify.ts';
 import type { StoredBackups } from '../cluster/post-backup/stored-backups.ts';
-import type { JobResults } from './job-results.ts';
+import type { JobKind, JobResult } from '../jobs/registry.ts';
+
+/** Collects how the jobs of one cluster ended. */
+export class JobResults {
+  readonly #ended: { readonly kind: JobKind; readonly result: unknown }[] = [];
+
+  /** Waits for the job, and keeps its result or its error. Never rejects. */
+  async collect(kind: JobKind, job: Promise<unknown>): Promise<void> {
+    const result = await job.catch(asError);
+    this.#ended.push({ kind, result });
+  }
+
+  /** Returns results and errors, oldest first. */
+  all<Kind extends JobKind>(kind: Kind): (JobResult<Kind> | Error)[] {
+    return this.#ended.filter((job) => job.kind === kind).map(({ result }) => result as JobResult<Kind> | Error);
+  }
+
+  last<Kind extends JobKind>(kind: Kind): JobResult<Kind> | Error | undefined {
+    return this.all(kind).at(-1);
+  }
+
+  results<Kind extends JobKind>(kind: Kind): JobResult<Kind>[] {
+    return this.all(kind).filter((result): result is JobResult<Kind> => !(result instanceof Error));
+  }
+
+  errors(kind: JobKind): Error[] {
+    return this.all(kind).filter((result) => result instanceof Error);
+  }
+}
+
+// § Derives from the jobs of a single run which of its parts succeeded, and its exit code.
 
 /** The first part that failed sets the exit code. The backup comes first, because only its failure justifies a retry. */
 const PARTS = ['backup', 'maintenance', 'verification', 'copies', 'retention'] as const;

@@ -1,40 +1,38 @@
 /** Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners. */
 import type { BackupResult } from '../../backup/backup.ts';
 import { withKnownMembers } from '../../config/known-members.ts';
-import type { ClusterConfig } from '../../config/types.ts';
 import { storeIdsOf } from '../../config/store-locations.ts';
+import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
+import { registerDisk } from '../../disk/disk-timeout.ts';
+import type { StuckProcess } from '../../disk/stuck-processes.ts';
 import { evaluateDisks, readMemberDisks } from '../../doctor/disks.ts';
 import type { Finding } from '../../doctor/types.ts';
+import { type ErrorCode, errorDetails } from '../../errors.ts';
 import type { Notice } from '../../maintenance/planner/types.ts';
 import { detectHost, withHost } from '../../notify/host.ts';
 import { RETRY_WINDOW_MS } from '../../notify/retry.ts';
 import { senderOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked } from '../../notify/types.ts';
-import { registerDisk } from '../../disk/disk-timeout.ts';
-import type { StuckProcess } from '../../disk/stuck-processes.ts';
 import { clusterOf } from '../../store/stores.ts';
 import { createMetrics } from '../../telemetry/metrics.ts';
 import { systemClock } from '../clock.ts';
 import { ClusterController, type ClusterStatus, type ControllerPorts } from '../cluster/controller.ts';
 import { startLeadership } from '../cluster/leader-election.ts';
-import { observeWithClient } from '../cluster/observer.ts';
-import { readQuotaFromMetrics } from '../cluster/quota-cache.ts';
+import { observeWithClient, readQuotaFromMetrics } from '../cluster/observer.ts';
 import { assessWithClient } from '../cluster/succession-monitor.ts';
 import { createDiskProbe, createJobExecutor, type HangTrackers } from '../jobs/executor.ts';
-import { createHangTrackers } from '../jobs/hang-trackers.ts';
+import { createHangTrackers } from '../jobs/hung-disks.ts';
 import { type JobExecutor, JobQueue } from '../jobs/queue.ts';
 import type { JobRequest } from '../jobs/registry.ts';
-import { Advisor } from '../status/advisor.ts';
-import { findingsOf } from '../status/cluster-findings.ts';
-import { conditionsOf } from '../status/notification-conditions.ts';
+import { conditionsOf, uncheckedIn } from '../status/conditions.ts';
+import { Advisor, findingsOf } from '../status/findings.ts';
 import { readiness } from '../status/readiness.ts';
-import { uncheckedIn } from '../status/unchecked.ts';
-import { failedStoresOf, withoutRetries } from './failed-stores.ts';
-import { JobResults } from './job-results.ts';
 import { notify, quotaConditionsOf, uncheckedByParts, withFailedParts } from './notifications.ts';
-import { hasFailed, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
+import { hasFailed, JobResults, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
 import { problemsOfSingleRun, type RunProblems } from './run-problems.ts';
+
+// § Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners.
 
 export interface OnceRequest {
   readonly clusters: readonly ClusterConfig[];
@@ -231,4 +229,25 @@ async function assess(
   const findings = advisor.advise(findingsOf(status, nowMs), status, config);
   const ready = readiness([status], { nowMs, sinceTickMs: 0, stopping: false, stuck });
   return conditionsOf([status], ready, { [status.cluster]: [...findings, ...ofDisks] });
+}
+
+// § A store that hangs costs a job about ten minutes of retries. Six jobs can follow a backup, and a timer starts no run
+// while one is active. So a store that has failed the backup gets one attempt per request for the rest of the run.
+
+/** A backup fails with one of these if no store responds. */
+const OUTAGE_CODES: ReadonlySet<ErrorCode> = new Set(['store-unavailable', 'timeout']);
+
+function failedStoresOf(cluster: ClusterConfig, backup: BackupResult | Error | undefined): readonly string[] {
+  if (backup === undefined) return [];
+  if (backup instanceof Error) return OUTAGE_CODES.has(errorDetails(backup).code) ? cluster.backup.stores : [];
+  return backup.stores.filter(({ outcome }) => outcome === 'failed').map(({ store }) => store);
+}
+
+function withoutRetries(config: Config, failedStores: readonly string[]): Config {
+  const stores = { ...config.stores };
+  for (const name of failedStores) {
+    const store = stores[name];
+    if (store !== undefined && store.type !== 'local') stores[name] = { ...store, retries: 0 };
+  }
+  return { ...config, stores };
 }

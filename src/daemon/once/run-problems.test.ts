@@ -4,8 +4,7 @@ import { OtherClusterError } from '../../catalog/generations/refusal.ts';
 import { type ErrorCode, WardenError } from '../../errors.ts';
 import type { FindingCode } from '../../telemetry/findings/findings.ts';
 import type { JobKind } from '../jobs/registry.ts';
-import { JobResults } from './job-results.ts';
-import type { FailedPart, Part, PartName } from './parts.ts';
+import { type FailedPart, JobResults, type Part, type PartName } from './parts.ts';
 import { problemsOfBackup, problemsOfSingleRun, type RunProblems } from './run-problems.ts';
 
 const STORED = { outcome: 'complete', warnings: [] } as unknown as BackupResult;

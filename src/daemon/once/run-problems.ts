@@ -7,8 +7,7 @@ import { OtherClusterError } from '../../catalog/generations/refusal.ts';
 import { errorDetails } from '../../errors.ts';
 import { codesWhere, FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import type { JobKind } from '../jobs/registry.ts';
-import type { JobResults } from './job-results.ts';
-import { hasFailed, type FailedPart, type Part, type PartName } from './parts.ts';
+import { type FailedPart, hasFailed, type JobResults, type Part, type PartName } from './parts.ts';
 import { isShortfall } from '../../format/backup-warnings.ts';
 
 export interface RunProblems {

@@ -14,7 +14,7 @@ import { maximum } from '../../util/arrays.ts';
 import { DAY_MS } from '../../util/units.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import type { DrillStatus } from '../cluster/drill-schedule.ts';
-import { assessStatus, worstFirst } from './cluster-findings.ts';
+import { assessStatus, worstFirst } from './findings.ts';
 import { isListing } from './readiness.ts';
 import { isMinorJob, type JobView } from '../jobs/queue.ts';
 import { compareNames } from '../../util/values.ts';

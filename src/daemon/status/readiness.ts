@@ -13,7 +13,7 @@ import { stepJson } from '../../step.ts';
 import type { StuckProcess } from '../../disk/stuck-processes.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
-import { assessStatus } from './cluster-findings.ts';
+import { assessStatus } from './findings.ts';
 import { clockIsSet } from '../cluster/slots.ts';
 
 export interface DaemonHealth {

@@ -1,6 +1,6 @@
 /**
  * Checks the backups and their stores for a manual run: it lists the stores and tests them with a small object. The daemon
- * assesses its backups itself (daemon/status/cluster-findings.ts).
+ * assesses its backups itself (daemon/status/findings.ts).
  */
 import { hostname } from 'node:os';
 import { type FailedCopies, readFailedCopies } from '../../backup/failed-copies.ts';

@@ -1,4 +1,4 @@
-/** Probes whether a disk responds, in a separate process: see daemon/jobs/disk-monitor.ts. */
+/** Probes whether a disk responds, in a separate process: see daemon/jobs/hung-disks.ts. */
 import { constants } from 'node:fs';
 import { open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -8,7 +8,7 @@ import { BUILD_ID } from '../../../src/daemon/jobs/build-id.ts';
 import { runInChild, type ChildOptions } from '../../../src/daemon/jobs/child-process.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { NO_CLUSTER, type JobRequest } from '../../../src/daemon/jobs/registry.ts';
-import { type HostedJobOptions, SharedProcess } from '../../../src/daemon/jobs/shared-process.ts';
+import { type HostedJobOptions, SharedProcess } from '../../../src/daemon/jobs/process-pools.ts';
 import { version } from '../../../src/version.ts';
 import { recordingLogger } from '../../support/daemon-fakes.ts';
 import { canFreeze, mountDisk } from '../../support/stores/hung-disk.ts';

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { type BootstrapState, tryBootstrap } from '../../../src/daemon/sidecar/bootstrap.ts';
+import { type BootstrapState, tryBootstrap } from '../../../src/daemon/sidecar.ts';
 import { symptomsOfLog } from '../../../src/member/replace/diagnose.ts';
 import { initialClusterOfPods, readVolume, type SidecarPod, volumeFile } from '../../../src/platform/sidecar.ts';
 import { type EtcdMinor, minorsUnderTest, program } from '../../../tools/programs.ts';

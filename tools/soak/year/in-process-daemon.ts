@@ -1,8 +1,7 @@
 /** Runs the daemon in this process, on the shifted clock. It tracks its own work, so that the clock jumps only while it is idle. */
 import { setImmediate } from 'node:timers/promises';
 import type { Config } from '../../../src/config/types.ts';
-import { observeWithClient } from '../../../src/daemon/cluster/observer.ts';
-import { readQuotaFromMetrics } from '../../../src/daemon/cluster/quota-cache.ts';
+import { observeWithClient, readQuotaFromMetrics } from '../../../src/daemon/cluster/observer.ts';
 import { assessWithClient } from '../../../src/daemon/cluster/succession-monitor.ts';
 import { type DaemonPorts, runDaemon } from '../../../src/daemon/daemon.ts';
 import type { JobExecutor } from '../../../src/daemon/jobs/queue.ts';

@@ -76,6 +76,6 @@ export const definition = defineCommand({
 
 /** A watched cluster may have no backups left. */
 async function wasWatched(stateDir: string, cluster: string): Promise<boolean> {
-  const { knownClustersFile } = await import('../../../daemon/cluster/known-clusters.ts');
+  const { knownClustersFile } = await import('../../../daemon/cluster/state-files.ts');
   return (await knownClustersFile(stateDir).read()).state.includes(cluster);
 }
