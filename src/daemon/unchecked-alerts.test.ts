@@ -8,7 +8,7 @@ import type { Receiver } from '../config/types.ts';
 import type { DoctorRun } from '../doctor/types.ts';
 import { WardenError } from '../errors.ts';
 import type { ClusterView } from '../etcd/types.ts';
-import { ALERT_TTL_MS } from '../notify/payloads.ts';
+import { ALERT_TTL_MS } from '../notify/send.ts';
 import type { Notice } from '../notify/types.ts';
 import type { JobRequest } from './jobs/registry.ts';
 

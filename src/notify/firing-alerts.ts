@@ -6,7 +6,7 @@ import type { Receiver } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
 import { tryParseJson } from '../util/fallback.ts';
 import { isRecord } from '../util/values.ts';
-import { ALERT_NAME_PREFIX, alertsAddress } from './payloads.ts';
+import { ALERT_NAME_PREFIX, alertsAddress } from './send.ts';
 import { post, requireSuccess } from './post.ts';
 import type { Condition, Notice } from './types.ts';
 

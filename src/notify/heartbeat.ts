@@ -2,8 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Secret } from '../config/types.ts';
 import { asError, WardenError } from '../errors.ts';
-import { post, requireSuccess } from './post.ts';
-import { retryAfterOf } from './retry.ts';
+import { post, requireSuccess, retryAfterOf } from './post.ts';
 
 const RETRY_DELAYS_MS = [1_000, 5_000];
 const MAX_RETRY_AFTER_MS = 30_000;

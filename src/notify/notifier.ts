@@ -13,10 +13,9 @@ import { minimum } from '../util/arrays.ts';
 import { backoffMs } from '../util/backoff.ts';
 import { orUndefined } from '../util/fallback.ts';
 import { type fetchFiringAlerts, mayBeSentByOther, resolvesOtherHost } from './firing-alerts.ts';
-import { ALERT_TTL_MS } from './payloads.ts';
+import { ALERT_TTL_MS, type send } from './send.ts';
 import { byKey, keyOf, planAction, planTakeover, type ProblemState, stateOfAbsent, worsens } from './planner.ts';
-import { retryAfterOf, TransientFailure } from './retry.ts';
-import type { send } from './send.ts';
+import { retryAfterOf, TransientFailure } from './post.ts';
 import type { Condition, IsUnchecked, Notice, NoticeRecord, UnsentProblems } from './types.ts';
 
 export interface NotifierPorts {

@@ -4,8 +4,7 @@
  */
 import { storeIdsOf } from '../../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../../config/types.ts';
-import { type Host, isLocalProblem } from '../../notify/host.ts';
-import { readReceiverId, titleOf } from '../../notify/sent-notice.ts';
+import { type Host, isLocalProblem, readReceiverId, titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice, NoticeRecord } from '../../notify/types.ts';
 import { codesWhere, isAboutBackups, isWorseForm } from '../../telemetry/findings/findings.ts';
 import { abortAfter } from '../../util/timeouts.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { messageFor } from '../../notify/payloads.ts';
+import { messageFor } from '../../notify/send.ts';
 import type { SentNotice } from '../../notify/sent-notice.ts';
 import type { Condition } from '../../notify/types.ts';
 import { JobResults } from './parts.ts';

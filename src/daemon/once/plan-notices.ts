@@ -1,9 +1,8 @@
 /** Applies the planner to the record of earlier runs, for one receiver, and words what a single run tells it. Pure. */
 import type { Receiver } from '../../config/types.ts';
 import { isSameAlert, resolvesOtherHost } from '../../notify/firing-alerts.ts';
-import type { Host } from '../../notify/host.ts';
+import { type Host, type SentNotice, titleOf } from '../../notify/sent-notice.ts';
 import { planAction, planTakeover, type ProblemState, stateOfAbsent, worsens } from '../../notify/planner.ts';
-import { type SentNotice, titleOf } from '../../notify/sent-notice.ts';
 import type { Condition, IsUnchecked, Notice } from '../../notify/types.ts';
 
 interface NoticeFacts {

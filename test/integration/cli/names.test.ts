@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Finding } from '../../../src/doctor/types.ts';
 import { renderPage } from '../../../src/http/page/page.ts';
-import { messageFor } from '../../../src/notify/payloads.ts';
+import { messageFor } from '../../../src/notify/send.ts';
 import type { Notice } from '../../../src/notify/types.ts';
 import { runInProcess } from '../../support/run-in-process.ts';
 import { type Cluster, startCluster } from '../../support/etcd/cluster.ts';

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import { expect, test } from 'vitest';
 import { clusterConfig, daemonConfig } from '../../test/support/daemon-fakes.ts';
-import { detectHost, withHost } from './host.ts';
+import { detectHost, withHost } from './sent-notice.ts';
 
 const POD = { KUBERNETES_SERVICE_HOST: '10.96.0.1' };
 

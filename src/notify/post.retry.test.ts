@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startReceiver } from '../../test/support/network/receiver.ts';
 import type { Receiver } from '../config/types.ts';
 import { asError } from '../errors.ts';
-import { pauseAfter, withRetries } from './retry.ts';
+import { pauseAfter, withRetries } from './post.ts';
 import { send } from './send.ts';
 
 type Response = readonly [status: number, body?: string, retryAfter?: string];

@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { NOTIFY_KINDS } from '../config/options/daemon.ts';
-import { messageFor, rejection } from './payloads.ts';
+import { messageFor, rejection } from './send.ts';
 import type { Notice } from './types.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');

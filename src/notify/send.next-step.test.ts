@@ -6,8 +6,7 @@ import { loadConfig } from '../config/load/load.ts';
 import { completeCommand } from '../suggest/complete.ts';
 import { configFlagsOf } from '../suggest/config-flags.ts';
 import { publicKeyLine, RAW_KEY_LENGTH } from '../util/ssh-fields.ts';
-import { withDoctorFlags } from './next-step.ts';
-import { messageFor } from './payloads.ts';
+import { messageFor, withDoctorFlags } from './send.ts';
 import type { Notice } from './types.ts';
 
 const FILE = 'stores: {disk: {type: local, path: /backups}}\nclusters: {prod: {endpoints: [a:1]}}';
