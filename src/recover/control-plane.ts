@@ -1,43 +1,29 @@
-/** Extends a recovery to a kubeadm host that is new, or whose control plane no longer fits it. */
-import { access, chmod, constants, mkdir, readFile } from 'node:fs/promises';
+/** Plans the control plane for a kubeadm host that is new, or whose control plane no longer fits it. Changes nothing. */
 import { isIP } from 'node:net';
-import { hostname, networkInterfaces } from 'node:os';
-import { delimiter, join } from 'node:path';
 import { createScratch } from '../archive/scratch.ts';
 import { openBolt } from '../boltdb/bolt.ts';
 import { scratchDirectory } from '../config/scratch-directory.ts';
 import { hasData } from '../data-dir/data-dir.ts';
-import { exists, writeEdit } from '../data-dir/files.ts';
 import { refused } from '../errors.ts';
 import { NeedsManualSteps } from '../platform/manual-steps.ts';
-import { runHostCommand } from '../platform/start/tools.ts';
 import type { Scratch, ScratchFile } from '../mvcc/scratch.ts';
-import type { LocalConnection } from '../platform/instances/connection.ts';
 import { isSameFile } from '../platform/instances/files.ts';
-import { readIdentity } from '../platform/instances/list.ts';
 import { readPodLaunches } from '../platform/instances/pods.ts';
-import type { EtcdInstance } from '../platform/instances/types.ts';
 import { readKubeletFacts } from '../platform/start/kubelet.ts';
-import { CONTROL_PLANE, heldPathOf, manifestPathOf, MANIFESTS } from '../platform/static-pods.ts';
+import { CONTROL_PLANE } from '../platform/static-pods.ts';
 import type { DatabaseSink } from '../restore/build/types.ts';
-import { type RecoverContext, withCluster } from './context.ts';
-import { recordedIn } from './decide/progress.ts';
-import { START_TIMEOUT_MS } from './host/service.ts';
-import { controlKubelet, findPodsObstacle, listLeftovers, locateManifest } from '../platform/service/static-pods.ts';
+import type { RecoverContext } from './context.ts';
+import { findPodsObstacle, listLeftovers, locateManifest } from '../platform/service/static-pods.ts';
 import type { FixedSource } from '../restore/loss/stored.ts';
 import type { LocalMember } from './host/types.ts';
-import { copiesDirectoryOf, type Journal, keepOriginal, type NewControlPlane, type RebuildJournal } from './journal.ts';
-import { hasLostAddress } from './kubeadm/addresses.ts';
-import { urlOf } from './kubeadm/client.ts';
+import type { NewControlPlane } from './journal.ts';
 import { dataReaderOf } from './kubeadm/keys.ts';
 import { storedFileSets } from './kubeadm/file-sets.ts';
-import { installFiles, type PlannedFile, saveFiles, uninstallFiles } from './kubeadm/install.ts';
-import { KUBELET_CONFIG, KUBELET_KUBECONFIG, readNodeName } from './kubeadm/kubeadm.ts';
-import { describePod, PODS } from './kubeadm/manifests.ts';
+import type { PlannedFile } from './kubeadm/install.ts';
+import { readNodeName } from './kubeadm/kubeadm.ts';
+import { PODS } from './kubeadm/manifests.ts';
 import { checkKubelet } from './kubeadm/preflight.ts';
-import { PKI, planRebuild } from './kubeadm/rebuild.ts';
-import { registerControlPlane } from './kubeadm/adapt.ts';
-import type { StepWork } from './run/runner.ts';
+import { planRebuild } from './kubeadm/rebuild.ts';
 
 export interface ControlPlaneOptions {
   readonly newCa: boolean;
@@ -55,31 +41,6 @@ export interface PlannedControlPlane {
   readonly files: readonly PlannedFile[];
 }
 
-const DATA_DIR = '/var/lib/etcd';
-const LOCAL_URL = 'https://127.0.0.1:2379';
-
-/** Whether this host could become a control-plane node. */
-export async function hasKubeadm(): Promise<boolean> {
-  const directories = (process.env['PATH'] ?? '').split(delimiter).filter(Boolean);
-  const found = await Promise.allSettled(directories.map((directory) => access(join(directory, 'kubeadm'), constants.X_OK)));
-  return found.some(({ status }) => status === 'fulfilled');
-}
-
-/** Whether kubeadm's stacked etcd cannot start here: the host has another address, or lacks its certificates or its kubelet settings. */
-export async function isControlPlaneUnusable(): Promise<boolean> {
-  const [etcd, apiServer] = await Promise.all(['etcd', 'kube-apiserver'].map(locateManifest));
-  if (etcd === undefined || apiServer === undefined || !(await hasKubeadm())) return false;
-  const manifest = await readFile(etcd, 'utf8');
-  const needed = [KUBELET_CONFIG, (await describePod(manifest)).inputs.get('trusted-ca-file') ?? KUBELET_CONFIG];
-  return (await hasLostAddress(manifest)) || (await Promise.all(needed.map((path) => exists(path)))).includes(false);
-}
-
-/** Whether this is the process of kubeadm's etcd, whose manifest was deleted. */
-export async function isLeftover({ platform, pid, effective }: EtcdInstance, signal: AbortSignal): Promise<boolean> {
-  if (platform !== 'plain' || effective.dataDir !== DATA_DIR) return false;
-  return (await listLeftovers(['etcd'], signal)).some((each) => each.pid === pid);
-}
-
 /** A kubelet that keeps its settings also keeps its container runtime. */
 async function chooseCriSocket(given: string | undefined, signal: AbortSignal): Promise<string | undefined> {
   const path = given?.replace(/^unix:\/\//i, '');
@@ -91,40 +52,6 @@ async function chooseCriSocket(given: string | undefined, signal: AbortSignal): 
     throw refused(`the kubelet of this host uses ${socket}, not ${path}`, 'omit --cri-socket');
   const chosen = path ?? (isKept || deadRuntime === undefined ? socket : undefined);
   return chosen && `unix://${chosen}`;
-}
-
-/** The files may not exist yet. */
-export function connectionIn(certificatesDir: string = PKI): LocalConnection {
-  const directory = `${certificatesDir}/etcd`;
-  return {
-    endpoints: [LOCAL_URL],
-    caFile: `${directory}/ca.crt`,
-    certFile: `${directory}/healthcheck-client.crt`,
-    keyFile: `${directory}/healthcheck-client.key`,
-  };
-}
-
-/** Stands for the member of a new host until the data shows its settings. An old member with one of its addresses is gone. */
-export async function readNewHostMember(): Promise<LocalMember> {
-  const addresses = Object.values(networkInterfaces()).flatMap((each = []) =>
-    each.filter(({ internal, scopeid }) => !internal && !scopeid),
-  );
-  const directories = { dataDir: DATA_DIR, walDir: undefined };
-  return {
-    platform: 'kubeadm',
-    label: `the static pod ${manifestPathOf('etcd')}`,
-    unit: 'etcd',
-    name: hostname().toLowerCase(),
-    ...directories,
-    peerUrls: addresses.map(({ address }) => urlOf(address, 2380)),
-    localUrl: LOCAL_URL,
-    clientUrl: LOCAL_URL,
-    hasData: await hasData(DATA_DIR),
-    owner: undefined,
-    identity: await readIdentity(directories),
-    pods: CONTROL_PLANE,
-    dependents: [],
-  };
 }
 
 /** Receives the database of the source in a scratch file, and plans the control plane from it. */
@@ -166,11 +93,7 @@ export class ControlPlanePlanner {
         `${JSON.stringify(options.address)} is not an IP address`,
         'give --apiserver-advertise-address an address of this host',
       );
-    const obstacle = await findPodsObstacle(PODS, signal);
-    if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command. The package of the kubelet has its unit');
-    const present = await Promise.all(PODS.map(locateManifest));
-    const running = (await listLeftovers(PODS, signal)).map(({ pod }) => pod);
-    const stopped = PODS.filter((pod, index) => present[index] !== undefined || running.includes(pod));
+    const stopped = await findPodsToStop(signal);
     const db = await openBolt({ size: file.size, read: (offset, length) => file.read(offset, length) }, signal);
     const timeMs = 'time' in source ? Date.parse(source.time) : context.now().getTime();
     const { facts, files, manifests } = await planRebuild(
@@ -186,9 +109,7 @@ export class ControlPlanePlanner {
       },
       signal,
     );
-    const [launch] = await readPodLaunches(manifests.etcd, '/');
-    if (launch?.dataDir === undefined) throw new NeedsManualSteps('the manifest of etcd has no data directory on the host');
-    const { dataDir, walDir, peerUrls, clientUrls, listenClientUrls } = launch;
+    const settings = await readMemberSettings(manifests.etcd);
     const texts = files.flatMap((each): [string, string][] => ('content' in each ? [[each.path, each.content.toString()]] : []));
     const unchecked = await checkKubelet(Object.values(manifests), context, new Map(texts));
     const warnings = [...facts.warnings, ...unchecked];
@@ -196,69 +117,30 @@ export class ControlPlanePlanner {
     return {
       controlPlane: { ...facts, warnings, manifests, isNewHost, leftovers: isNewHost ? stopped : [] },
       files,
-      member: {
-        ...member,
-        name: facts.name,
-        dataDir,
-        walDir,
-        peerUrls,
-        localUrl: listenClientUrls.find((url) => /\/\/(?:127\.|\[::1\])/.test(url)) ?? clientUrls[0]!,
-        clientUrl: clientUrls[0]!,
-        hasData: await hasData(dataDir),
-        pods: CONTROL_PLANE,
-      },
+      member: { ...member, ...settings, name: facts.name, hasData: await hasData(settings.dataDir), pods: CONTROL_PLANE },
     };
   }
 }
 
-function savedFilesOf(journal: Journal): string {
-  return join(copiesDirectoryOf(journal), 'control-plane');
+/**
+ * Returns the pods that have a manifest, or still run without one.
+ * @throws WardenError `refused` if this host cannot stop them
+ */
+async function findPodsToStop(signal: AbortSignal): Promise<(typeof PODS)[number][]> {
+  const obstacle = await findPodsObstacle(PODS, signal);
+  if (obstacle !== undefined) throw refused(obstacle, 'fix that, and run the same command. The package of the kubelet has its unit');
+  const present = await Promise.all(PODS.map(locateManifest));
+  const running = (await listLeftovers(PODS, signal)).map(({ pod }) => pod);
+  return PODS.filter((pod, index) => present[index] !== undefined || running.includes(pod));
 }
 
-/** Call this before the journal is first saved, so that a rerun installs the same certificates. */
-export function saveControlPlane(journal: Journal, { files }: PlannedControlPlane): Promise<void> {
-  return saveFiles(files, savedFilesOf(journal));
-}
-
-/** Before the data was read, the connection was that of kubeadm's defaults. */
-export function withControlPlane(context: RecoverContext, { member, rebuild }: RebuildJournal): RecoverContext {
-  const { cluster } = context;
-  if (rebuild.controlPlane === undefined) return context;
-  const { endpoints: _endpoints, ...tls } = connectionIn(rebuild.controlPlane.certificatesDir);
-  return withCluster(context, { ...cluster, endpoints: [member.localUrl], tls: { ...cluster.tls, ...tls } });
-}
-
-/** The manifests are written as those of stopped pods. That of etcd comes last, because it marks the host as set up. */
-export const INSTALL_STEP: StepWork<RebuildJournal> = {
-  title: 'write the certificates, kubeconfigs, manifests and kubelet settings, and restart the kubelet',
-  async run(journal, { signal }) {
-    const paths = await installFiles(savedFilesOf(journal));
-    await mkdir(MANIFESTS, { recursive: true, mode: 0o755 });
-    const { manifests } = recordedIn(journal.rebuild, 'controlPlane');
-    for (const pod of PODS.toReversed()) {
-      const path = heldPathOf(pod);
-      await keepOriginal(journal, path);
-      await writeEdit({ path, text: manifests[pod] }, signal);
-      await chmod(path, 0o600);
-    }
-    await runHostCommand('systemctl', ['enable', 'kubelet'], signal);
-    await controlKubelet('restart', signal);
-    return [`wrote ${paths.length + PODS.length} files of the control plane; copies are in ${copiesDirectoryOf(journal)}`];
-  },
-};
-
-export const REGISTER_STEP: StepWork<RebuildJournal> = {
-  title: 'wait for the Node of this host, and mark it as a control-plane node',
-  async run({ rebuild }, { signal }) {
-    const controlPlane = recordedIn(rebuild, 'controlPlane');
-    await registerControlPlane(controlPlane, { timeoutMs: START_TIMEOUT_MS, signal });
-    return [`${controlPlane.name} is a control-plane node`];
-  },
-};
-
-/** The pods must be stopped. */
-export async function uninstallControlPlane(journal: Journal, signal: AbortSignal): Promise<void> {
-  const isInstalled = journal.mode === 'rebuild' && journal.rebuild.controlPlane !== undefined;
-  if (isInstalled) await uninstallFiles(savedFilesOf(journal));
-  if (isInstalled || journal.files.some(({ path }) => path === KUBELET_KUBECONFIG)) await controlKubelet('restart', signal);
+async function readMemberSettings(
+  manifest: string,
+): Promise<Pick<LocalMember, 'dataDir' | 'walDir' | 'peerUrls' | 'localUrl' | 'clientUrl'>> {
+  const [launch] = await readPodLaunches(manifest, '/');
+  if (launch?.dataDir === undefined) throw new NeedsManualSteps('the manifest of etcd has no data directory on the host');
+  const { dataDir, walDir, peerUrls, clientUrls, listenClientUrls } = launch;
+  const clientUrl = clientUrls[0]!;
+  const loopbackUrl = listenClientUrls.find((url) => /\/\/(?:127\.|\[::1\])/.test(url));
+  return { dataDir, walDir, peerUrls, localUrl: loopbackUrl ?? clientUrl, clientUrl };
 }

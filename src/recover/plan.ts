@@ -11,7 +11,7 @@ import type { FindingCode } from '../telemetry/findings/findings.ts';
 import { wait } from '../util/waiting.ts';
 import { type Proposal, proposeRebuild } from './assess.ts';
 import type { RecoverContext } from './context.ts';
-import { withControlPlane } from './control-plane.ts';
+import { withControlPlane } from './kubeadm/steps.ts';
 import { decide, type Plan } from './decide/decide.ts';
 import { joinHostOf, joinStartOf } from './decide/join.ts';
 import { isUnreachable, ownClusterOf } from './decide/members.ts';

@@ -17,16 +17,8 @@ import { formatDurationShort } from '../util/units.ts';
 import { wait } from '../util/waiting.ts';
 import { accessAt, type RecoverContext } from './context.ts';
 import { evaluateOthers, type Gate, yieldsToQuorum } from './decide/gates.ts';
-import {
-  addsHosts,
-  evaluateLateList,
-  type LateMember,
-  locationOf,
-  othersOf,
-  ownClusterOf,
-  possibleJoinersOf,
-  withLateMembers,
-} from './decide/members.ts';
+import { addsHosts, type LateMember, locationOf, othersOf, ownClusterOf, possibleJoinersOf, withLateMembers } from './decide/members.ts';
+import { evaluateLateList } from './decide/quorum.ts';
 import { claimedBy, hasChangedHost, recordedIn } from './decide/progress.ts';
 import type { OldCluster, OldMember } from './decide/types.ts';
 import { locateOldData } from './host/old-data.ts';

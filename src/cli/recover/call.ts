@@ -2,7 +2,8 @@
 import { ERRORS, type WardenError } from '../../errors.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { RecoverContext } from '../../recover/context.ts';
-import { findUndeclared, resolveLost } from '../../recover/decide/members.ts';
+import { resolveLost } from '../../recover/decide/lost-flag.ts';
+import { findUndeclared } from '../../recover/decide/quorum.ts';
 import type { OldCluster, OldMember } from '../../recover/decide/types.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
 import type { HostRun } from '../../recover/run/perform.ts';

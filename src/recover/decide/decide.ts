@@ -12,7 +12,8 @@ import {
   toReplace,
 } from './data.ts';
 import { decideJoin } from './join.ts';
-import { isRunning, locationOf, ownClusterOf, type Quorum, quorumOf } from './members.ts';
+import { isRunning, locationOf, ownClusterOf } from './members.ts';
+import { type Quorum, quorumOf } from './quorum.ts';
 import { STORE_STEPS } from './order.ts';
 import { decideSetRecovery, decideSetUndo } from './pods/recover.ts';
 import type { SetFacts, SetGather, SetPlan } from './pods/types.ts';

@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
 import { advising, clusterOf, rebuildRun, saying } from '../../../test/support/recovery-facts.ts';
-import { findUndeclared, isDeclared, lostAfterResume, resolveLost } from './members.ts';
+import { isDeclared, resolveLost } from './lost-flag.ts';
+import { lostAfterResume } from './members.ts';
+import { findUndeclared } from './quorum.ts';
 import { findNewerMember } from './data.ts';
 
 const cluster = clusterOf(['self', 'stopped', 'unknown', 'responds']);

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { findUndeclared, lostHostsOf, mustBeDeclared, resolveLost } from './members.ts';
+import { resolveLost } from './lost-flag.ts';
+import { lostHostsOf } from './members.ts';
+import { findUndeclared, mustBeDeclared } from './quorum.ts';
 import { hasNewerLog } from './data.ts';
 import type { OldCluster, OldMember } from './types.ts';
 

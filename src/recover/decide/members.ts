@@ -1,13 +1,10 @@
-/** The rules about single members: which of them could form a quorum, which the operator has declared off, and which joined late. */
-import { refused, usageError, type WardenError } from '../../errors.ts';
+/** The members of the old clusters: where they are, whether they run, and which joined late. */
 import { majority } from '../../etcd/cluster/voters.ts';
 import { graphOf, isLostCluster } from '../../format/succession-graph.ts';
 import type { Succession } from '../../format/succession.ts';
 import { memberLocation } from '../../step.ts';
 import { hostOf } from '../../util/net/host.ts';
-import { command } from '../../util/quote.ts';
-import { closest } from '../../util/suggestions.ts';
-import type { ConfirmedRebuild, Observation, OldCluster, OldMember, PastRebuild, PastRun, Read } from './types.ts';
+import type { ConfirmedRebuild, Observation, OldCluster, OldMember, PastRebuild, PastRun } from './types.ts';
 
 /** Returns the cluster of this host, which comes first in every list of clusters. */
 export function ownClusterOf({ clusters: [own] }: Pick<Observation, 'clusters'>): OldCluster {
@@ -72,116 +69,6 @@ export function allMembersOf(clusters: readonly OldCluster[], clusterId: string 
   return all;
 }
 
-type InconclusiveRead = Extract<Read, { outcome: 'unknown' }>;
-
-export type Quorum = { readonly state: 'yes' | 'no' } | { readonly state: 'unknown'; readonly read: InconclusiveRead };
-
-/**
- * Only a linearizable read proves a quorum: a member remembers its leader for a while, and a learner forever. Voters
- * that run but cannot be read may have one, together with the voters that cannot be reached.
- * @param lost the values of `--lost`
- */
-export function quorumOf(observed: Pick<Observation, 'clusters' | 'reads'>, lost: readonly string[]): Quorum {
-  const { reads } = observed;
-  if (reads.some(({ outcome }) => outcome === 'ok')) return { state: 'yes' };
-  const voters = ownClusterOf(observed).members.filter(({ learner }) => !learner);
-  const inconclusive = inconclusiveReadsOf(voters, reads);
-  // Prefer a read that was sent, because it has etcd's own error.
-  const read = inconclusive.find((each) => reads.includes(each)) ?? inconclusive[0];
-  if (read === undefined) return { state: 'no' };
-  const mayBeCutOff = voters.filter((voter) => voter.state === 'unknown' && !isDeclared(voter, lost));
-  const mayHaveQuorum = inconclusive.length + mayBeCutOff.length >= majorityOf(voters);
-  return mayHaveQuorum ? { state: 'unknown', read } : { state: 'no' };
-}
-
-/** Returns one read for each voter that runs, but cannot be read. */
-function inconclusiveReadsOf(voters: readonly OldMember[], reads: readonly Read[]): InconclusiveRead[] {
-  const endpoints = voters.filter(isRunning).flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
-  const hint = `check the certificates and --user. A password goes only to the endpoints that you name: add ${command('--endpoints', endpoints.join(','))}`;
-  return voters.flatMap(({ name, state }) => {
-    const read = reads.find(({ member }) => member === name);
-    if (read !== undefined) return read.outcome === 'unknown' ? [read] : [];
-    return state === 'listens' ? [{ member: name, outcome: 'unknown' as const, reason: 'it does not report its status', hint }] : [];
-  });
-}
-
-/**
- * Returns the voters that have to be declared off: all that are unreachable, if they could form a quorum. A refused
- * connection is no evidence either, because a member that crashes is restarted.
- * @param stopped the IDs or names of the members that `recover --join` has stopped
- */
-export function mustBeDeclared(clusters: readonly OldCluster[], stopped: readonly string[] = []): OldMember[] {
-  const isHeld = ({ id, name }: OldMember): boolean => stopped.includes(id) || stopped.includes(name);
-  const atRisk = clusters.map(({ clusterId, members }) => {
-    const unreachable = members.filter(
-      (member) => !member.learner && (member.state === 'unknown' || (member.state === 'stopped' && !isHeld(member))),
-    );
-    return { clusterId, members: unreachable.length >= majorityOf(members) ? unreachable : [] };
-  });
-  return othersOf(atRisk);
-}
-
-/** Whether `--lost` names this cluster ID or host. */
-export function isNamedIn(lost: readonly string[], word: string): boolean {
-  return lost.flatMap(wordsOf).some((each) => each.toLowerCase() === word.toLowerCase());
-}
-
-export function isDeclared(member: OldMember, lost: readonly string[]): boolean {
-  return lost.includes(member.name) || spellingsOf(member).some((word) => isNamedIn(lost, word));
-}
-
-export function wordsOf(text: string): string[] {
-  return text.split(/[\s,;，、]+/).filter(Boolean);
-}
-
-function spellingsOf({ name, id, peerUrls }: OldMember): string[] {
-  return [name, id, ...peerUrls.map(hostOf)].map((each) => each.toLowerCase());
-}
-
-/**
- * Accepts names in any letter case, member IDs and hosts, separated by commas, semicolons or spaces. The ID of one of
- * the clusters names no member.
- * @param skipsRunning leaves out the members that are running, instead of refusing
- * @throws WardenError `usage` for an unknown name, `refused` for a member that is running
- */
-export function resolveLost(given: readonly string[], clusters: readonly OldCluster[], skipsRunning = false): OldMember[] {
-  const members = clusters.flatMap((cluster) => cluster.members);
-  const words = given.flatMap((text) => (members.some(({ name }) => name === text) ? text : wordsOf(text)));
-  return words.flatMap((word) => {
-    if (clusters.some(({ clusterId }) => clusterId === word.toLowerCase())) return [];
-    const exact = members.filter(({ name }) => name === word);
-    const meant = exact.length > 0 ? exact : members.filter((member) => spellingsOf(member).includes(word.toLowerCase()));
-    const names = [...new Set(members.map(({ name }) => name))];
-    if (meant.length === 0) {
-      const near = closest(word, names);
-      throw usageError(
-        `the cluster has no member ${JSON.stringify(word)}`,
-        near === undefined ? `its members are ${names.join(', ')}` : `did you mean ${near}?`,
-      );
-    }
-    const others = meant.filter(({ state }) => state !== 'self');
-    if (others.length === 0) throw usageError(`${word} is the member of this host`, 'name only the members on other hosts that are off');
-    if (skipsRunning) return others.filter((other) => !isRunning(other));
-    const running = others.find(isRunning);
-    if (running !== undefined)
-      throw refused(`${running.name} is declared lost, but it is running`, 'leave it out: `recover` prints the command that stops it');
-    return others;
-  });
-}
-
-/** @returns the refusal, if a member that has to be declared off is not */
-export function findUndeclared(needed: readonly OldMember[], declared: readonly OldMember[]): WardenError | undefined {
-  const missing = needed.filter(({ peerUrls }) => !declared.some((each) => each.peerUrls.some((url) => peerUrls.includes(url))));
-  if (missing.length === 0) return undefined;
-  const names = needed.map(({ name }) => name);
-  let message = `${names.join(', ')} cannot be reached, but could have a quorum without this host`;
-  if (missing.length < needed.length) message += `, and ${missing.map(({ name }) => name).join(', ')} is not declared lost`;
-  let hint = `this host may be the one that is cut off. Make sure that they are off and stay off, then add ${command('--lost', names.join(','))}`;
-  if (needed.some(({ state }) => state === 'stopped'))
-    hint += '. For a member that `recover --join` has stopped, add its --survivor value instead';
-  return refused(message, hint);
-}
-
 /** A member that has returned is no longer lost, so the steps wait until it has stopped. */
 export function lostAfterResume({ rebuild, mayHaveServed }: PastRebuild, declared: readonly string[]): string[] {
   const lost = new Set([...rebuild.lost, ...declared]);
@@ -233,7 +120,7 @@ export function withLateMembers(clusters: readonly OldCluster[], found: readonly
 
 type Identity = Pick<OldMember, 'id' | 'peerUrls'>;
 
-function isListedIn(clusters: readonly OldCluster[], member: Identity): boolean {
+export function isListedIn(clusters: readonly OldCluster[], member: Identity): boolean {
   return clusters.some(({ members }) => members.some((each) => each.id === member.id || shareAddress(each, member)));
 }
 
@@ -241,21 +128,6 @@ function isListedIn(clusters: readonly OldCluster[], member: Identity): boolean 
 export function addsHosts(list: readonly Identity[], clusters: readonly OldCluster[]): boolean {
   const known = list.filter((member) => isListedIn(clusters, member));
   return known.length > 0 && known.length < list.length;
-}
-
-interface LateList {
-  /** The names of the new members that run, and have to stop. */
-  readonly running: string[];
-  /** Set if members that are neither reachable nor declared lost could form a quorum. */
-  readonly refusal: WardenError | undefined;
-}
-
-/** Applies the rules of the confirmation to a member list that has turned up since. */
-export function evaluateLateList(list: OldCluster, { clusters, running, lost, survivors = [] }: ConfirmedRebuild): LateList {
-  const started = list.members.filter((member) => isRunning(member) && !isListedIn(clusters, member));
-  const needed = mustBeDeclared([list], [...running, ...survivors]);
-  const declared = needed.filter((member) => isDeclared(member, lost));
-  return { running: started.map(({ name }) => name), refusal: findUndeclared(needed, declared) };
 }
 
 /** Returns the last list that an interrupted rebuild has added for this cluster. The member that reported it may have stopped since. */

@@ -2,18 +2,9 @@
 import { command as commandOf } from '../../util/quote.ts';
 import { findReturnedQuorum, yieldsToQuorum } from './gates.ts';
 import { findContradictedBackup, findFaultBesideData, findOtherHistory, isOnlyStopped, sourceChoices } from './data.ts';
-import {
-  hasMemberId,
-  isDeclared,
-  isRunning,
-  majorityOf,
-  mustBeDeclared,
-  lostCluster,
-  othersOf,
-  ownClusterOf,
-  type Quorum,
-  quorumOf,
-} from './members.ts';
+import { isDeclared } from './lost-flag.ts';
+import { hasMemberId, isRunning, majorityOf, lostCluster, othersOf, ownClusterOf } from './members.ts';
+import { mustBeDeclared, type Quorum, quorumOf } from './quorum.ts';
 import { hasNamedSource } from './progress.ts';
 import { Refusal } from './refusal.ts';
 import { isDeclaredLost, type Rival, rivalRefusal, rivalsOf } from './rivals.ts';

@@ -3,7 +3,8 @@ import { majority } from '../../etcd/cluster/voters.ts';
 import { graphOf, isUndone, type SuccessionGraph } from '../../format/succession-graph.ts';
 import { hostOf } from '../../util/net/host.ts';
 import { command } from '../../util/quote.ts';
-import { isNamedIn, lostClusterIdsOf, othersOf } from './members.ts';
+import { isNamedIn } from './lost-flag.ts';
+import { lostClusterIdsOf, othersOf } from './members.ts';
 import { Refusal } from './refusal.ts';
 import type { Observation } from './types.ts';
 

@@ -4,19 +4,9 @@ import type { History } from '../../restore/loss/account/types.ts';
 import { plural } from '../../util/plural.ts';
 import { command as commandOf } from '../../util/quote.ts';
 import { ancestorsOf, isHalfway, mayBeInUse, recordedIn, resumeCommandOf } from './progress.ts';
-import {
-  isDeclared,
-  isNamedIn,
-  isRunning,
-  isUnreachable,
-  locationOf,
-  majorityOf,
-  mustBeDeclared,
-  othersOf,
-  ownClusterOf,
-  quorumOf,
-  wordsOf,
-} from './members.ts';
+import { isDeclared, isNamedIn, wordsOf } from './lost-flag.ts';
+import { isRunning, isUnreachable, locationOf, majorityOf, othersOf, ownClusterOf } from './members.ts';
+import { mustBeDeclared, quorumOf } from './quorum.ts';
 import { Refusal } from './refusal.ts';
 import type {
   BumpReversal,

@@ -7,7 +7,7 @@ import { accessOf, withoutLogin } from '../../etcd/client/access.ts';
 import { listInstances } from '../../platform/instances/list.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { isServing } from '../../platform/service/start.ts';
-import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../control-plane.ts';
+import { connectionIn, hasKubeadm, isControlPlaneUnusable, isLeftover, readNewHostMember } from '../kubeadm/detect.ts';
 import { hasStoppedHost, isUnfinished } from '../decide/progress.ts';
 import type { HostFacts } from '../decide/types.ts';
 import {

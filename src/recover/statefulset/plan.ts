@@ -2,7 +2,7 @@
 import { refused, WardenError } from '../../errors.ts';
 import { textOf } from '../../kubernetes/json.ts';
 import { decide } from '../decide/decide.ts';
-import { isDeclared } from '../decide/members.ts';
+import { isDeclared } from '../decide/lost-flag.ts';
 import { asOldMember } from '../decide/pods/declarations.ts';
 import type { PodFacts, SetFacts, SetGather, SetPlan } from '../decide/pods/types.ts';
 import { needsNewPvc, usableDiskOf } from '../decide/pods/volumes.ts';

@@ -1,5 +1,6 @@
 /** How a modelled rebuild finds the members that have joined its old cluster since the confirmation. */
-import { addsHosts, evaluateLateList, othersOf, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/members.ts';
+import { addsHosts, othersOf, possibleJoinersOf, withLateMembers } from '../../../src/recover/decide/members.ts';
+import { evaluateLateList } from '../../../src/recover/decide/quorum.ts';
 import { describe, responds } from './facts.ts';
 import { type Data, type Host, type ModelRebuild, reaches, type World } from './world.ts';
 

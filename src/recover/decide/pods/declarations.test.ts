@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { CONFIRMED, EMPTY, pod, UNKNOWN, withData, withRebuild } from '../../../../test/support/recovery-model/pods/samples.ts';
-import { resolveLost } from '../members.ts';
+import { resolveLost } from '../lost-flag.ts';
 import type { OldMember } from '../types.ts';
 import { declarationsOf, lostOf } from './declarations.ts';
 import { NO_LOSS } from './loss.ts';

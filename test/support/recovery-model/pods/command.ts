@@ -1,7 +1,7 @@
 /** Runs one `recover --statefulset` in the model, through the real decision, account and order of steps. */
 import type { GivenUp, LossAccount } from '../../../../src/restore/loss/account/types.ts';
 import { decide } from '../../../../src/recover/decide/decide.ts';
-import { resolveLost } from '../../../../src/recover/decide/members.ts';
+import { resolveLost } from '../../../../src/recover/decide/lost-flag.ts';
 import { declarationsOf } from '../../../../src/recover/decide/pods/declarations.ts';
 import { rebuildOrder, RELEASE_ORDER, reopened, undoOrder } from '../../../../src/recover/decide/pods/progress.ts';
 import type { SetChange, SetCommand, SetFacts, SetPlan, SetRebuild, Verdict } from '../../../../src/recover/decide/pods/types.ts';
