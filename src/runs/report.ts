@@ -10,11 +10,10 @@ import { isUndone, linkOf } from '../format/succession-graph.ts';
 import type { StoredCheck } from '../format/types.ts';
 import type { Store } from '../store/types.ts';
 import { minimum } from '../util/arrays.ts';
-import { runScheduleOf } from './entries.ts';
+import { runScheduleOf } from './write.ts';
 import { type Doubt, type GapRules, type Gaps, gapsOf } from './gaps.ts';
-import { History, type TimeRange } from './history.ts';
+import { History, type ObjectNote, readRecord, type RunRecord, type TimeRange } from './history.ts';
 import { pendingRunsOf } from './pending.ts';
-import { type ObjectNote, readRecord, type RunRecord } from './read.ts';
 import { type Slot, SLOT_OUTCOMES, type SlotOutcome, type SlotRules, slotsOf } from './slots.ts';
 import type { CheckRun, Recorded, RunSchedule } from './types.ts';
 

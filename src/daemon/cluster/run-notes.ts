@@ -24,7 +24,7 @@ export async function saveRunNote(
   { stateDir, storeIds, logger }: { readonly stateDir: string; readonly storeIds: StoreIds | undefined; readonly logger: Logger },
 ): Promise<void> {
   const [{ failedRunOf, newEntry, startedRunOf }, { PendingRuns }] = await Promise.all([
-    import('../../runs/entries.ts'),
+    import('../../runs/write.ts'),
     import('../../runs/pending.ts'),
   ]);
   const since = new Date(note.sinceMs);
