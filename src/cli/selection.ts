@@ -9,7 +9,7 @@ import type { ClusterConfig } from '../config/types.ts';
 import { usageError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { withRecentListing } from '../store/read/recent-listing.ts';
-import { withStores } from '../store/stores.ts';
+import { connectEarly, withStores } from '../store/stores.ts';
 import type { Store } from '../store/types.ts';
 import type { CommandResult, Invocation } from './command.ts';
 import type { ACCEPT_UNSIGNED, FROM_STORE } from './flags.ts';
@@ -55,8 +55,13 @@ export async function withBackups(
   const { from } = loaded.selected;
   return withStores(loaded.config, from.length > 0 ? from : requiredStores(configuredStores(loaded)), context.logger, async (opened) => {
     const stores = reusesListing ? opened.map(withRecentListing) : opened;
-    const cluster = await resolveCluster(invocation, stores);
-    return work({ stores, cluster, settings: clusterSettings(loaded, cluster) });
+    const stopConnecting = connectEarly(stores, context.signal);
+    try {
+      const cluster = await resolveCluster(invocation, stores);
+      return await work({ stores, cluster, settings: clusterSettings(loaded, cluster) });
+    } finally {
+      stopConnecting();
+    }
   });
 }
 

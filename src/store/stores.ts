@@ -66,6 +66,17 @@ export async function withStores<Result>(
 }
 
 /**
+ * Gets the credentials and a connection for each bucket while the caller does other work. The request is for the
+ * lifecycle rules, which the store keeps for the catalog. The catalog repeats a request that has failed.
+ * @returns a function that cancels the requests
+ */
+export function connectEarly(stores: readonly Store[], signal: AbortSignal): () => void {
+  const stop = new AbortController();
+  for (const { readExpiry } of stores) readExpiry?.([], { signal: AbortSignal.any([signal, stop.signal]) }).catch(() => {});
+  return () => stop.abort();
+}
+
+/**
  * Returns the configuration of a cluster, including one that only `watch` covers.
  * @throws WardenError `usage` for a name that is not in the configuration
  */

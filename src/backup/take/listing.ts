@@ -15,18 +15,6 @@ import { observedClusterOf } from '../../changes/observed-cluster.ts';
 const HISTORY_LISTING_TIMEOUT_MS = 30_000;
 
 /**
- * Gets the credentials and a connection for each bucket while etcd is probed. The request is for the lifecycle rules,
- * which need no lock. The store keeps them for the listing, which repeats a request that has failed.
- * @returns a function that cancels the requests
- */
-export function connectEarly({ stores, context }: BackupRun): () => void {
-  const stop = new AbortController();
-  const signal = AbortSignal.any([context.signal, stop.signal]);
-  for (const { readExpiry } of stores) readExpiry?.([], { signal }).catch(() => {});
-  return () => stop.abort();
-}
-
-/**
  * Reads the catalog, with the recoveries that only etcd knows of. Unreachable stores are dropped from the destinations.
  * @throws WardenError when no store is left
  */

@@ -12,6 +12,7 @@ import { hex } from '../../etcd/ids.ts';
 import type { ClusterView } from '../../etcd/types.ts';
 import { newId } from '../../format/ids.ts';
 import { withInstancesObserved } from '../../platform/record/observe.ts';
+import { connectEarly } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { clearRefusals, saveRefusal } from '../cleanup/refusals.ts';
 import { recordFailedCopies } from '../failed-copies.ts';
@@ -25,7 +26,7 @@ import { finishChecks, startChecks } from './checks.ts';
 import { passGate } from './encryption.ts';
 import { startReadingHostFiles } from './host-files.ts';
 import { chooseGeneration } from './generation.ts';
-import { catalogForRetention, connectEarly, listStores, warnIfSuperseded } from './listing.ts';
+import { catalogForRetention, listStores, warnIfSuperseded } from './listing.ts';
 import { probeAgainIfStale, probeAndLock } from './lock.ts';
 import { openSigner, warnOfLessProtection } from './protection.ts';
 import { buildManifest, publishBackup } from './publish-backup.ts';
@@ -56,7 +57,7 @@ export async function takeBackup(
 }
 
 async function lockAndBackUp(run: BackupRun): Promise<TakenBackup> {
-  const stopConnecting = connectEarly(run);
+  const stopConnecting = connectEarly(run.stores, run.context.signal);
   try {
     const initialView = await probeAndLock(run);
     await run.hooks.afterLock?.();

@@ -2,7 +2,7 @@
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import { usageError, WardenError } from '../../errors.ts';
-import { dataKey } from '../../format/object-keys.ts';
+import { dataKey, indexKey } from '../../format/object-keys.ts';
 import { storesInOrder } from '../../inspect/copies.ts';
 import { requireRevision } from '../../mvcc/state.ts';
 import { startEarlyDownload } from '../../store/read/early-download.ts';
@@ -38,6 +38,8 @@ export interface OpenedSource extends Pick<PreparedRestore, 'notes' | 'summary'>
   readonly warnings?: readonly string[];
   /** Set for a backup. */
   readonly chosen?: ChosenRecoveryPoint | undefined;
+  /** The stores of a backup, which may have fetched its key index already. */
+  readonly stores?: readonly Store[];
   /** This field and the next are set for a member's data directory. */
   readonly survivor?: Survivor;
   readonly clusterId?: string | undefined;
@@ -142,7 +144,7 @@ async function openBackup(
     await early.cancel();
     await source.close();
   }
-  return { source: { ...source, close }, chosen, summary, revision, notes, passedOver, warnings };
+  return { source: { ...source, close }, stores: early.stores, chosen, summary, revision, notes, passedOver, warnings };
 }
 
 async function readFirstPages(
@@ -204,6 +206,7 @@ function downloadEarly(
   const isBuiltSoon = purpose.kind === 'restore' && catalog?.trust === undefined;
   const isLargeAndRemote = first !== undefined && first.kind !== 'local' && manifest.stored.bytes >= MIN_STORED_BYTES;
   if (!isBuiltSoon || !isLargeAndRemote) return { stores, cancel: () => Promise.resolve() };
-  const early = startEarlyDownload(first, dataKey(cluster, id, manifest.stored.encryption), signal);
+  const { encryption } = manifest.stored;
+  const early = startEarlyDownload(first, dataKey(cluster, id, encryption), signal, indexKey(cluster, id, encryption));
   return { stores: stores.map((each) => (each === first ? early.store : each)), cancel: early.cancel };
 }

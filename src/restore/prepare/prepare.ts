@@ -35,7 +35,7 @@ export async function prepareRestore(options: RestoreOptions, inputs: RestoreInp
   try {
     const withInstances = { ...inputs, instances: inputs.instances ?? (await listInstances(context.signal)) };
     const minor = await chooseEtcdRelease(options, opened, installedVersion);
-    const leases = await searchLeases(options, opened, inputs, context);
+    const leases = await searchLeases(options, opened, { ...inputs, stores: opened.stores ?? inputs.stores }, context);
     const prepareFor = async (chosen: RestoreOptions): Promise<PreparedRestore> => {
       const members = await chooseMembers(chosen, opened, withInstances, context.signal);
       const { draft, checked } = await draftNewRestore({ options: chosen, opened, members, minor, owner, leases }, withInstances, context);

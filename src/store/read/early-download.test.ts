@@ -81,3 +81,23 @@ test('cancelling closes a download that has not responded', async () => {
   await cancel();
   expect(seen.open).toBe(0);
 });
+
+test.each([
+  { what: 'a small companion is read from memory', size: 1000, fails: false, requests: 0 },
+  { what: 'a large companion is read from the store', size: 3 << 20, fails: false, requests: 3 },
+  { what: 'a companion that could not be fetched is read from the store', size: 1000, fails: true, requests: 3 },
+])('$what, and each reader gets its own bytes', async ({ size, fails, requests }) => {
+  const store = memoryStore('far');
+  await store.put('key', Buffer.from('data'), { signal });
+  await store.put('index', Buffer.alloc(size, 'abcdef'), { signal });
+  if (fails) vi.spyOn(store, 'get').mockImplementationOnce(fail);
+  const early = startEarlyDownload(store, 'key', signal, 'index');
+  await vi.advanceTimersByTimeAsync(0);
+  store.calls.length = 0;
+  const read = () => early.store.get('index', { signal, range: { offset: 2, length: 3 } });
+  expect(await early.store.head('index', { signal })).toMatchObject({ size });
+  (await read()).fill(0);
+  expect(String(await read())).toBe('cde');
+  expect(store.calls).toHaveLength(requests);
+  await early.cancel();
+});

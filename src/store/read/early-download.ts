@@ -1,7 +1,7 @@
 /** Starts a download before its reader is ready, so that the connections are open and the read-ahead is full by then. */
 import { raceTimeout } from '../../util/timeouts.ts';
 import { orAbort, succeeds } from '../../util/waiting.ts';
-import type { Store } from '../types.ts';
+import type { ObjectInfo, Store, StoreReadOptions } from '../types.ts';
 
 /** The first block comes from the plain GET. Asking for the second starts the concurrent ranges. */
 const EARLY_BLOCKS = 2;
@@ -9,6 +9,8 @@ const EARLY_BLOCKS = 2;
 const START_TIMEOUT_MS = 1_500;
 /** After this time, such as at a prompt, the server may close a paused response. */
 const MAX_UNUSED_MS = 10_000;
+/** The key index of a usual cluster is smaller. */
+const MAX_COMPANION_BYTES = 2 << 20;
 
 export interface EarlyDownload {
   /** Its first `stream` of the entire object continues the download. If that was given up, it starts a new one. */
@@ -16,7 +18,8 @@ export interface EarlyDownload {
   readonly cancel: () => Promise<void>;
 }
 
-export function startEarlyDownload(store: Store, key: string, signal: AbortSignal): EarlyDownload {
+/** @param companion an object that the caller reads in ranges. If it is small, it is fetched too, and then read from memory. */
+export function startEarlyDownload(store: Store, key: string, signal: AbortSignal, companion?: string): EarlyDownload {
   const stop = new AbortController();
   const reading = AbortSignal.any([signal, stop.signal]);
   const download = store.stream(key, { signal: reading })[Symbol.asyncIterator]();
@@ -64,5 +67,27 @@ export function startEarlyDownload(store: Store, key: string, signal: AbortSigna
     isClaimed = true;
     return resume(options.signal);
   };
-  return { store: { ...store, stream }, cancel };
+  return { store: { ...(companion === undefined ? store : withFetchedObject(store, companion, reading)), stream }, cancel };
+}
+
+/** If the object is missing, large or unreadable, the calls go to the store, which reports that. */
+function withFetchedObject(store: Store, key: string, signal: AbortSignal): Store {
+  async function fetch(): Promise<{ readonly info: ObjectInfo; readonly bytes: Buffer } | undefined> {
+    const info = await store.head(key, { signal });
+    if (info === undefined || info.size > MAX_COMPANION_BYTES) return undefined;
+    return { info, bytes: await store.get(key, { signal, range: { offset: 0, length: info.size } }) };
+  }
+  const fetching = fetch().catch(() => undefined);
+  const find = (wanted: string, options: StoreReadOptions): typeof fetching | undefined =>
+    wanted === key && options.version === undefined ? orAbort(fetching, options.signal) : undefined;
+  return {
+    ...store,
+    head: async (wanted, options) => (await find(wanted, options))?.info ?? store.head(wanted, options),
+    async get(wanted, options) {
+      const { range } = options;
+      const known = range && (await find(wanted, options))?.bytes.subarray(range.offset, range.offset + range.length);
+      // It is a copy, because some readers free their buffers.
+      return known !== undefined && known.length === range?.length ? Buffer.from(known) : store.get(wanted, options);
+    },
+  };
 }
