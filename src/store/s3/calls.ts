@@ -8,7 +8,7 @@ import type { Clients } from './client.ts';
 import { diagnose } from './faults.ts';
 import { describeGoogleFault } from './google/hints.ts';
 import { describeFault } from './hints.ts';
-import type { Features, Service } from './service-features.ts';
+import { type Features, type Service, WRONG_STYLE } from './service-features.ts';
 
 export type Send = <Input extends ServiceInputTypes, Output extends ServiceOutputTypes>(
   command: $Command<Input, Output, S3ClientResolvedConfig, ServiceInputTypes, ServiceOutputTypes>,
@@ -69,11 +69,16 @@ export function createS3Calls(config: BucketConfig, clients: Clients, target: Ta
     corrector() {
       let renewals = 0;
       let hasMoved = false;
-      return ({ fault, region }) => {
+      let hasRestyled = false;
+      return ({ fault, region, code, message }) => {
         if (fault === 'login' && renewals++ < MAX_RENEWALS) clients.renew();
         else if (fault === 'region' && region !== undefined && !hasMoved) {
           hasMoved = true;
           clients.moveTo(region);
+        } else if (WRONG_STYLE.test(code) || WRONG_STYLE.test(message)) {
+          // A concurrent call may have changed the addressing style since this request was sent.
+          if (hasRestyled) return false;
+          hasRestyled = true;
         } else {
           // The SDK would correct the clock skew for the next call, but backups are named after this host's clock.
           if (fault === 'clock') clients.renew();

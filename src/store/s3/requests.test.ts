@@ -411,6 +411,18 @@ test('if a proxy forbids the request for lifecycle rules, the announced expiry d
   expect(await open().readExpiry!([{ key: 'k', size: 1 }], { signal })).toEqual({ afterMs: 7 * 86_400_000 });
 });
 
+test('two first calls both succeed if the service rejects the addressing style of both', async () => {
+  const held: ServerResponse[] = [];
+  override = (_, response) => {
+    if (held.length === 2) return false;
+    if (held.push(response) === 2)
+      for (const each of held) each.writeHead(403).end('<Error><Code>SecondLevelDomainForbidden</Code></Error>');
+    return true;
+  };
+  const store = open();
+  expect(await Promise.all(['a/', 'b/'].map((prefix) => Array.fromAsync(store.list(prefix, { signal }))))).toEqual([[], []]);
+});
+
 describe('a deletion in a versioned bucket', () => {
   async function remarksWith(rule: string) {
     done = true;
