@@ -103,8 +103,11 @@ describe('the requests to a bucket, each of which is a round trip if it is far a
     // The proxy's listings have no request ID, so the store does not trust If-None-Match, and looks once before a PUT.
     const smallWrite = ['Head', 'PutObject', 'Head'];
     const findIndex = name === 'copy' ? ['Head'] : [];
-    const recordRun = name === 'backup' ? smallWrite : [];
-    expect(afterParts).toEqual(['Complete', 'Head', ...smallWrite, ...findIndex, ...smallWrite, ...recordRun]);
+    const recordRun = name === 'import' ? [] : smallWrite;
+    const untilManifest = ['Complete', 'Head', ...smallWrite];
+    expect(afterParts.splice(0, untilManifest.length)).toEqual(untilManifest);
+    // A backup writes its key index and its record concurrently.
+    expect(afterParts.toSorted()).toEqual([...findIndex, ...smallWrite, ...recordRun].toSorted());
   });
 
   test('import uploads nothing of a file that the bucket has', async () => {
