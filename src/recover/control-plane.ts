@@ -22,7 +22,7 @@ import { storedFileSets } from './kubeadm/file-sets.ts';
 import type { PlannedFile } from './kubeadm/install.ts';
 import { readNodeName } from './kubeadm/kubeadm.ts';
 import { PODS } from './kubeadm/manifests.ts';
-import { checkKubelet } from './kubeadm/preflight.ts';
+import { checkKubelet } from './host/local-member.ts';
 import { planRebuild } from './kubeadm/rebuild.ts';
 
 export interface ControlPlaneOptions {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Pod } from '../kubernetes/objects.ts';
 import { readManifests } from '../kubernetes/read-yaml.ts';
 import type { WardenContainer } from '../restore/plan/statefulset/types.ts';
-import { findWardenContainer } from '../restore/plan/statefulset/warden-container.ts';
+import { findWardenContainer } from '../restore/plan/statefulset/jobs.ts';
 import { listingPodOf, storeFlagsOf } from './list-in-pod.ts';
 
 function readWarden(...files: readonly string[]): WardenContainer {

@@ -17,9 +17,8 @@ import {
   type WorkloadReference,
 } from '../platform/statefulset/workload.ts';
 import { CHANGE_LOG_SPOOL_PATH, IDENTITY, JOB_LABEL } from '../restore/plan/statefulset/job-manifest.ts';
-import { NODE } from '../restore/plan/statefulset/jobs.ts';
+import { findWardenContainer, flagValuesOf, NODE } from '../restore/plan/statefulset/jobs.ts';
 import type { WardenContainer } from '../restore/plan/statefulset/types.ts';
-import { findWardenContainer, flagValuesOf } from '../restore/plan/statefulset/warden-container.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import { UnfitImage, waitUntilRunning, withinQuota } from './statefulset/helper-pod.ts';
 import { requirePermissions } from './statefulset/session.ts';

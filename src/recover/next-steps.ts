@@ -3,7 +3,7 @@ import { parseEndpoint } from '../etcd/transport/endpoint.ts';
 import { displayKey } from '../inspect/display/text.ts';
 import { stopPods, unparkPods } from '../platform/static-pods.ts';
 import { joinCommand } from '../restore/plan/old-members.ts';
-import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/restart-caches.ts';
+import { NEWER_OBJECTS_NOTE, PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartCaches } from '../restore/plan/step.ts';
 import { noteWith, type Step, WHERE_PHRASES } from '../step.ts';
 import { memberArgument } from '../util/names.ts';
 import { hostOf } from '../util/net/host.ts';

@@ -3,7 +3,7 @@ import type { Catalog } from '../catalog/types.ts';
 import { hasPrefixes } from '../restore/build/database/records.ts';
 import { raftLogLossOf } from '../restore/loss/restore.ts';
 import { isWholeDisk } from '../restore/loss/stored.ts';
-import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump-rules.ts';
+import { bumpAbove, refuseEndOfHistory } from '../restore/prepare/bump.ts';
 import type { RestoreOptions } from '../restore/prepare/prepare.ts';
 import { revisionReached } from '../restore/prepare/revision-reached.ts';
 import { maxOf } from '../util/values.ts';

@@ -5,7 +5,7 @@ import { Client, credentials, type handleUnaryCall, Server, ServerCredentials } 
 import { contentsOf } from '../../src/kubernetes/fields.ts';
 import { checkImages } from '../../src/member/restart/next-start.ts';
 import { copyFromImage } from '../../src/platform/container-images.ts';
-import { checkKubelet } from '../../src/recover/kubeadm/preflight.ts';
+import { checkKubelet } from '../../src/recover/host/local-member.ts';
 import { bytesField } from '../../src/restore/build/directory/encoding.ts';
 
 const METHOD = '/runtime.v1.ImageService/ImageStatus';

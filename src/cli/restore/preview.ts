@@ -4,7 +4,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import { count, listText } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { displayKey } from '../../inspect/display/text.ts';
-import { command as shellCommand } from '../../restore/plan/shell.ts';
+import { command as shellCommand } from '../../restore/plan/step.ts';
 import type { PreviewOptions } from '../../restore/flows/preview.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { NewerRestorePoint } from '../../restore/preview/newer-restore-points.ts';

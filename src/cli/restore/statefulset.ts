@@ -21,7 +21,7 @@ import { type FoundMembers, membersOf, refuseUnstartable, targetsOf } from '../.
 import { SECRETS_MOUNT_PATH } from '../../restore/plan/statefulset/job-manifest.ts';
 import { planStatefulSet } from '../../restore/plan/statefulset/plan.ts';
 import type { JobInput, StatefulSetInput, WardenContainer } from '../../restore/plan/statefulset/types.ts';
-import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
+import { findWardenContainer } from '../../restore/plan/statefulset/jobs.ts';
 import type { PlanInput } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreInputs, RestoreOptions } from '../../restore/prepare/prepare.ts';
 import type { RestoreInvocation } from './flags.ts';

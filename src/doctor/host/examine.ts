@@ -11,7 +11,7 @@ import { isAnyOnThisHost } from '../../platform/instances/match.ts';
 import type { EtcdInstance } from '../../platform/instances/types.ts';
 import { explainAbsentEtcd } from '../../platform/instances/distributions.ts';
 import { readOpenJournals } from '../../platform/attempts/journals.ts';
-import { listMaskedUnits } from '../../platform/start/unit.ts';
+import { listMaskedUnits } from '../../platform/start/facts.ts';
 import { statefulSetOfUrls } from '../../platform/statefulset/pod-urls.ts';
 import { MANIFESTS } from '../../platform/static-pods.ts';
 import type { Step } from '../../step.ts';

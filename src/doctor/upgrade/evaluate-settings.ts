@@ -4,7 +4,7 @@ import { withDiskTimeout } from '../../disk/disk-timeout.ts';
 import { labelOf } from '../../etcd/cluster/cluster-view.ts';
 import type { ClusterView, Member } from '../../etcd/types.ts';
 import { type Setting, variableOf } from '../../platform/settings.ts';
-import { command } from '../../restore/plan/shell.ts';
+import { command } from '../../restore/plan/step.ts';
 import type { Step } from '../../step.ts';
 import { maximum } from '../../util/arrays.ts';
 import { count, plural } from '../../util/plural.ts';

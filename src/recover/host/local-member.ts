@@ -1,11 +1,13 @@
 /** Finds the member that a recovery works on, and checks that this host can stop and start it. */
 import { resolve } from 'node:path';
+import type { MemberResponse } from '../../backup/succession/member-responses.ts';
 import { tryParseEndpoint } from '../../config/formats/endpoint.ts';
 import type { ClusterConfig } from '../../config/types.ts';
-import { refused, WardenError } from '../../errors.ts';
-import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
+import type { JobContext } from '../../context.ts';
 import { hasData } from '../../data-dir/data-dir.ts';
 import { exists } from '../../data-dir/files.ts';
+import { refused, WardenError } from '../../errors.ts';
+import { isLoopback, parseEndpoint } from '../../etcd/transport/endpoint.ts';
 import { findOlderBinary } from '../../member/join.ts';
 import { findLocalApiServer, listControlPlaneUnits } from '../../platform/instances/api-server.ts';
 import { findLocalConnection, listClientUrls, type LocalConnection } from '../../platform/instances/connection.ts';
@@ -16,23 +18,22 @@ import { matchInstances, type WantedCluster } from '../../platform/instances/mat
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { NeedsManualSteps } from '../../platform/manual-steps.ts';
 import { isMeantToRun } from '../../platform/service/control-plane-units.ts';
+import { findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
+import { listDependents, readUnitUser, unitService } from '../../platform/service/systemd.ts';
 import { isSet, settingOf } from '../../platform/settings.ts';
-import { readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
+import { listMaskedUnits, readEtcdVersion, readStartFacts } from '../../platform/start/facts.ts';
+import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
-import { findStartObstacles } from '../../platform/start/obstacles.ts';
+import { findStartObstacles, kubeletObstacles } from '../../platform/start/obstacles.ts';
 import { readTlsFile, rehearseHandshake } from '../../platform/start/tls.ts';
 import type { StartObstacleCode } from '../../platform/start/types.ts';
-import { listMaskedUnits } from '../../platform/start/unit.ts';
-import type { MemberResponse } from '../../backup/succession/member-responses.ts';
+import { CONTROL_PLANE } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';
 import { readJournal } from '../journal.ts';
-import { checkKubelet } from '../kubeadm/preflight.ts';
+import { describePod } from '../kubeadm/manifests.ts';
 import { serviceOf } from './service.ts';
-import { findPodsObstacle, locateManifest } from '../../platform/service/static-pods.ts';
-import { CONTROL_PLANE } from '../../platform/static-pods.ts';
-import { listDependents, readUnitUser, unitService } from '../../platform/service/systemd.ts';
 import type { LocalMember } from './types.ts';
 
 export interface MemberChoice extends WantedCluster {
@@ -242,4 +243,26 @@ async function refuseOlderBinary(member: LocalMember, memberResponses: readonly 
   if (reporting.length === 0) return;
   const obstacle = await findOlderBinary(serviceOf(member), reporting, signal);
   if (obstacle !== undefined) throw refused(obstacle.message, obstacle.hint);
+}
+
+// Checks that the kubelet could start static pods, and pulls their missing images.
+
+type Context = Pick<JobContext, 'signal' | 'progress'>;
+
+/**
+ * @param manifests the texts of the pods
+ * @param planned the texts that will replace files of the kubelet, by path
+ * @returns warnings about what could not be checked
+ * @throws WardenError `refused`
+ */
+export async function checkKubelet(
+  manifests: readonly string[],
+  context: Context,
+  planned?: ReadonlyMap<string, string>,
+): Promise<string[]> {
+  const kubelet = await readKubeletFacts(context.signal, planned);
+  const obstacle = kubeletObstacles({ kubelet }).find((each) => each && each.blocks === 'start');
+  if (obstacle) throw refused(obstacle.message, `${obstacle.hint}. Then run the same command`);
+  const images = await Promise.all(manifests.map(async (text) => (await describePod(text)).image));
+  return ensureImages(kubelet, images.filter(Boolean), context);
 }

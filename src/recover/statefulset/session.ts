@@ -7,7 +7,7 @@ import { Kubectl, type Permission } from '../../platform/statefulset/kubectl.ts'
 import { type EtcdStatefulSet, findEtcdStatefulSet } from '../../platform/statefulset/read.ts';
 import { fetchNeighbors, fetchWorkload } from '../../platform/statefulset/workload.ts';
 import type { PodMember, WardenContainer } from '../../restore/plan/statefulset/types.ts';
-import { findWardenContainer } from '../../restore/plan/statefulset/warden-container.ts';
+import { findWardenContainer } from '../../restore/plan/statefulset/jobs.ts';
 import { command } from '../../util/quote.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import { lostOf } from '../decide/pods/declarations.ts';

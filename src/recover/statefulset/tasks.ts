@@ -20,7 +20,7 @@ import type { ProcedureOutcome, StepNote } from '../../member/procedure.ts';
 import { openReplace } from '../../member/replace/replace.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import { readIdentity } from '../../platform/instances/list.ts';
-import { checkDisk, isUnreadable } from '../../restore/candidates/check-disk.ts';
+import { checkDisk, isUnreadable } from '../../restore/candidates/choose.ts';
 import { inspectDisk } from '../../restore/candidates/collect.ts';
 import { inspectMemberData } from '../../restore/from-member/inspect.ts';
 import type { LossAccount, OtherHistory } from '../../restore/loss/account/types.ts';

@@ -14,7 +14,7 @@ import { compareNames } from '../../util/values.ts';
 import { type MemberOptions, patternOf, PLACEHOLDER } from '../build/targets.ts';
 import { memberPlans } from '../plan/members.ts';
 import { joinCommand } from '../plan/old-members.ts';
-import { command } from '../plan/shell.ts';
+import { command } from '../plan/step.ts';
 import type { PlanInput, RejoiningMember } from '../plan/types.ts';
 import type { PreparedRestore, RestoreOptions } from '../prepare/prepare.ts';
 import type { RunningMembers } from '../running-members.ts';

@@ -20,12 +20,11 @@ import { planRestore } from '../plan/plan.ts';
 import { type PlannedSurvivor, withAcceptance, withSurvivor } from '../plan/survivor.ts';
 import type { PlanInput, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
-import { v2WarningsOf } from '../prepare/v2-data.ts';
+import { findLeftOutNotes, type PreviewOptions, previewPrepared, v2WarningsOf } from './preview.ts';
 import type { Preview } from '../preview/preview.ts';
 import { absentMemberWarnings, findRejoining, loneRestoreOf, memberOptionsOf } from './absent-members.ts';
 import { inspectOldData, type OldData, refuseForeignData, sourceArgsOf } from './old-data.ts';
 import { type PlanFlags, planInputOf } from './plan-input.ts';
-import { findLeftOutNotes, type PreviewOptions, previewPrepared } from './preview.ts';
 import { quotaWarningsOf } from './quota.ts';
 import { refuseUnfinishedRecovery } from './recoveries.ts';
 

@@ -1,4 +1,4 @@
-/** Shows what a restore would undo, and which keys it would leave out. Nothing is changed. */
+/** Shows what a restore would undo, and which data it would leave out. Nothing is changed. */
 import type { JobContext } from '../../context.ts';
 import { count } from '../../util/plural.ts';
 import { abortAfter } from '../../util/timeouts.ts';
@@ -7,7 +7,6 @@ import { hasPrefixes, isWanted } from '../build/database/records.ts';
 import { hasKeysOutsideDatabase } from '../prepare/leases.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
 import { ADVISORY_SEARCH_MS, readSourceKeys } from '../prepare/source-keys.ts';
-import { v2WarningsOf } from '../prepare/v2-data.ts';
 import type { Preview, PreviewInputs } from '../preview/preview.ts';
 
 export type PreviewOptions = Pick<PreviewInputs, 'keyPrefix' | 'names' | 'timeoutMs'>;
@@ -64,4 +63,18 @@ export async function findLeftOutNotes(
   if (leftOut.size === 0) return [];
   const isEstimate = survivor !== undefined && hasKeysOutsideDatabase(survivor);
   return [`the prefixes leave out ${isEstimate ? 'about ' : ''}${count(leftOut.size, 'key')}: ${leftOut.text()}`];
+}
+
+// A snapshot has no data of the v2 API. The manifest of a backup records whether the cluster had any.
+
+const V2_WARNING =
+  'the cluster had data of the v2 API, which no backup contains, so the restored cluster lacks it. Save it from an old member: `curl ENDPOINT/v2/keys?recursive=true`';
+
+export function lacksV2Data({ request }: PreparedRestore): boolean {
+  const warnings = request.source.backup?.manifest.warnings ?? [];
+  return warnings.some(({ code }) => code === 'v2-data-not-backed-up');
+}
+
+export function v2WarningsOf(prepared: PreparedRestore): string[] {
+  return lacksV2Data(prepared) ? [V2_WARNING] : [];
 }

@@ -15,7 +15,7 @@ import { omittedMemberWarnings } from '../plan/old-members.ts';
 import { type BriefSteps, briefSteps } from '../plan/remaining.ts';
 import type { HostState, RestorePlan } from '../plan/types.ts';
 import { type PreparedRestore, prepareRestore, type RestoreInputs, type RestoreOptions } from '../prepare/prepare.ts';
-import { v2WarningsOf } from '../prepare/v2-data.ts';
+import { findLeftOutNotes, v2WarningsOf } from './preview.ts';
 import { findRollbacks, type Rollback } from '../rollback.ts';
 import {
   findNotReplaced,
@@ -28,7 +28,6 @@ import {
 } from './old-data.ts';
 import { planInputOf } from './plan-input.ts';
 import { completePlan, type PlanOptions } from './plan.ts';
-import { findLeftOutNotes } from './preview.ts';
 import { quotaWarningsOf, withRoomBelowQuota } from './quota.ts';
 import { endUnfinishedRecoveries, refuseUnfinishedRecovery } from './recoveries.ts';
 

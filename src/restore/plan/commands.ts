@@ -10,7 +10,7 @@ import { BLOCKER } from '../build/directory/location.ts';
 import { initialClusterOf } from '../build/identity.ts';
 import { optionalFlag, quote } from '../../util/quote.ts';
 import { described, or, pipe } from '../../util/script.ts';
-import { command } from './shell.ts';
+import { command } from './step.ts';
 import { exportToStagingDir, inStagingDirOn, receiveOn } from './staging.ts';
 import type { EtcdutlProcedure, PeerSource, PlanInput, PlanTarget } from './types.ts';
 

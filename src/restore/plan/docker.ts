@@ -1,7 +1,7 @@
 /** Adapts the steps to an etcd in a Docker container, and to a restore that runs in a container itself. This module is pure. */
 import { isGeneric } from '../../platform/instances/match.ts';
 import { quote } from '../../util/quote.ts';
-import { command } from './shell.ts';
+import { command } from './step.ts';
 import type { MemberPlan, PlanInput } from './types.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 

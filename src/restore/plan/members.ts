@@ -8,7 +8,7 @@ import { initialClusterOf } from '../build/identity.ts';
 import { previousInitialCluster } from '../build/targets.ts';
 import { etcdutlProcedure, fetchCommands, restoreArgv, sourceCommandOn } from './commands.ts';
 import { endpointsFromContainer } from './docker.ts';
-import { command } from './shell.ts';
+import { command } from './step.ts';
 import type { MemberPlan, PlanInput, PlanTarget } from './types.ts';
 
 export function memberPlans(input: PlanInput): MemberPlan[] {

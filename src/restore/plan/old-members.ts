@@ -10,8 +10,7 @@ import { optionalFlag } from '../../util/quote.ts';
 import { compareNames } from '../../util/values.ts';
 import { previousInitialCluster } from '../build/targets.ts';
 import { isContainerUnknown } from './docker.ts';
-import { command } from './shell.ts';
-import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import { command, EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName } from './types.ts';
 
 export function omittedMemberWarnings({ replacement, rejoining }: PlanInput): string[] {

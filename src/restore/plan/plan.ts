@@ -10,8 +10,7 @@ import { knownClientUrls, lostTlsWarnings, memberPlans } from './members.ts';
 import { withOldMembers } from './old-members.ts';
 import { prepareHosts } from './prepare-hosts.ts';
 import { managedSteps, managedWarning, rancherSteps } from './rancher.ts';
-import { withPatroniNotes } from './restart-caches.ts';
-import { command } from './shell.ts';
+import { command, withPatroniNotes } from './step.ts';
 import { memberSteps } from './steps.ts';
 import type { LeftOut, PlanInput, PlannedRevisionBump, PlanParts, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 

@@ -4,8 +4,7 @@ import { PREFER_CONFIG } from '../../config/load/default-file.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { and, pipe, thenReady } from '../../util/script.ts';
 import { KEYS_DIR, readArgs, sourceCommand, sourceCommandOn, sourceOn } from './commands.ts';
-import { command, ssh } from './shell.ts';
-import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
+import { command, EACH_MEMBER_HOST, ssh, step, whereOf } from './step.ts';
 import type { MemberPlan, PeerSource, PlanInput, PlanStep } from './types.ts';
 
 /** For a plan that was printed in a pod. */

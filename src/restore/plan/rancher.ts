@@ -15,10 +15,8 @@ import { hostOf } from '../../util/net/host.ts';
 import { quote } from '../../util/quote.ts';
 import { and, pipe, withInput } from '../../util/script.ts';
 import { beforeRestoreSuffix, exportedFile, needsCopyToHosts, sourceCommand } from './commands.ts';
-import { RESTART_CLIENTS, restartCaches, restartControllers } from './restart-caches.ts';
-import { command, ssh } from './shell.ts';
+import { command, RESTART_CLIENTS, restartCaches, restartControllers, ssh, step } from './step.ts';
 import { exportToStagingDir, receiveOn, removalOf } from './staging.ts';
-import { step } from './step.ts';
 import type { PlanInput, PlanStep } from './types.ts';
 
 const FIRST_SERVER = 'the first server';

@@ -9,7 +9,7 @@ import { described, sequence } from '../../util/script.ts';
 import { kubeadmConfigReminders, settingsToChange } from './configure.ts';
 import { losesTls, LOST_TLS_NOTE } from './members.ts';
 import { planRestore } from './plan.ts';
-import { PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './restart-caches.ts';
+import { PRIMARY_FIRST_NOTE, RESTART_CLIENTS, restartControllers } from './step.ts';
 import { certificateNotes, hasApiServers, manualStartOf, unitsOf, usesOtherKubernetes } from './steps.ts';
 import type { MemberPlan, PlanInput, PlanStep, PlanStepName, RestorePlan } from './types.ts';
 

@@ -8,7 +8,7 @@ import { basename, dirname } from 'node:path/posix';
 import { Block, type Command } from '../../step.ts';
 import { inQuotes, quote } from '../../util/quote.ts';
 import { and, described, runBy } from '../../util/script.ts';
-import { sshTo } from './shell.ts';
+import { sshTo } from './step.ts';
 
 const LINE_LENGTH = 120;
 

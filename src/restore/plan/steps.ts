@@ -10,11 +10,9 @@ import { majority } from '../../etcd/cluster/voters.ts';
 import { restoreArgv } from './commands.ts';
 import { configureSteps, isInContainer, keptListenerNotes } from './configure.ts';
 import { includesHttps, LOST_TLS_NOTE, losesTls } from './members.ts';
-import { RESTART_CLIENTS, restartCaches } from './restart-caches.ts';
+import { command, EACH_MEMBER_HOST, RESTART_CLIENTS, restartCaches, step, whereOf } from './step.ts';
 import { copiedKeysNotes, proveReading } from './prepare-hosts.ts';
-import { command } from './shell.ts';
 import { removalOf } from './staging.ts';
-import { EACH_MEMBER_HOST, step, whereOf } from './step.ts';
 import type { HostState, MemberPlan, PlanInput, PlanStep } from './types.ts';
 import { containerStartOf, isContainerUnknown, shellEndpointsOf, unreachableContainerNotes } from './docker.ts';
 

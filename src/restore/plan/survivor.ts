@@ -9,10 +9,9 @@ import { count } from '../../util/plural.ts';
 import { ANY_ETCD, type BinarySupply, type Survivor } from '../from-member/survivor.ts';
 import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { and, described, pipe } from '../../util/script.ts';
-import { command } from './shell.ts';
+import { command, OPTIONAL_BACKUP_NOTE, step, whereOf } from './step.ts';
 import { exportToStagingDir, inStagingDir, inStagingDirOn, removalOf, savedDataIn } from './staging.ts';
 import type { PlanStep, PlanStepName, RestorePlan } from './types.ts';
-import { OPTIONAL_BACKUP_NOTE, step, whereOf } from './step.ts';
 
 export interface PlannedSurvivor extends Survivor {
   readonly dataDir: string;

@@ -10,7 +10,7 @@ import { PLATFORM_TABLE } from '../../platform/platform-table.ts';
 import { command } from '../../util/quote.ts';
 import { HOUR_MS } from '../../util/units.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';
-import { findHigherBump, findRun, refuseEndOfHistory } from './bump-rules.ts';
+import { findHigherBump, findRun, refuseEndOfHistory } from './bump.ts';
 import { checkDraft, type CheckedDraft } from './checks.ts';
 import { draftRestore, identityOf, type RestoreChoices, type RestoreDraft } from './draft.ts';
 import { isPlan } from './purpose.ts';

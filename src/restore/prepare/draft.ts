@@ -9,7 +9,7 @@ import { usageError } from '../../errors.ts';
 import type { StoredMember } from '../../mvcc/members.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { isDeniedToUser } from '../../platform/start/tools.ts';
-import { readUnitFacts } from '../../platform/start/unit.ts';
+import { readUnitFacts } from '../../platform/start/facts.ts';
 import { isRoot } from '../../util/links.ts';
 import { isWithin } from '../../util/mounts.ts';
 import { DEFAULT_REVISION_BUMP } from '../build/database/revision-bump.ts';

@@ -11,7 +11,7 @@ import {
   prefixBefore,
 } from '../build/database/omitted-keys.ts';
 import type { Content } from '../build/types.ts';
-import { KEEP_PATRONI_NOTE } from '../plan/restart-caches.ts';
+import { KEEP_PATRONI_NOTE } from '../plan/step.ts';
 
 const RISK = 'Patroni can promote a node that lacks committed transactions';
 /** Deleting the key would give the lock two holders. Without backticks, the command gets no endpoints of the old cluster. */

@@ -6,7 +6,7 @@ import { type Command, lineOf } from '../../../src/step.ts';
 import { indentedCommands } from '../../../src/cli/output/steps.ts';
 import { render } from '../../../src/cli/output/text.ts';
 import { swapCommand } from '../../../src/platform/shell-commands.ts';
-import { ssh } from '../../../src/restore/plan/shell.ts';
+import { ssh } from '../../../src/restore/plan/step.ts';
 import { command, quote } from '../../../src/util/quote.ts';
 import { and, described, loop, pipe, sequence, subshell } from '../../../src/util/script.ts';
 import { paste } from '../../support/paste.ts';

@@ -6,7 +6,7 @@ import { findEtcdStatefulSet } from '../../../src/platform/statefulset/read.ts';
 import { type MemberOverrides, membersOf, targetsOf } from '../../../src/restore/plan/statefulset/members.ts';
 import { planStatefulSet } from '../../../src/restore/plan/statefulset/plan.ts';
 import type { StatefulSetInput } from '../../../src/restore/plan/statefulset/types.ts';
-import { findWardenContainer } from '../../../src/restore/plan/statefulset/warden-container.ts';
+import { findWardenContainer } from '../../../src/restore/plan/statefulset/jobs.ts';
 import type { PlanInput } from '../../../src/restore/plan/types.ts';
 import { plannedInput, plannedSource } from '../restore/restore-plans.ts';
 

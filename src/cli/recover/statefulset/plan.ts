@@ -5,7 +5,7 @@ import { Kubectl } from '../../../platform/statefulset/kubectl.ts';
 import { unitOf } from '../../../platform/statefulset/read.ts';
 import { parseReference } from '../../../platform/statefulset/workload.ts';
 import { readObjects } from '../../../recover/statefulset/session.ts';
-import { findWardenContainer } from '../../../restore/plan/statefulset/warden-container.ts';
+import { findWardenContainer } from '../../../restore/plan/statefulset/jobs.ts';
 import { command, optionalFlag } from '../../../util/quote.ts';
 import type { CommandResult } from '../../command.ts';
 import { ownFlags } from '../../restore/commands.ts';

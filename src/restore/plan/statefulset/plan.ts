@@ -9,14 +9,22 @@ import { plural } from '../../../util/plural.ts';
 import { command } from '../../../util/quote.ts';
 import { and, described, enclosed, loop, pipe } from '../../../util/script.ts';
 import { memberPlans } from '../members.ts';
-import { RESTART_CLIENTS, restartCaches } from '../restart-caches.ts';
-import { OPTIONAL_BACKUP_NOTE, step } from '../step.ts';
+import { OPTIONAL_BACKUP_NOTE, RESTART_CLIENTS, restartCaches, step } from '../step.ts';
 import type { PlanInput, PlanParts, PlanStep } from '../types.ts';
 import { argoOf, fluxOf, gitOpsOf } from './gitops.ts';
 import { createCommands, JOB_LABEL, nameOfJob, restoreSecretName, waitCommand } from './job-manifest.ts';
-import { cleanUpJob, type JobPlan, jobsOf, restoreArguments, restoreJob, restoreJobName, ROLLBACK_VARIABLE, rollbackJob } from './jobs.ts';
+import {
+  cleanUpJob,
+  inlineSecretNames,
+  type JobPlan,
+  jobsOf,
+  restoreArguments,
+  restoreJob,
+  restoreJobName,
+  ROLLBACK_VARIABLE,
+  rollbackJob,
+} from './jobs.ts';
 import type { PlannedJob, StatefulSetInput } from './types.ts';
-import { inlineSecretNames } from './warden-container.ts';
 
 /** The number of cluster ID digits in the Job names. The cluster ID differs for each backup and attempt. */
 const JOB_ID_LENGTH = 6;

@@ -3,7 +3,7 @@ import { FULL_CONTENT } from '../../../test/support/restore/restore-plans.ts';
 import { hex } from '../../etcd/ids.ts';
 import { newCluster, parseInitialCluster } from '../build/identity.ts';
 import type { Content, NewCluster } from '../build/types.ts';
-import { findHigherBump, findRun, type KnownRevision, refuseEndOfHistory } from './bump-rules.ts';
+import { findHigherBump, findRun, type KnownRevision, refuseEndOfHistory } from './bump.ts';
 
 const ONE = newCluster(parseInitialCluster('m1=http://a:2380'), 'token');
 const THREE = newCluster(parseInitialCluster('m1=http://a:2380,m2=http://b:2380,m3=http://c:2380'), 'token');

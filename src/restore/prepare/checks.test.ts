@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { removeDirectory, temporaryDirectory } from '../../../test/support/watchdog.ts';
-import { findDeviceVolumeRefusal } from './device-volume.ts';
+import { findDeviceVolumeRefusal } from './checks.ts';
 
 test('data or a WAL on a volume is refused only if that volume has a device', async () => {
   const root = temporaryDirectory('docker');

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { quote } from '../../util/quote.ts';
 import { withBlocks, withLines } from '../../../test/support/command-forms.ts';
-import { command, ssh } from './shell.ts';
+import { command, ssh } from './step.ts';
 
 const sh = (script: string): string => execFileSync('sh', ['-c', script], { encoding: 'utf8' });
 
