@@ -1,26 +1,35 @@
-/** What the modes of `recover` share: the screen, the confirmation, and the form of the result. */
-import { ERRORS, type WardenError } from '../../errors.ts';
+/** What the modes of `recover` share: the screen, the confirmation, the form of the result, and the stores. */
+import { loadIdentities } from '../../archive/age/identity.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import { ERRORS, usageError, WardenError } from '../../errors.ts';
+import { accessOf } from '../../etcd/client/access.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
-import type { RecoverContext } from '../../recover/context.ts';
+import { type RecoverContext, withCluster } from '../../recover/context.ts';
 import { resolveLost } from '../../recover/decide/lost-flag.ts';
 import { findUndeclared } from '../../recover/decide/quorum.ts';
 import type { OldCluster, OldMember } from '../../recover/decide/types.ts';
 import type { LocalMember } from '../../recover/host/types.ts';
 import type { HostRun } from '../../recover/run/perform.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
+import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import { type Step, stepJson } from '../../step.ts';
 import { ETCD_ACCESS_FLAGS, givenFlags } from '../../suggest/given-flags.ts';
 import { memberText } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import type { CommandResult } from '../command.ts';
-import { flagOf } from '../options.ts';
+import { durationOption, flagOf } from '../options.ts';
 import { lostRow, showBeforeActing } from '../output/loss.ts';
 import { confirm, terminalInput } from '../output/prompt.ts';
 import { briefStepsText, stepsText } from '../output/steps.ts';
-import { fields, labelled, render, type Text, unwrapped } from '../output/text.ts';
+import { fields, labelled, render, type Text, unwrapped, verbatim } from '../output/text.ts';
+import { rerunWithSource } from '../rerun.ts';
+import { withChangeStores } from '../restore/change-stores.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
 import { narrow } from '../restore/plan-text.ts';
+import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import type { RecoverInvocation } from './flags.ts';
+
+// § What the modes of `recover` share: the screen, the confirmation, and the form of the result.
 
 export interface Call extends HostRun {
   readonly invocation: RecoverInvocation;
@@ -286,4 +295,56 @@ export function clusterJson({ clusterId, members }: OldCluster): Record<string, 
 
 export function stepsResult(headline: string, steps: readonly Step[], outcome: 'planned' | 'healthy' = 'planned'): CommandResult {
   return { json: { outcome, steps: steps.map(stepJson) }, text: narrow([headline, '', stepsText(steps)]) };
+}
+
+// § Opens the stores and the keys for `recover`, on a host or in a helper pod.
+
+const DEFAULT_WAIT_MS = 30 * 60_000;
+
+export type Backups = Pick<RestoreInputs, 'stores' | 'catalog' | 'changeStores'>;
+
+/** A survivor recovers without the stores, so they are required only for a source that is in them. */
+export async function withReachableStores(
+  invocation: RecoverInvocation,
+  warn: (message: string) => void,
+  work: (settings: ClusterConfig, backups: Backups) => Promise<CommandResult>,
+): Promise<CommandResult> {
+  const { options, loaded } = invocation;
+  const unclear = usageError('the configuration does not show which cluster to recover', 'choose one with --cluster');
+  const withoutStores = (): Promise<CommandResult> => {
+    const settings = settingsForFile(loaded);
+    if (settings === undefined || (loaded.selected.cluster === undefined && Object.keys(loaded.config.clusters).length > 1)) throw unclear;
+    return work(settings, { stores: [], catalog: undefined });
+  };
+  if (!hasStores(loaded)) return withoutStores();
+  let isListed = false;
+  const fromStores = withCatalog(
+    invocation,
+    (source) => {
+      isListed = true;
+      const { stores, settings, catalog, cluster: name } = source;
+      storesNamed(invocation, stores);
+      if (settings === undefined) throw unclear;
+      return withChangeStores(invocation, source, (changeStores) => work({ ...settings, name }, { stores, catalog, changeStores }));
+    },
+    { quick: true, signed: true },
+  );
+  return fromStores.catch((error: unknown) => {
+    const needsStores =
+      namedSourceOf(invocation) !== '' && options.fromDataDir === undefined && !/[/.]/.test(invocation.arguments[0] ?? '');
+    if (isListed || needsStores || !(error instanceof WardenError) || ['interrupted', 'usage'].includes(error.code)) throw error;
+    warn(`continuing without the stores, which may hold newer data: ${error.message}`);
+    return withoutStores();
+  });
+}
+
+export async function openContext(invocation: RecoverInvocation, settings: ClusterConfig, backups: Backups): Promise<RecoverContext> {
+  const { context, output } = invocation;
+  const cluster = { ...settings, backup: { ...settings.backup, stores: backups.stores.map(({ name }) => name) } };
+  return {
+    ...withCluster(context, cluster),
+    inputs: { ...backups, identities: await loadIdentities(settings), access: accessOf(cluster), rerun: rerunWithSource(invocation) },
+    print: (text) => output.err(render(verbatim(text), output.errWidth)),
+    waitMs: durationOption(invocation, 'timeout', 1) ?? DEFAULT_WAIT_MS,
+  };
 }

@@ -35,6 +35,7 @@ import { printNote } from '../output/terminal.ts';
 import { unwrapped } from '../output/text.ts';
 import { hasStores, settingsForFile } from '../selection.ts';
 import {
+  type Backups,
   type Call,
   clusterJson,
   confirmScreen,
@@ -42,13 +43,14 @@ import {
   ignoreHangup,
   membersText,
   namedSourceOf,
+  openContext,
   remoteFlagsOf,
   resultOf,
   type Screen,
   SOURCE_OPTIONS,
   stepProgressOf,
+  withReachableStores,
 } from './call.ts';
-import { type Backups, openContext, withReachableStores } from './context.ts';
 import type { RecoverInvocation } from './flags.ts';
 import { planRecovery } from './plan.ts';
 import { healthJson, healthText, rebuild, requestOf, resume } from './rebuild.ts';

@@ -15,8 +15,7 @@ import type { Preview } from '../../restore/preview/preview.ts';
 import { Tally } from '../../restore/preview/compare.ts';
 import { render } from '../output/text.ts';
 import { type Call, confirmScreen } from './call.ts';
-import { rebuildScreen } from './rebuild-screen.ts';
-import { recoveredResult } from './rebuild.ts';
+import { rebuildScreen, recoveredResult } from './rebuild.ts';
 
 const DATA_DIR = '/var/lib/etcd';
 const BACKUP = '20261122T100000123Z-k3f9qa';

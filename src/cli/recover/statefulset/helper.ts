@@ -8,10 +8,9 @@ import type { CommandResult } from '../../command.ts';
 import { labelled, render } from '../../output/text.ts';
 import { rerunWithSource } from '../../rerun.ts';
 import { hasStores, settingsForFile } from '../../selection.ts';
-import { type Backups, openContext, withReachableStores } from '../context.ts';
+import { type Backups, openContext, withReachableStores } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
-import { rebuildScreen } from '../rebuild-screen.ts';
-import { requestOf } from '../rebuild.ts';
+import { rebuildScreen, requestOf } from '../rebuild.ts';
 
 export async function serve(given: RecoverInvocation): Promise<CommandResult> {
   const { signal } = given.context;

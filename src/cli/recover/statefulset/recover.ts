@@ -30,7 +30,7 @@ import type { CommandResult } from '../../command.ts';
 import { labelled, verbatim } from '../../output/text.ts';
 import { clusterJson, confirmScreen, healthyResult, resultOf, type Screen, stepProgressOf, type Subject } from '../call.ts';
 import type { RecoverInvocation } from '../flags.ts';
-import { QUORUM_TEXT, sourceJson, sourceText, uncheckedText } from '../rebuild-screen.ts';
+import { QUORUM_TEXT, sourceJson, sourceText, uncheckedText } from '../rebuild.ts';
 import { readExportRequest, sessionRequestOf } from './request.ts';
 
 export async function recoverStatefulSet(invocation: RecoverInvocation): Promise<CommandResult> {
