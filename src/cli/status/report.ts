@@ -3,7 +3,7 @@ import { promisedWindow } from '../../changes/store-bases.ts';
 import { type Assessment, hasCaveat } from '../../doctor/assessment/assess.ts';
 import { idleDirectoriesOf } from '../../doctor/assessment/backups.ts';
 import type { Fault } from '../../doctor/assessment/faults.ts';
-import { replicationFaultsOf } from '../../doctor/members/replication.ts';
+import { replicationFaultsOf } from '../../doctor/members/evaluate.ts';
 import type { Finding } from '../../doctor/types.ts';
 import { WardenError } from '../../errors.ts';
 import type { ClusterView } from '../../etcd/types.ts';

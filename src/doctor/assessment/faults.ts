@@ -4,11 +4,11 @@ import type { ClusterView, Member } from '../../etcd/types.ts';
 import { CERTIFICATE_FAULT_CODES } from '../../telemetry/findings/certificates.ts';
 import { FINDINGS, type FindingCode } from '../../telemetry/findings/findings.ts';
 import { RECOVERY_FINDINGS } from '../../telemetry/findings/members.ts';
-import { REPLICATION_FAULT_CODES } from '../members/replication.ts';
+import { REPLICATION_FAULT_CODES } from '../members/evaluate.ts';
 import type { Finding } from '../types.ts';
 import { type Assessment, endsProtection } from './assess.ts';
 import { alarmFinding } from './alarms.ts';
-import { evaluateRejections } from '../backups/rejections.ts';
+import { evaluateRejections } from '../backups/evaluate.ts';
 
 /** A reason for exit code 1. */
 export interface Fault {

@@ -13,7 +13,8 @@ import { formatDurationShort } from '../../util/units.ts';
 import { failedDrill, overdueMs } from '../../verify/drill-summary.ts';
 import type { Finding } from '../types.ts';
 import { type BackupFacts, type DrillFacts, failureText, type StoresInventory } from './facts.ts';
-import { evaluateRejections } from './rejections.ts';
+
+// § Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page.
 
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
@@ -382,4 +383,23 @@ function evaluateShortfall({ newest, lastShortfall, inventory }: BackupFacts, no
   return [
     { code: 'backup-failed', isShortfall: true, measured: `backup ${last.id} is stored, but falls short: ${last.reasons.join('; ')}` },
   ];
+}
+
+// § Finds the stores that have received no backup for longer than `maxAge`, while other stores have. Pure.
+
+const REMEDY = remedyWithNote(
+  'Fix the store on the host that takes the backups: `etcd-warden config check --connect` shows the cause.',
+  'The next backup that reaches every store clears this finding.',
+);
+
+export function evaluateRejections({ inventory, maxAgeMs }: BackupFacts, nowMs: number): Finding[] {
+  const { stores = [], directories = [] } = inventory ?? {};
+  return stores.flatMap(({ store, rejections = {} }): Finding[] => {
+    const { recordedSinceMs, listedSinceMs } = rejections;
+    // Each host may have its own directory under this name, so a listing of this one proves nothing.
+    const sinceMs = directories.includes(store) ? recordedSinceMs : (listedSinceMs ?? recordedSinceMs);
+    if (sinceMs === undefined || nowMs - sinceMs <= maxAgeMs) return [];
+    const age = `${formatDurationShort(nowMs - sinceMs)}, the limit is ${formatDurationShort(maxAgeMs)}`;
+    return [{ code: 'too-old', subject: store, measured: `store ${store} has received no backup for ${age}`, ...REMEDY }];
+  });
 }

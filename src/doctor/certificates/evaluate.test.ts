@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { expiriesOf, evaluateCertificates } from './evaluate.ts';
-import type { ObservedCertificate } from './types.ts';
+import type { ObservedCertificate } from './chain.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

@@ -7,8 +7,7 @@ import { plural } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';
 import { DAY_MS, formatDurationShort } from '../../util/units.ts';
 import type { CertificateKind, Finding } from '../types.ts';
-import { isAutoTls } from './chain.ts';
-import type { ObservedCertificate } from './types.ts';
+import { isAutoTls, type ObservedCertificate } from './chain.ts';
 
 /**
  * Automatic renewal happens earlier: cert-manager and ACME clients renew when a third of the lifetime is left, RKE2 and

@@ -15,9 +15,8 @@ import { pushAll } from '../../util/arrays.ts';
 import { compareNames } from '../../util/values.ts';
 import type { LocalMembers } from '../local-members.ts';
 import type { CertificateKind, CheckContext } from '../types.ts';
-import { caChainOf, commonNameOf, isAutoTls, presentedChainOf, readCertificateFile } from './chain.ts';
+import { caChainOf, commonNameOf, isAutoTls, type ObservedCertificate, presentedChainOf, readCertificateFile } from './chain.ts';
 import { fetchCertificate } from './handshake.ts';
-import type { ObservedCertificate } from './types.ts';
 
 /** The number of concurrent handshakes, enough for all ports of a four-member cluster. */
 const MAX_CONCURRENT_HANDSHAKES = 8;

@@ -22,7 +22,7 @@ import {
   withFiles,
 } from '../certificates/gather.ts';
 import { expiriesOf, evaluateCertificates, timeText } from '../certificates/evaluate.ts';
-import type { ObservedCertificate } from '../certificates/types.ts';
+import type { ObservedCertificate } from '../certificates/chain.ts';
 import { findLocalMembers } from '../local-members.ts';
 import { reportOf } from '../report.ts';
 import type { DoctorCheck, CheckReport } from '../types.ts';
