@@ -29,8 +29,6 @@ import { narrow } from '../restore/plan-text.ts';
 import { hasStores, settingsForFile, storesNamed, withCatalog } from '../selection.ts';
 import type { RecoverInvocation } from './flags.ts';
 
-// § What the modes of `recover` share: the screen, the confirmation, and the form of the result.
-
 export interface Call extends HostRun {
   readonly invocation: RecoverInvocation;
 }
@@ -297,7 +295,7 @@ export function stepsResult(headline: string, steps: readonly Step[], outcome: '
   return { json: { outcome, steps: steps.map(stepJson) }, text: narrow([headline, '', stepsText(steps)]) };
 }
 
-// § Opens the stores and the keys for `recover`, on a host or in a helper pod.
+// Opens the stores and the keys for `recover`, on a host or in a helper pod.
 
 const DEFAULT_WAIT_MS = 30 * 60_000;
 

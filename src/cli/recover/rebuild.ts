@@ -46,8 +46,6 @@ import {
 } from './call.ts';
 import { RECOVER_FLAGS } from './flags.ts';
 
-// § Shows, confirms and runs a rebuild, or the rest of one.
-
 const NO_BACKUP = 'the new cluster has no backup, because no store was given: run `etcd-warden backup --to STORE`, or start the daemon';
 
 export async function rebuild(given: Call, decision: RebuildDecision, request: RebuildRequest, command: Command): Promise<CommandResult> {
@@ -173,7 +171,7 @@ export function healthJson(health: Health | undefined, evictionTime: string | un
   return { works, problems, nodes: nodes ?? null, evictionTime: evictionTime ?? null };
 }
 
-// § The screen before a recovery: what was found, which data is used, and what is lost.
+// The screen before a recovery: what was found, which data is used, and what is lost.
 
 const EVICTION =
   'a node that cannot reach this API server CAN LOSE ITS PODS after 5 minutes: be ready to correct the load balancer or the workers';

@@ -14,8 +14,6 @@ import { failedDrill, overdueMs } from '../../verify/drill-summary.ts';
 import type { Finding } from '../types.ts';
 import { type BackupFacts, type DrillFacts, failureText, type StoresInventory } from './facts.ts';
 
-// § Finds problems with the backups. It is pure and fast, because the daemon calls it for every request to /readyz and the status page.
-
 /** A different host may have taken the backup, and its clock may be off by this much. */
 const CLOCK_SKEW_MS = 5 * 60_000;
 /** The maximum number of IDs in a finding. `list` shows all of them. */
@@ -385,7 +383,7 @@ function evaluateShortfall({ newest, lastShortfall, inventory }: BackupFacts, no
   ];
 }
 
-// § Finds the stores that have received no backup for longer than `maxAge`, while other stores have. Pure.
+// Finds the stores that have received no backup for longer than `maxAge`, while other stores have.
 
 const REMEDY = remedyWithNote(
   'Fix the store on the host that takes the backups: `etcd-warden config check --connect` shows the cause.',

@@ -3,8 +3,6 @@ import { X509Certificate } from 'node:crypto';
 import { readCertificates } from '../../config/load/file-access.ts';
 import type { CertificateKind } from '../types.ts';
 
-// § Reads certificates from files and chains, and finds the CAs that issued them.
-
 const PEM = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g;
 
 /** @throws if the file cannot be read or a certificate in it cannot be parsed */

@@ -12,8 +12,6 @@ import { downgradeMinorOf, downgradeSuffix, releaseOf, reportsDowngrade } from '
 import { absences, composition, deadEndpoints, strayConditions } from './presence.ts';
 import { CHANGE_GRACE_MS, type Condition, type MembersObservation, RESTART_GRACE_MS } from './types.ts';
 
-// § Evaluates the members of a cluster from a single probe. Pure.
-
 /**
  * For `status` and other callers that have only a view.
  * @param part any other known facts
@@ -193,7 +191,7 @@ function nearLimits({ view, samples }: MembersObservation): Condition[] {
   });
 }
 
-// § Evaluates members that respond, but have other data or complete no writes. Pure.
+// Evaluates members that respond, but have other data or complete no writes.
 
 export const REPLICATION_FAULT_CODES = ['members-diverged', 'writes-time-out'] as const;
 
