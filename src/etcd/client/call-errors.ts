@@ -9,7 +9,7 @@ import { ConnectionError } from '../error-causes.ts';
 import type { TlsMaterial } from '../transport/tls.ts';
 import { redactUser } from './etcdctl.ts';
 
-// § Translates failed calls to a member into WardenErrors. It matches the error text, because the gRPC code is not
+// The translation matches the error text, because the gRPC code is not
 // enough: etcd 3.4 and 3.5 return errors of Snapshot, Defragment and HashKV as UNKNOWN with the prefix `auth: `. All
 // other calls, and 3.6 and later, use proper codes and `etcdserver: `.
 
@@ -295,7 +295,7 @@ function detailsOf(error: Error): string {
   return typeof details === 'string' && details !== '' ? details : error.message.replace(/^\d+ [A-Z_]+: /, '');
 }
 
-// § The errors with which etcd rejects membership changes. It returns them before a proposal, or after one that changed
+// The errors with which etcd rejects membership changes. It returns them before a proposal, or after one that changed
 // nothing, so the member list is certainly unchanged. After any other error (a timeout, a lost connection, `request
 // timed out`) the change may have happened.
 // Sources: mayAddMember, mayRemoveMember and mayPromoteMember in server/etcdserver/server.go,

@@ -17,11 +17,6 @@ import { redactUser } from './etcdctl.ts';
 import { createMetricsParser, fetchMetricsPage } from './metrics-page.ts';
 import { retryDuringElection } from './transient-retry.ts';
 
-// § The TLS files and the auth token, shared by all clients of one cluster. A token is valid on every member, so all
-// endpoints share one. Only an endpoint of a different cluster gets its own token.
-// The password is sent only to configured endpoints. An address from the member list gets a token only over verified
-// TLS, or after it has proved without a token that it belongs to the cluster.
-
 /** Authentication moves on to the next endpoint if the previous one has not responded for this long. */
 const LOGIN_STAGGER_MS = 1_000;
 /** The failure is cached because without quorum each authentication runs into its timeout, and one job makes several. */
@@ -337,7 +332,7 @@ function loginError(failures: readonly WardenError[], user: string, thrown: unkn
   return failures[0] ?? new WardenError('login-failed', `user ${user} cannot authenticate: ${asError(thrown).message}`, { cause: thrown });
 }
 
-// § Checks whether an address leads to a member of the cluster, without sending a secret. IDs and revisions cannot prove
+// Checks whether an address leads to a member of the cluster, without sending a secret. IDs and revisions cannot prove
 // that: etcd reveals them to any client, and a copy of the data has them too. Only a member applies newly committed
 // entries (docs/contributing/decisions/etcd-clients.md).
 

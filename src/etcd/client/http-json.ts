@@ -4,8 +4,6 @@ import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
 
-// § Reads a JSON page from a member's client port. Sends no password and follows no redirects.
-
 const MAX_RESPONSE_BYTES = 4 * 2 ** 20;
 
 export interface JsonResponse {
@@ -36,7 +34,7 @@ export async function fetchJson(
   }
 }
 
-// § Checks whether an etcd 3.4 or 3.5 member serves the v2 API. Without `--enable-v2`, it responds with 404.
+// Checks whether an etcd 3.4 or 3.5 member serves the v2 API. Without `--enable-v2`, it responds with 404.
 
 const V2_PROBE_TIMEOUT_MS = 5_000;
 

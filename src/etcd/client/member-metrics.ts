@@ -8,8 +8,6 @@ import type { ClusterAccess, MetricsAccess } from '../types.ts';
 import { credentialsOf } from './credentials.ts';
 import { createMetricsParser, fetchMetricsPage, type MetricsPage, type MetricsParser } from './metrics-page.ts';
 
-// § Where and how a member's /metrics are read.
-
 /**
  * Fetches the metrics at a URL. One without a path, as in etcd's --listen-metrics-urls, is tried as it is, because a
  * proxy may serve them there, and then with `/metrics`.

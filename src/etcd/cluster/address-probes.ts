@@ -15,9 +15,6 @@ import { withoutLogin } from '../client/access.ts';
 import { isLoopback, parseEndpoint } from '../transport/endpoint.ts';
 import type { ClusterAccess, ListedMember, NewMember } from '../types.ts';
 
-// § Probes whether etcd is running at the addresses of a planned restore. Usually nothing responds, so each probe has a
-// timeout. The clients are loaded only after a connection succeeds, because the gRPC modules take 250 ms to load.
-
 export type ListedVoter = Pick<NewMember, 'name' | 'peerUrls'>;
 
 export interface MemberAddresses extends ListedVoter {
@@ -235,7 +232,7 @@ export async function resolvesToThisHost(url: string, { signal, timeoutMs }: Pro
   return found?.some(({ address }) => own.has(address)) === true;
 }
 
-// § Tells a port on which nothing listens from one that this host cannot reach.
+// Tells a port on which nothing listens from one that this host cannot reach.
 
 /** `refused`: the port refuses connections. `unknown`: it neither accepts nor refuses them. */
 export type PortState = 'open' | 'refused' | 'unknown';

@@ -87,8 +87,6 @@ export function nameInOtherCase(members: readonly Pick<ListedMember, 'name'>[], 
   return members.find(({ name }) => name !== '' && name.toLowerCase() === given.toLowerCase())?.name;
 }
 
-// § Derives quorum and the leader from the member statuses. Pure.
-
 /**
  * Returns undefined if only learners respond and some voter cannot be queried from this host. A learner cannot
  * determine quorum, because it keeps reporting a dead leader.
@@ -142,8 +140,6 @@ export function leaderOf(members: readonly Member[]): bigint | undefined {
   const counts = [...Map.groupBy(reported, (id) => id)].toSorted(([, a], [, b]) => b.length - a.length);
   return counts[0]?.[0];
 }
-
-// § Describes and compares the sides of members that have different data. Pure.
 
 export function hasOneRevision(statuses: readonly MemberStatus[]): boolean {
   return new Set(statuses.map(({ revision }) => revision)).size <= 1;

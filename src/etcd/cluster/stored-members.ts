@@ -8,8 +8,6 @@ import { isAuthEnabled } from '../../mvcc/auth.ts';
 import { readStoredMembers, type StoredMembership } from '../../mvcc/members.ts';
 import type { MemberClient } from '../client/member-client.ts';
 
-// § Reads the member list that is stored in a member's database. No etcd API exposes it.
-
 export interface StoredList extends StoredMembership {
   readonly auth: boolean;
 }
@@ -57,7 +55,7 @@ function missingPage(error: unknown): number {
   throw error;
 }
 
-// § Keeps the few pages of a streamed database that lead to the member lists: pages with buckets, and pages whose first
+// Keeps the few pages of a streamed database that lead to the member lists: pages with buckets, and pages whose first
 // key is a member ID. So a single pass without a file is enough, although the stream delivers the pages in numerical
 // order.
 

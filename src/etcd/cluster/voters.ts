@@ -3,8 +3,6 @@ import { count, plural } from '../../util/plural.ts';
 import { hex } from '../ids.ts';
 import type { ClusterView, Member, MemberError, Stray } from '../types.ts';
 
-// § Shared rules about members: which vote, which are healthy, which lag, and which can become the next leader. Pure.
-
 /**
  * The number of raft entries by which a member may lag. Members respond at slightly different times, so a busy cluster
  * shows a few hundred without any real lag. At 5000, etcd itself returns "too many requests" (v3_server.go,
@@ -78,7 +76,7 @@ export function successorIn(view: Pick<ClusterView, 'members'>, leader: Pick<Mem
   return successorAmong(others, ({ readMs, lag = 0n }) => ({ readMs, lag }));
 }
 
-// § Decides whether a member that does not respond is down, or only unreachable from this host. Pure.
+// Decides whether a member that does not respond is down, or only unreachable from this host. Pure.
 
 /** The raft connections of one member. */
 export interface PeerLinks {

@@ -20,14 +20,6 @@ import type { ClusterAccess } from '../types.ts';
 import { type BeforeTakeover, type Campaign, runCampaign } from './leader-election.ts';
 import { describeHolder, type Holder, isStuck, LeasedKey, MAX_TTL_SECONDS } from './leased-key.ts';
 
-// § Daemons with the same configuration coordinate through a few small keys in etcd:
-// - `<prefix>/lock`: the cluster lock, see cluster-lock.ts
-// - `<prefix>/leader/<name>`: the active daemon, which runs the schedule of the cluster configured as <name>
-// - `<prefix>/slots/<name>`: the last served slot of that schedule, with the daemon and the backup
-// - `<prefix>/identity`: a random value, written once, that distinguishes etcd clusters with the same IDs
-// Maintenance also writes its record to `<prefix>/maintenance/<name>`, and tests writes with a put to `<prefix>/probe`.
-// For `<prefix>/succession` and `<prefix>/voters`, see src/backup/succession.
-
 export type LockResult =
   | { readonly outcome: 'held'; readonly lock: Lock }
   | { readonly outcome: 'held-by-other'; readonly holder: string }
@@ -201,7 +193,7 @@ async function ensureIdentityRevision(client: FailoverClient, key: string, signa
   });
 }
 
-// § Renews the cluster lock until it is released. A lost lock is reacquired as soon as possible: the loss is harmless as
+// Renews the cluster lock until it is released. A lost lock is reacquired as soon as possible: the loss is harmless as
 // long as no other process holds the lock.
 
 export interface Lock {
@@ -286,7 +278,7 @@ export function holdLock(key: LeasedKey, ttlSeconds: number, logger: Logger): Lo
   };
 }
 
-// § Records the last served slot of a schedule, so that no other daemon serves it again.
+// Records the last served slot of a schedule, so that no other daemon serves it again.
 
 export interface SlotRecord {
   /** An RFC 3339 timestamp. */

@@ -16,10 +16,6 @@ import { newLeaseId } from '../kv/own-keys.ts';
 import { readKey, swapKey } from '../kv/single-key.ts';
 import { LEASE_GRANT, LEASE_KEEP_ALIVE, LEASE_REVOKE, LEASE_TTL } from '../transport/codecs.ts';
 
-// § A key that exists while its holder is alive: it is created only if absent, and attached to a lease that the holder
-// renews. The cluster lock and leader election use it. The holder chooses the lease ID and writes a unique name into
-// the key, so a call that is retried after an ambiguous failure recognizes its own earlier success.
-
 /** The value of the key, readable with etcdctl. `stuckWith` is not stored. */
 export interface Holder {
   /** The host name, process ID and a random suffix. */
@@ -367,7 +363,7 @@ export function isOnHost({ holder }: Holder, host: string): boolean {
   return holder.startsWith(`${host} pid `);
 }
 
-// § What the active daemon publishes about its configuration, in its leader key. A file on disk may have changed since.
+// What the active daemon publishes about its configuration, in its leader key. A file on disk may have changed since.
 
 export interface DaemonSettings {
   /** The backup schedule; undefined if it is off. */

@@ -17,9 +17,6 @@ import type { RangePage } from '../transport/codecs.ts';
 import type { ClusterAccess, ClusterView, Member, MemberHash } from '../types.ts';
 import { fetchMemberHash } from './member-hash.ts';
 
-// § Compares the data of all voters with HashKV at one revision. HashKV blocks writes on the member, so members are
-// hashed one at a time. The leader goes last, because a busy leader renews no leases.
-
 /** One voter's hash, or the reason why there is none. */
 export interface HashedMember extends Partial<Pick<MemberHash, 'hash' | 'compactRevision' | 'currentRevision' | 'tookMs'>> {
   readonly id: bigint;
@@ -189,7 +186,7 @@ export function evaluateHashes(
   return { verdict: 'agree', message: `all ${members.length} voters have the same data at revision ${revision}`, again: false };
 }
 
-// § Compares member data key by key when no hash has a majority. Two members can be damaged at different keys: all hashes
+// Compares member data key by key when no hash has a majority. Two members can be damaged at different keys: all hashes
 // then differ, but a majority still agrees on each key. Each page is a serializable read at one revision, which blocks
 // no writes.
 

@@ -19,8 +19,6 @@ import {
   type Span,
 } from './pages.ts';
 
-// § Reads the keys of a live cluster at one revision, in order, with linearizable paged reads.
-
 export interface LiveRangeBounds {
   readonly from?: Buffer | undefined;
   readonly to?: Buffer | undefined;
@@ -125,7 +123,7 @@ export function spanOf({ from, to }: LiveRangeBounds): Span {
   return { key: from === undefined || from.length === 0 ? NUL : from, rangeEnd: to ?? NUL };
 }
 
-// § Reads a range of keys in few round trips, for a comparison that an operator waits for. A small database is read in
+// Reads a range of keys in few round trips, for a comparison that an operator waits for. A small database is read in
 // large pages. In a large one, pages stay small, and several spans of the range are read at once.
 
 /** The keys that the other side of the comparison has in the range, in order. They affect only the speed. */

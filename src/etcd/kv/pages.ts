@@ -5,7 +5,7 @@ import { pushAll } from '../../util/arrays.ts';
 import { isTooLargeError } from '../error-causes.ts';
 import type { PageRequest, RangePage } from '../transport/codecs.ts';
 
-// § Limits what etcd loads for a request that only informs. No request has a limit in bytes, and no size is known before
+// Limits what etcd loads for a request that only informs. No request has a limit in bytes, and no size is known before
 // the value is loaded. So the limit is a number of values, each of which may be as large as etcd allows.
 //
 // - A Range loads one value more than its limit, even if it returns only keys (server/etcdserver/txn).
@@ -36,8 +36,6 @@ export function isAnyPageBounded(member: { readonly dbSizeInUse: number; readonl
   const isSizeKnown = member.dbSizeInUse > 0 && member.revision >= revision;
   return isSizeKnown && member.dbSizeInUse <= MAX_LOADED_BYTES;
 }
-
-// § Reads a range of keys in order, in pages that stay within the limit of pages.ts.
 
 /** etcd treats this as the lowest key, and as "no upper bound" in a range end (RangeRequest in api/etcdserverpb). */
 export const NUL = Buffer.alloc(1);

@@ -5,8 +5,6 @@ import type { StartCause } from './faults.ts';
 import { EventReader } from './reader.ts';
 import { quotable } from './values.ts';
 
-// § Explains from the end of one member's log why etcd does not work. Pure.
-
 export interface LastRun {
   /** Why etcd last exited or could not start. It is history if `followedBy` is `success`. A clean stop is no exit. */
   readonly exit: Exit | undefined;
@@ -36,7 +34,7 @@ export function lastRunOf(lines: readonly string[], nowMs = 0): LastRun {
   return { exit: exits.last, isUnexplained: exits.isUnexplained, peerTls: peerTls.list(reader.period.endMs), hasForeignContact };
 }
 
-// § Finds out from a member's log why TLS fails between it and its peers.
+// Finds out from a member's log why TLS fails between it and its peers.
 
 export interface PeerTlsError {
   /** The peer's ID in hex. Empty if the log does not have it. */
@@ -110,7 +108,7 @@ function problemOf(reason: string): PeerTlsError['problem'] | undefined {
   return PROBLEMS.find(([pattern]) => pattern.test(reason))?.[1];
 }
 
-// § What to do about a failed start, or about a TLS error between members, that the log explains.
+// What to do about a failed start, or about a TLS error between members, that the log explains.
 
 export const START_REMEDIES: Readonly<Record<StartCause, string>> = {
   'setting-conflict': 'Remove either the flag or the environment variable, and start etcd.',

@@ -7,10 +7,6 @@ import { stripVTControlCharacters } from 'node:util';
 import { monthOfName } from '../../util/month-names.ts';
 import { jsonField, timeOf, utf8 } from './values.ts';
 
-// § Parses one line of the etcd log: zap in JSON or console format, or the text of etcd 3.4 (capnslog, and raft's own
-// format). A truncated line still yields the fields that it has. Fields are parsed lazily, because most lines are
-// dropped based on their message alone.
-
 export interface Entry {
   /** The message without level and package. */
   readonly message: string;
@@ -165,7 +161,7 @@ function entry(envelope: UnwrappedLine, { time, fields = '', ...rest }: Parts): 
   };
 }
 
-// § Extracts an etcd log line from its envelope: the journal, a container runtime, Docker, kubectl or syslog. An envelope
+// Extracts an etcd log line from its envelope: the journal, a container runtime, Docker, kubectl or syslog. An envelope
 // adds a timestamp, and often the host or pod name.
 
 interface UnwrappedLine {

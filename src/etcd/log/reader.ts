@@ -3,8 +3,6 @@ import { type Entry, parseEntry } from './entry.ts';
 import { eventOf, type LogEvent } from './events.ts';
 import { type Fault, faultOfReason, isExitLine } from './faults.ts';
 
-// § Turns the lines of a log into events. The log can also have the lines of systemd, the kernel and other services.
-
 export interface LoggedEvent {
   readonly event: LogEvent;
   /** The host or pod that wrote the log, if the envelope names it. */
@@ -122,7 +120,7 @@ export class EventReader {
   }
 }
 
-// § Recognizes what systemd, the kernel, k3s and RKE2 log about etcd.
+// Recognizes what systemd, the kernel, k3s and RKE2 log about etcd.
 
 const UNIT_LINE = /^([\w@.\\:-]+)\.service: (.*)/;
 const ETCD_UNIT = /etcd|^k3s$/;

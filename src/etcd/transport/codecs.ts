@@ -5,8 +5,6 @@ import * as rpc from '../proto/rpc_pb.ts';
 import type { Codec } from './channel.ts';
 import { parseHeader, parseWatchResponse, type WatchResponse } from './watch-parser.ts';
 
-// § Codecs for the etcd RPCs. See snapshot-call.ts for Snapshot, and codecs.ts for ranges of many keys.
-
 export const STATUS = codec('Maintenance/Status', rpc.StatusRequestSchema, rpc.StatusResponseSchema);
 export const ALARM = codec('Maintenance/Alarm', rpc.AlarmRequestSchema, rpc.AlarmResponseSchema);
 export const HASH_KV = codec('Maintenance/HashKV', rpc.HashKVRequestSchema, rpc.HashKVResponseSchema);
@@ -47,7 +45,7 @@ function encoder<Request extends DescMessage>(schema: Request): (value: MessageI
   };
 }
 
-// § Decodes a page of keys. A generic decoder would allocate a dozen objects per key. With 200 000 keys, that is most of
+// Decodes a page of keys. A generic decoder would allocate a dozen objects per key. With 200 000 keys, that is most of
 // the time and memory of a comparison.
 
 export type PageRequest = Parameters<typeof RANGE.encode>[0];
@@ -83,7 +81,7 @@ export const RANGE_PAGE: Codec<PageRequest, RangePage> = {
   },
 };
 
-// § Lists leases, and reads the TTL that one was granted with. A snapshot contains it, but the change log does not.
+// Lists leases, and reads the TTL that one was granted with. A snapshot contains it, but the change log does not.
 
 export interface LeaseTtl {
   /** The remaining seconds, or -1n if the lease does not exist. */
@@ -128,7 +126,7 @@ export function leaseListCodec(limit: number): Codec<undefined, bigint[]> {
   };
 }
 
-// § Reads the auth revision, which shows whether etcd users or roles have changed. Key changes do not show that.
+// Reads the auth revision, which shows whether etcd users or roles have changed. Key changes do not show that.
 
 /** AuthStatusRequest {}, AuthStatusResponse { header 1, enabled 2, authRevision 3 }, since etcd 3.5. */
 export const AUTH_REVISION: Codec<undefined, bigint> = {

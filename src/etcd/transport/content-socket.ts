@@ -9,9 +9,6 @@ import { asError } from '../../errors.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { TlsMaterial } from './tls.ts';
 
-// § A socket for node:http2 that delivers the DATA payload of its only stream directly, bypassing node:http2. node:http2
-// allocates a buffer and several other objects for each 16 KiB frame; this socket reuses its read buffers.
-
 /** Three buffers of this size are used in rotation. They fit in the CPU cache. */
 const BUFFER_BYTES = 256 * 1024;
 const BUFFER_COUNT = 3;
@@ -205,7 +202,7 @@ function open(endpoint: Endpoint, tls: TlsMaterial, onread: OnReadOpts): Socket 
   return connectTls({ ...options, ...name, ...tls.connectOptions(endpoint), ALPNProtocols: ['h2'] }).setNoDelay(true);
 }
 
-// § Splits the output of an HTTP/2 server (RFC 9113, section 4.1) into the payload of DATA frames and everything else. It
+// Splits the output of an HTTP/2 server (RFC 9113, section 4.1) into the payload of DATA frames and everything else. It
 // expects one stream per connection.
 
 const HEADER_LENGTH = 9;

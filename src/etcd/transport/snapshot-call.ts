@@ -7,9 +7,6 @@ import type { Endpoint } from './endpoint.ts';
 import { callStream, type StreamLimits } from './http2-call.ts';
 import type { TlsMaterial } from './tls.ts';
 
-// § The Snapshot call, directly on node:http2. Other calls use grpc-js, which copies each message and passes it through
-// five layers. docs/contributing/decisions/etcd-clients.md has the cost in CPU time.
-
 export const SNAPSHOT_METHOD = 'Maintenance/Snapshot';
 
 /** An empty, uncompressed SnapshotRequest. */
@@ -55,7 +52,7 @@ export function callSnapshot(endpoint: Endpoint, tls: TlsMaterial, limits: Strea
   return { resume, cancel };
 }
 
-// § Parses a snapshot stream without copying. A gRPC message has a five-byte prefix (compression flag, length) and a
+// Parses a snapshot stream without copying. A gRPC message has a five-byte prefix (compression flag, length) and a
 // SnapshotResponse: 1 header (never sent here), 2 remaining_bytes uint64, 3 blob bytes, 4 version string (3.6+). etcd
 // writes the fields in this order, so each piece of a blob can be passed on as it arrives. In any other order the
 // lengths would be wrong, and the intake would reject them. A generic decoder would copy every byte of the database
