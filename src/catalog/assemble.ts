@@ -17,8 +17,6 @@ import { differenceOf, holdersOf } from './majority.ts';
 import type { FoundCheck, StoreScan } from './scan.ts';
 import type { Anomaly, Backup, Catalog, Copy, Leftover } from './types.ts';
 
-// § Combines the scans of several stores into one catalog.
-
 export function assembleCatalog(cluster: string, scans: readonly StoreScan[], unreachable: Catalog['unreachable']): Catalog {
   const anomalies = scans.flatMap((scan) => [...scan.anomalies, ...dataWithoutManifest(scan)]);
   const checks = locatedChecksOf(scans);
@@ -246,7 +244,7 @@ function distinct<T extends Acceptance | StoredCheck>(facts: readonly T[]): T[] 
   return [...new Map(facts.map((each) => [JSON.stringify(each), each])).values()];
 }
 
-// § Derives what older manifests and checks lack, in one step before backups are assembled. The manifest itself is never
+// Derives what older manifests and checks lack, in one step before backups are assembled. The manifest itself is never
 // changed: it may be signed, and a copy must write what was stored. Pure.
 //
 // | stored                                                    | read as                                                    |

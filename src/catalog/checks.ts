@@ -4,7 +4,7 @@ import type { FoundCheck, StoreScan } from './scan.ts';
 import { isSameDirectory } from './store-identity.ts';
 import type { Catalog, Copy, RecordedDrill } from './types.ts';
 
-// § Combines the checks of several stores, and remembers where each was found. Pure.
+// Combines the checks of several stores, and remembers where each was found. Pure.
 
 export interface LocatedCheck extends FoundCheck {
   /** The present name of the store in which this object was found. */
@@ -34,7 +34,7 @@ function newestFirst(a: FoundCheck, b: FoundCheck): number {
   return b.timeMs - a.timeMs || caution(b) - caution(a);
 }
 
-// § Decides what the results of `verify` say about one copy of a backup. Pure.
+// Decides what the results of `verify` say about one copy of a backup. Pure.
 //
 // `verify` writes its result only to the store that it has read, with the name that the store had in that run. Names
 // change, and tools such as `aws s3 sync` copy results to other stores. For a store that is now called `nas`:
@@ -113,7 +113,7 @@ function lastSuccessTimes(results: readonly LocatedCheck[]): Copy['intactMs'] {
   return times;
 }
 
-// § Decides which store a drill has read, and which drill records outlive their backup. Pure.
+// Decides which store a drill has read, and which drill records outlive their backup. Pure.
 //
 // A record is written to all stores, so its place does not show which one was read. Nor does the name in it, which may
 // be another host's. Its `source` does. Older records have only the name.

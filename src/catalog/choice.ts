@@ -1,13 +1,10 @@
 /**
  * Which backup counts? Each purpose says how it treats each mark, so a new mark does not compile until every row names
- * it. Callers name their purpose to a function of catalog/choice.ts. `npm run generate` writes the first rows into the manual. Pure.
+ * it. Callers name their purpose to one of the functions below. `npm run generate` writes the first rows into the manual. Pure.
  */
 import { hasFailedUnderOtherName, isComplete } from './copies.ts';
 import { confirmedIdsOf, isAccepted } from './generations/states.ts';
 import { type Backup, type Catalog, type Copy, isImported } from './types.ts';
-
-// § Which backup counts? Each purpose says how it treats each mark, so a new mark does not compile until every row names
-// it. Callers name their purpose to a function of catalog/choice.ts. `npm run generate` writes the first rows into the manual. Pure.
 
 /** A backup with the mark counts. */
 export const YES = 'yes';
@@ -165,7 +162,7 @@ export const PURPOSES = {
 
 export type Purpose = keyof typeof PURPOSES;
 
-// § The marks that can keep a backup from being chosen. catalog/choice.ts says where each one does. Pure.
+// The marks that can keep a backup from being chosen. PURPOSES says where each one does.
 
 interface MarkDefinition {
   /** The explanation in the manual. */
@@ -238,7 +235,7 @@ function describeFailure(copy: Copy): string {
   return `its verification failed${where}${reason === undefined ? '' : `: ${reason}`}`;
 }
 
-// § Chooses backups for a purpose of catalog/choice.ts. All lists are oldest first, like the catalog. Pure.
+// Chooses backups for a purpose. All lists are oldest first, like the catalog.
 
 export function countsFor(purpose: Purpose, backup: Backup): boolean {
   return excludingMarkOf(purpose, backup) === undefined;
@@ -282,8 +279,6 @@ function firstMarkOf(backup: Backup, purpose: Purpose, tolerance: Tolerance): Ma
   const { marks } = PURPOSES[purpose];
   return MARK_NAMES.find((mark) => marks[mark] === tolerance && MARKS[mark].isOn(backup));
 }
-
-// § Decides which backups a restore may choose without their ID. Pure.
 
 /** @returns why the backup is restored only when specified by ID; undefined for a good backup */
 export function defectOf(backup: Backup): string | undefined {

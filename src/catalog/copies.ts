@@ -45,7 +45,7 @@ export function isFaulty({ state, incompleteOn = [] }: Backup, unreachable: Cata
   return state !== 'complete' && !isUnknown;
 }
 
-// § Tells which copies a store may have expired or archived. They are neither lost nor missing. Pure.
+// Tells which copies a store may have expired or archived. They are neither lost nor missing. Pure.
 
 /** The clock of the store may be ahead of ours. */
 const MAX_CLOCK_SKEW_MS = 15 * 60_000;

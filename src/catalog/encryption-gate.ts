@@ -19,9 +19,6 @@ import { type EncryptionSettings, hasConfiguredKey, plainDataBanOf } from './pla
 import { isEncrypted } from './safeguards.ts';
 import type { Backup, Catalog, PlainDataBan } from './types.ts';
 
-// § The gate through which data enters a store. Every writer asks it for the recipients of new objects, and passes it with
-// each plain object. Recipients never come from a store, because its writer could choose them.
-
 export interface Gate {
   /** The recipients of new objects. Empty if there is no key. */
   readonly recipients: readonly string[];
@@ -138,7 +135,7 @@ export function plainDataError(ban: PlainDataBan): WardenError {
   }
 }
 
-// § Finds the identities that fit the backups of a cluster. An age header does not name its recipients, so each is tried.
+// Finds the identities that fit the backups of a cluster. An age header does not name its recipients, so each is tried.
 
 /** @param start the first bytes of an encrypted file */
 export async function findIdentitiesOfHeader(start: Buffer, identities: readonly string[]): Promise<string[]> {

@@ -163,7 +163,7 @@ function notFoundHint(catalog: Catalog): string {
   return '`etcd-warden list` shows all backups';
 }
 
-// § Interprets a time on the command line. Without a zone it is UTC, although operators often mean local time. So it is
+// Interprets a time on the command line. Without a zone it is UTC, although operators often mean local time. So it is
 // accepted only if both select the same data.
 
 /** Matches RFC 3339 and the formats that date, git, journalctl and Go print: `2026-11-22 10:00:00.123456789 +0100 CET`. */

@@ -14,10 +14,6 @@ import { command } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
 import type { Catalog } from './types.ts';
 
-// § Finds backups that were deleted or overwritten, and that a store still keeps as old versions. Retention hides only old
-// backups whose lock has expired. A hidden backup that is locked, or newer than every visible one, means an attack or a
-// mistake.
-
 export interface HiddenBackups {
   readonly store: string;
   readonly location: string;
@@ -136,7 +132,7 @@ export function recoveryCommands({ cluster, ids, undelete }: HiddenBackups): str
   return [...undelete, command('etcd-warden', 'restore', ids[0]!, '--plan', '--cluster', cluster, '--include-deleted')];
 }
 
-// § Searches for hidden backups while the catalog is read. Each takes a round trip for every thousand objects.
+// Searches for hidden backups while the catalog is read. Each takes a round trip for every thousand objects.
 
 /** On a thin link, the two would time each other out. After this time the search stops, and is repeated after the catalog. */
 const MAX_OVERLAP_MS = 5_000;

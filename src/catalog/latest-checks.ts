@@ -5,7 +5,7 @@ import { type Mark, MARK_NAMES, MARKS, newestAcceptedBackup } from './choice.ts'
 import { isAccepted } from './generations/states.ts';
 import type { Backup, Catalog } from './types.ts';
 
-// § A schedule backs up whatever runs at its endpoints, so another cluster can write the newest backup under this name. Pure.
+// A schedule backs up whatever runs at its endpoints, so another cluster can write the newest backup under this name. Pure.
 
 type Generations = Pick<Catalog, 'backups' | 'generations'>;
 
@@ -40,7 +40,7 @@ function describe({ id, manifest: { clusterId, time } }: Backup): string {
   return `${id} (cluster ${clusterId}, ${time})`;
 }
 
-// § A suspect mark or a failed check counts without a signature, because it may report real damage. But anyone who can
+// A suspect mark or a failed check counts without a signature, because it may report real damage. But anyone who can
 // write to a store can add one, so it must not choose an older backup. Pure.
 
 /** An unsigned record can cause these marks. */

@@ -12,8 +12,6 @@ import { usualGapMs } from './backup-interval.ts';
 import { expiryOn, hasCompleteCopy, shorter, sourcesOf } from './copies.ts';
 import type { Backup, Catalog, StoreExpiry } from './types.ts';
 
-// § Determines when each store expires the objects of a cluster: from `expireAfter`, and from the rules of the bucket.
-
 /** A backup or a restore may be waiting, and neither needs the rules. */
 const RULES_TIMEOUT_MS = 3_000;
 
@@ -71,8 +69,6 @@ async function queryRules(
     return { hasUnknownRules: true };
   }
 }
-
-// § Finds the promises that the lifecycle rules of a store will break. Pure.
 
 export interface LifecycleConflict {
   readonly code: 'lifecycle-conflict';

@@ -139,8 +139,6 @@ export function catalogCache({ stateDir, storePrefix }: Pick<Config, 'stateDir' 
   return fileCache(join(stateDir, 'cache', storePrefix === undefined ? '' : `_${storePrefix}`), minObjects);
 }
 
-// § Determines which backups exist, where they are stored, and which of them are verified.
-
 export interface ReadOptions extends Pick<ScanOptions, 'cache' | 'reread'> {
   readonly signal: AbortSignal;
   /** By default, signatures are not checked. Use `readTrustedCatalog` in load.ts, which follows the configuration. */
@@ -216,7 +214,7 @@ function lateStoreError(store: Store, code: ErrorCode, tookMs: number): WardenEr
   );
 }
 
-// § A manifest names its stores, and never changes. This finds the stores that it means by names that no longer exist,
+// A manifest names its stores, and never changes. This finds the stores that it means by names that no longer exist,
 // so that a renamed store cannot lose a copy unnoticed. Pure.
 //
 // For example, ten manifests name `disk` and `offsite`, and the configuration has `nas` and `offsite`. If `nas` holds

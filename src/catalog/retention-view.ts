@@ -81,7 +81,7 @@ export function retentionBackup({ id, asOfMs, doubt, undated = false, generation
   return { id, timeMs: asOfMs, generationId, verified, suspect: suspect !== undefined, doubt, undated, ...shortfall, ...retry };
 }
 
-// § Tells the copies that a store lacks from those that its retention rules do not keep. It needs no saved state.
+// Tells the copies that a store lacks from those that its retention rules do not keep. It needs no saved state.
 
 /**
  * Returns the IDs of the backups that the store's rules select from those that it has or can get.

@@ -12,8 +12,6 @@ import type { CachedObject, CachedObjects, CacheFile, CatalogCache } from './cac
 import { addressIdentityOf, readStoreIdentity } from './store-identity.ts';
 import type { Anomaly } from './types.ts';
 
-// § Lists one cluster on one store, and reads its small objects. The content of an object must match its key.
-
 type NewerSchema = Extract<DecodedManifest, { readonly kind: 'newer-schema' }>;
 
 export interface FoundManifest {
@@ -177,7 +175,7 @@ function classifyManifest(
   return { ...unreadable, anomaly: { kind, detail: `contains the manifest for ${expected}: the object was copied or renamed` } };
 }
 
-// § Reads the manifests and checks of one store, from the cache where possible.
+// Reads the manifests and checks of one store, from the cache where possible.
 
 /** This is low enough for a disk. An object store adapts its own limit. */
 const DIRECTORY_CONCURRENCY = 8;

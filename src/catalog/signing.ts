@@ -15,8 +15,6 @@ import type { FactContext } from './facts.ts';
 import type { FoundCheck, FoundManifest, StoreScan } from './scan.ts';
 import type { Anomaly, Trust } from './types.ts';
 
-// § Resolves the signing settings for all code that writes to or reads from stores.
-
 /** Without a configuration file, flags and environment variables apply to a cluster of any name. */
 export function settingsOf(
   { clusters, watched, file, settingsFor }: Pick<Config, 'clusters' | 'watched' | 'file' | 'settingsFor'>,
@@ -96,7 +94,7 @@ export function loadTrustedSigner(settings: Pick<ClusterConfig, 'signing'> | und
   return signer;
 }
 
-// § Filters out everything that no trusted key has signed, before any other code uses the listing of a store. Otherwise
+// Filters out everything that no trusted key has signed, before any other code uses the listing of a store. Otherwise
 // anyone with write access to the store could control what a restore uses and what retention removes.
 //
 // Facts that can only make a backup less trusted count without a signature. They never cause an older backup to be

@@ -19,10 +19,6 @@ import { OtherClusterError } from './refusal.ts';
 import { currentGeneration, generationsOutlivedBy, isAccepted, isClone } from './states.ts';
 import type { ObservedCluster, ObservedMembers } from './types.ts';
 
-// § Assigns a new backup to a generation. Before the stream, only the IDs and the counters of the members are known
-// ({@link assignGeneration}). That is not enough, because every etcd with default settings has the same IDs. So
-// {@link refineAssignment} later refines the assignment with the records of the snapshot.
-
 export interface GenerationAssignment {
   readonly generationId: string;
   readonly parent: Backup | undefined;
@@ -169,7 +165,7 @@ function mismatchError(catalog: Catalog, cluster: string, clusterId: string, rea
   );
 }
 
-// § Refuses the backup of a clone: one that the stores have recorded, or one whose original still responds.
+// Refuses the backup of a clone: one that the stores have recorded, or one whose original still responds.
 
 export interface ObservedMember extends ObservedCluster {
   readonly endpoint: string;

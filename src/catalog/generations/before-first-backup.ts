@@ -11,7 +11,7 @@ import type { Mismatch } from './mismatch.ts';
 import { isAccepted } from './states.ts';
 import type { ObservedCluster } from './types.ts';
 
-// § Between a restore and the next backup, the newest backup is still emptied, but a second restore would lose writes.
+// Between a restore and the next backup, the newest backup is still emptied, but a second restore would lose writes.
 
 /** @returns undefined unless `restore` or `recover` has given the running cluster the data that the newest backup lacks */
 export function restoredMismatchOf(catalog: Catalog, { clusterId, revision }: ObservedCluster): Mismatch | undefined {
@@ -42,7 +42,7 @@ function pendingRecordOf(catalog: Catalog, clusterId: string): RestoreRecord | S
   return isSuccessor ? announcement.record : undefined;
 }
 
-// § An operator can accept a running cluster before its first backup. Until that backup, the old cluster can take more,
+// An operator can accept a running cluster before its first backup. Until that backup, the old cluster can take more,
 // whose writes `accept-cluster` has not shown. Pure.
 
 type Listed = Pick<Catalog, 'backups' | 'facts' | 'generations'>;

@@ -10,9 +10,6 @@ import { generationFor } from './owner.ts';
 import { currentGeneration, generationsOutlivedBy } from './states.ts';
 import type { Generation, LiveCluster, ObservedCluster, ObservedMembers } from './types.ts';
 
-// § Decides from its ID and its counters whether a running cluster continues a generation. Equal IDs prove little, so a
-// backup also compares the records of its snapshot: see refineAssignment in assignment.ts.
-
 export type DetectedGeneration =
   /** The cluster has no backup yet. */
   | { readonly kind: 'first' }
@@ -69,7 +66,7 @@ export function foreignHistoryReason(catalog: Catalog, observed: ObservedMembers
   return detected.kind === 'new' ? detected.reason : undefined;
 }
 
-// § A copied VM has the IDs and the history of its original, so its first backup can continue the original's generation.
+// A copied VM has the IDs and the history of its original, so its first backup can continue the original's generation.
 // That is a *fork*. Its only signs are that etcd has restarted, and that the retention rules changed at the same time.
 
 /** Returns the backups of a generation after which a copy may have taken over, oldest first. */

@@ -12,9 +12,6 @@ import { type Backup, type Catalog, isImported } from '../types.ts';
 import type { GenerationFact } from './facts.ts';
 import { generationsWithLostRestore, restoredDataOf } from './restored-data.ts';
 
-// § An etcd that has lost its volumes starts empty, and the next scheduled backup stores that. Such a backup is intact,
-// but restoring it brings nothing back.
-
 /** Clients refill an empty cluster in part: a Kubernetes API server creates hundreds of objects when it starts. */
 const MAX_REFILLED_SHARE = 0.9;
 
@@ -152,7 +149,7 @@ function mayBeEmptied({ clusterId, revision = '0' }: Survivor, { emptied, lastWi
   return emptiedRevision >= BigInt(lastWithData.manifest.revision) && BigInt(revision) >= emptiedRevision;
 }
 
-// § The advice while the newest backup is emptied. It always has the same order: the way back, then the backup that
+// The advice while the newest backup is emptied. It always has the same order: the way back, then the backup that
 // follows a restore, then the acceptance. The last two would confirm a cluster that is still empty.
 
 /** A job sends this to the daemon, so it has only plain values. */

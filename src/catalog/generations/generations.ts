@@ -3,29 +3,33 @@
  * because an operator has copied the configuration. The backups of one history form a *generation*, and the generation
  * of the cluster that a process works for is the *owner* of its catalog. An owner's retention rules must not remove
  * the backups of another cluster that may still be running.
+ *
  * An example, which generations.test.ts replays. Production keeps its last 3 backups. Staging is restored from one of
  * them, by mistake with production's name and store, and keeps only its last backup. Neither can reach the other. Each
  * prunes after its backup, and rules count each generation separately.
- * time   event                          new fact     generation P   generation S   `latest`   removed
- * 01:00  production takes p1                         active                        p1
- * 02:00  production takes p2                         active                        p2
- * 03:00  production takes p3                         active                        p3
- * 03:30  staging is restored, prunes    restore      active                        p3         nothing (1)
- * 04:00  staging takes s1                            active         active         s1         nothing (2)
- * 05:00  production takes p4            clone        active         clone          p4         p1      (3)
- * 06:00  staging takes s2                            active         clone          p4         s1      (4)
- * 06:30  `prune` without endpoints                   active         clone          p4         nothing (5)
- * 06:45  `accept-cluster` on staging    acceptance   ended          active         s2                 (6)
+ *
+ *   time   event                          new fact     generation P   generation S   `latest`   removed
+ *   01:00  production takes p1                         active                        p1
+ *   02:00  production takes p2                         active                        p2
+ *   03:00  production takes p3                         active                        p3
+ *   03:30  staging is restored, prunes    restore      active                        p3         nothing (1)
+ *   04:00  staging takes s1                            active         active         s1         nothing (2)
+ *   05:00  production takes p4            clone        active         clone          p4         p1      (3)
+ *   06:00  staging takes s2                            active         clone          p4         s1      (4)
+ *   06:30  `prune` without endpoints                   active         clone          p4         nothing (5)
+ *   06:45  `accept-cluster` on staging    acceptance   ended          active         s2                 (6)
+ *
  * (1) The endpoints lead to the restored cluster, which has no generation yet. The owner is unknown, so every backup is
- * *foreign*: these rules must not remove it.
+ *     *foreign*: these rules must not remove it.
  * (2) The restore has announced S, so S is accepted. But a restore may create a clone, so it does not end P. Staging's
- * rule would remove p1 and p2; they are foreign.
+ *     rule would remove p1 and p2; they are foreign.
  * (3) Production compares itself with both generations, and is identified as P. So S did not replace P, and this backup
- * records that S is a clone. Production's rule removes p1, and never s1.
+ *     records that S is a clone. Production's rule removes p1, and never s1.
  * (4) Staging is identified as S, so its rule applies only to S.
  * (5) Nothing shows whose rules these are, so the owner is unknown again.
  * (6) An operator decides that staging replaces production. P was seen running, so its backups stay foreign until it
- * has had none for 32 days, or is released.
+ *     has had none for 32 days, or is released.
+ *
  * | question                                                | file                                             |
  * |---------------------------------------------------------|--------------------------------------------------|
  * | What do the stores record?                              | facts.ts                                         |
@@ -34,8 +38,9 @@
  * | Is there evidence that the owner is a stranger?         | evidence.ts, with refusal.ts                     |
  * | What must the owner's rules not remove?                 | foreign.ts, with continuity.ts                        |
  * | Which generation does a new backup get?                 | assignment.ts, after assignment.ts refuses a clone |
- * | Which backups are marked within their generation?       | successions.ts, emptied.ts, generations.ts   |
+ * | Which backups are marked within their generation?       | successions.ts, emptied.ts, this file        |
  * | What do other commands learn, and what are users told?  | cluster-ids.ts, mismatch.ts                      |
+ *
  * This directory is pure. src/changes/probe-owner.ts measures the running cluster for it, and src/backup/cleanup/ask-owner.ts
  * turns the result into the clearance that every removal needs. Foreign backups are pinned by src/backup/cleanup/verdicts.ts,
  * and their change log by src/changes/retention.ts. src/retention applies the rules.
@@ -50,52 +55,6 @@ import { type FactOf, factsOfKind, type GenerationFact } from './facts.ts';
 import { cloneIdsOf, confirmedIdsOf, generationsOf, withClonesMarked } from './states.ts';
 import { isAfterRecovery, successionsOf, supersederOf } from './successions.ts';
 import type { Discontinuity, Generation } from './types.ts';
-
-// § Whose backup is it? Several clusters can write to one name in a store: after a restore, a recovery or a rollback, or
-// because an operator has copied the configuration. The backups of one history form a *generation*, and the generation
-// of the cluster that a process works for is the *owner* of its catalog. An owner's retention rules must not remove
-// the backups of another cluster that may still be running.
-//
-// An example, which generations.test.ts replays. Production keeps its last 3 backups. Staging is restored from one of
-// them, by mistake with production's name and store, and keeps only its last backup. Neither can reach the other. Each
-// prunes after its backup, and rules count each generation separately.
-//
-//   time   event                          new fact     generation P   generation S   `latest`   removed
-//   01:00  production takes p1                         active                        p1
-//   02:00  production takes p2                         active                        p2
-//   03:00  production takes p3                         active                        p3
-//   03:30  staging is restored, prunes    restore      active                        p3         nothing (1)
-//   04:00  staging takes s1                            active         active         s1         nothing (2)
-//   05:00  production takes p4            clone        active         clone          p4         p1      (3)
-//   06:00  staging takes s2                            active         clone          p4         s1      (4)
-//   06:30  `prune` without endpoints                   active         clone          p4         nothing (5)
-//   06:45  `accept-cluster` on staging    acceptance   ended          active         s2                 (6)
-//
-// (1) The endpoints lead to the restored cluster, which has no generation yet. The owner is unknown, so every backup is
-//     *foreign*: these rules must not remove it.
-// (2) The restore has announced S, so S is accepted. But a restore may create a clone, so it does not end P. Staging's
-//     rule would remove p1 and p2; they are foreign.
-// (3) Production compares itself with both generations, and is identified as P. So S did not replace P, and this backup
-//     records that S is a clone. Production's rule removes p1, and never s1.
-// (4) Staging is identified as S, so its rule applies only to S.
-// (5) Nothing shows whose rules these are, so the owner is unknown again.
-// (6) An operator decides that staging replaces production. P was seen running, so its backups stay foreign until it
-//     has had none for 32 days, or is released.
-//
-// | question                                                | file                                             |
-// |---------------------------------------------------------|--------------------------------------------------|
-// | What do the stores record?                              | facts.ts                                         |
-// | Which state does each generation have?                  | states.ts, with announcements.ts and states.ts   |
-// | Who is the owner?                                       | owner.ts, with identify.ts and continuity.ts     |
-// | Is there evidence that the owner is a stranger?         | evidence.ts, with refusal.ts                     |
-// | What must the owner's rules not remove?                 | foreign.ts, with continuity.ts                        |
-// | Which generation does a new backup get?                 | assignment.ts, after assignment.ts refuses a clone |
-// | Which backups are marked within their generation?       | successions.ts, emptied.ts, generations.ts   |
-// | What do other commands learn, and what are users told?  | cluster-ids.ts, mismatch.ts                      |
-//
-// This directory is pure. src/changes/probe-owner.ts measures the running cluster for it, and src/backup/cleanup/ask-owner.ts
-// turns the result into the clearance that every removal needs. Foreign backups are pinned by src/backup/cleanup/verdicts.ts,
-// and their change log by src/changes/retention.ts. src/retention applies the rules.
 
 type Listed = Omit<Backup, 'asOfMs'>;
 
@@ -127,7 +86,7 @@ function withMarks(ordered: readonly Backup[], facts: readonly GenerationFact[])
   return withEmptiedMarked(withLagging, confirmedIdsOf(ordered, facts), facts);
 }
 
-// § A *discontinuity* is a backup whose history may differ from that of earlier backups in its generation, because none of
+// A *discontinuity* is a backup whose history may differ from that of earlier backups in its generation, because none of
 // their records was left to compare. Retention keeps the newest verified backup before it, until an operator accepts it.
 
 type ListedManifest = Pick<Backup, 'id' | 'generationId' | 'manifest'>;
@@ -174,7 +133,7 @@ function withConcurrentStartsMerged<T extends ListedManifest>(backups: readonly 
   });
 }
 
-// § Finds backups that have older data than an earlier backup. Without quorum, a member that missed writes is still backed
+// Finds backups that have older data than an earlier backup. Without quorum, a member that missed writes is still backed
 // up. Its backup is a discontinuity, so it is sorted by its time, after the backup that has those writes.
 
 /**

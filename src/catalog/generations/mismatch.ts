@@ -15,8 +15,6 @@ import {
 } from './emptied.ts';
 import type { Generation } from './types.ts';
 
-// § Explains why the backups of the running cluster do not count as those of the accepted one, and what to do.
-
 export interface Mismatch {
   readonly kind: 'clone' | 'emptied' | 'restored' | 'unaccepted';
   readonly message: string;
@@ -98,7 +96,7 @@ export function howToRecover(backupId: string): string {
   return `run \`${recover}\` on an etcd host, or for pods \`${recover} --statefulset NAMESPACE/NAME\`. Under Docker, use \`${restore}\` instead (docs/tutorials/compose.md)`;
 }
 
-// § Two histories with one cluster ID come from a rollback or from a copied VM, and the stores cannot show which history is
+// Two histories with one cluster ID come from a rollback or from a copied VM, and the stores cannot show which history is
 // the real one. An operator can, from the hosts that took the backups.
 
 /** The newest backup of each of this many hosts is named. Pods have a new name for each run. */

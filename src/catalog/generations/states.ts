@@ -1,21 +1,25 @@
 /**
  * Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. Three words lead to
  * them, and each answers its own question about a generation:
+ *
  * - *confirmed*: is it known to be the right cluster? Yes, if it is the first generation, or if an operator, a restore or
- * a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
- * recovery does not confirm a generation that started without its data.
+ *   a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
+ *   recovery does not confirm a generation that started without its data.
  * - *accepted*: is it part of the cluster's history? Yes, if it is confirmed or started before one that is, unless it is a
- * clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
+ *   clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
  * - *decided*: has it replaced the earlier generations? Yes, if it is confirmed by something other than a restore. All
- * earlier ones have then ended. A restore is not enough, because its source may still be running.
+ *   earlier ones have then ended. A restore is not enough, because its source may still be running.
+ *
  * An example, which states.test.ts replays. Each event starts a generation. The columns A to D show the states after it.
- * event                               the new generation is          A        B            C        D
- * A takes the first backup            confirmed, accepted, decided   active
- * B appears without an explanation    none of them                   active   unaccepted
- * `restore` creates C                 confirmed, accepted            active   ended        active            (1)
- * D is built, an operator accepts it  confirmed, accepted, decided   ended    ended        ended    active   (2)
+ *
+ *   event                               the new generation is          A        B            C        D
+ *   A takes the first backup            confirmed, accepted, decided   active
+ *   B appears without an explanation    none of them                   active   unaccepted
+ *   `restore` creates C                 confirmed, accepted            active   ended        active            (1)
+ *   D is built, an operator accepts it  confirmed, accepted, decided   ended    ended        ended    active   (2)
+ *
  * (1) B is now accepted, because it started before C. But nothing has confirmed B, so it has ended. A stays active: C may
- * be a clone that runs beside it, so C's rules must not remove A's backups yet (foreign.ts).
+ *     be a clone that runs beside it, so C's rules must not remove A's backups yet (foreign.ts).
  * (2) The operator says that D replaces the others, so their backups are D's past, which its rules prune.
  */
 import { IMPORTED_GENERATION } from '../../format/ids.ts';
@@ -29,30 +33,7 @@ import { generationsWithLostRestore } from './restored-data.ts';
 import { successionsOf } from './successions.ts';
 import type { Generation, GenerationState } from './types.ts';
 
-// § Orders the generations of a catalog, and gives each its state. types.ts says what the states mean. Three words lead to
-// them, and each answers its own question about a generation:
-//
-// - *confirmed*: is it known to be the right cluster? Yes, if it is the first generation, or if an operator, a restore or
-//   a recovery has named it. Its backups are then never marked as emptied, however few keys they have. A restore or a
-//   recovery does not confirm a generation that started without its data.
-// - *accepted*: is it part of the cluster's history? Yes, if it is confirmed or started before one that is, unless it is a
-//   clone. Imported and superseded generations count too. Guards compare a cluster only with accepted backups.
-// - *decided*: has it replaced the earlier generations? Yes, if it is confirmed by something other than a restore. All
-//   earlier ones have then ended. A restore is not enough, because its source may still be running.
-//
-// An example, which states.test.ts replays. Each event starts a generation. The columns A to D show the states after it.
-//
-//   event                               the new generation is          A        B            C        D
-//   A takes the first backup            confirmed, accepted, decided   active
-//   B appears without an explanation    none of them                   active   unaccepted
-//   `restore` creates C                 confirmed, accepted            active   ended        active            (1)
-//   D is built, an operator accepts it  confirmed, accepted, decided   ended    ended        ended    active   (2)
-//
-// (1) B is now accepted, because it started before C. But nothing has confirmed B, so it has ended. A stays active: C may
-//     be a clone that runs beside it, so C's rules must not remove A's backups yet (foreign.ts).
-// (2) The operator says that D replaces the others, so their backups are D's past, which its rules prune.
-
-/** In this file, the first backup of a generation stands for it. */
+/** Here, the first backup of a generation stands for it. */
 type First = Pick<Backup, 'id' | 'generationId' | 'timeMs' | 'manifest' | 'doubt'>;
 
 /**
@@ -167,7 +148,7 @@ export function earlierGenerationIds({ backups, generations }: Pick<Catalog, 'ba
   return ids.filter((id) => id !== generationId && id !== IMPORTED_GENERATION).slice(0, MAX_EARLIER_GENERATIONS);
 }
 
-// § A *clone* is a generation that did not replace the one before it: that cluster took another backup afterwards, and
+// A *clone* is a generation that did not replace the one before it: that cluster took another backup afterwards, and
 // recorded the fact. The backups of a clone are used only by their ID, until an operator accepts, or *promotes*, it.
 
 type Dated = Pick<Backup, 'id' | 'generationId' | 'timeMs'>;

@@ -10,10 +10,6 @@ import { monthOfName } from '../../util/month-names.ts';
 import { DAY_MS } from '../../util/units.ts';
 import { partitionPoint } from '../../util/values.ts';
 
-// § Determines when imported snapshots were taken. A file's modification time is meaningless if it was set by copying,
-// which shows as several files with the same time. Older manifests have that time even if the name has a better
-// one, and lack `undated`.
-
 /** Copies of large files finish minutes apart. */
 const COPY_WINDOW_MS = 10 * 60_000;
 
@@ -57,7 +53,7 @@ export function importTimesOf(manifests: readonly Manifest[]): ReadonlyMap<strin
   return corrected;
 }
 
-// § Parses the timestamp that other tools and scripts write into the names of snapshots, such as
+// Parses the timestamp that other tools and scripts write into the names of snapshots, such as
 // `snapshot_2024-06-25_190035.db` (OpenShift), `db-2024-06-25_19-00` (Bitnami),
 // `etcd-2025-11-22_10:00:00` (kubespray), `etcd-snapshot-node1-1716800000` (RKE2, k3s), or any common output format
 // of `date`.

@@ -9,8 +9,6 @@ import { crashPoint } from '../../util/runtime/crash-points.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { Clearance } from './clearance.ts';
 
-// § Removes one backup from one store. src/retention decides whether the backup may be removed.
-
 export interface KeptObject extends Refusal {
   readonly key: string;
 }
@@ -203,7 +201,7 @@ export async function deleteAll(store: Store, keys: readonly string[], signal: A
   return { removed, kept };
 }
 
-// § Every removal checks here whether an operator or another process has changed something since the store was listed. A
+// Every removal checks here whether an operator or another process has changed something since the store was listed. A
 // removal deletes the manifest, then checks, and puts the manifest back if there is an objection. `hold` works in the
 // opposite order: it writes the hold, then checks for the manifest. So at least one of the two always detects the
 // other.

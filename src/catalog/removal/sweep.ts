@@ -17,9 +17,6 @@ import type { Backup, Catalog } from '../types.ts';
 import type { Clearance } from './clearance.ts';
 import { checkRemoval, deleteAll, isPublished, type KeptObject, listHoldFacts, type RemovalRequest } from './remove.ts';
 
-// § Removes this cluster's objects that a crash left behind, once they are older than the grace period. The catalog
-// reports other unexpected objects in `anomalies`.
-
 export interface SweepClusterOptions {
   /** Its catalog must cover all the cluster's stores, because a check is orphaned only if no store has its backup. */
   readonly clearance: Clearance;
@@ -188,7 +185,7 @@ function idsElsewhere({ backups, anomalies }: Catalog, store: string): Set<strin
   ]);
 }
 
-// § Puts back the manifest of a held backup if a removal was killed after deleting the manifest.
+// Puts back the manifest of a held backup if a removal was killed after deleting the manifest.
 
 /**
  * A removal that read the holds just before a new hold was written deletes the data within this time. Data that remains
