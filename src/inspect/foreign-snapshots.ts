@@ -10,9 +10,6 @@ import { count, shortList } from '../util/plural.ts';
 import { command, quote } from '../util/quote.ts';
 import { abortAfter } from '../util/timeouts.ts';
 
-// § Explains a store without backups by what it holds instead: the snapshots of another tool, or backups below another
-// prefix. Only names and sizes are used, because foreign objects are never read.
-
 /** A bucket may hold millions of unrelated objects. */
 const MAX_OBJECTS = 5_000;
 const MAX_LOCATIONS = 50_000;
@@ -121,7 +118,7 @@ function usageOf(kind: Store['kind'], address: string): string {
   return kind === 'local' ? usage : `${downloadHint(address)}. Then ${usage}`;
 }
 
-// § Snapshot files are read only from this host.
+// Snapshot files are read only from this host.
 
 const ADDRESS = /^([a-z][a-z0-9+]+):\/\/([^/]+)\/?(.*)$/is;
 

@@ -21,8 +21,6 @@ import { onlyKey } from './range.ts';
 import { inspectScratch } from './scratch.ts';
 import type { InspectProgress, KeyDirectory, KeyRange, OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
-// § Opens the keys of a snapshot through its key index, or by reading the whole file.
-
 /**
  * The caller closes the key directory before the snapshot.
  * @returns `indexed` if a lookup reads only a few blocks instead of the whole file
@@ -97,7 +95,7 @@ async function checkRevision({ backup, name, file }: OpenedSnapshot, signal: Abo
   );
 }
 
-// § Finds keys in a snapshot that has no key index. Each query builds a temporary index of the requested keys in one
+// Finds keys in a snapshot that has no key index. Each query builds a temporary index of the requested keys in one
 // sequential pass over the file, so that memory stays bounded and a compressed file is decoded only once.
 
 export interface ScanOptions {
@@ -178,7 +176,7 @@ function contains(outer: KeyRange, inner: KeyRange): boolean {
   return fromStart && (outer.to === undefined || (inner.to !== undefined && Buffer.compare(inner.to, outer.to) <= 0));
 }
 
-// § Streams an entire snapshot. A compressed snapshot is decoded as a stream, because reading it frame by frame needs more memory.
+// Streams an entire snapshot. A compressed snapshot is decoded as a stream, because reading it frame by frame needs more memory.
 
 const CHUNK_BYTES = 2 ** 20;
 

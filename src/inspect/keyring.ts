@@ -6,8 +6,6 @@ import { encryptionOf } from './display/kubernetes.ts';
 import { safeLine } from './display/text.ts';
 import { prefixRange } from './range.ts';
 
-// § Decrypts values that an API server has encrypted, for display. Plain values exist only in memory.
-
 /** Why a value stays encrypted. */
 interface Obstacle {
   readonly fault: DecryptFault | 'not-requested' | 'no-configuration';
@@ -65,7 +63,7 @@ export function keyFaultText(fault: DecryptFault, value: Buffer, source: string)
     : `the key ${name} is not among the keys of ${source}`;
 }
 
-// § Collects the objects that stay encrypted, so that one message and few commands cover them all.
+// Collects the objects that stay encrypted, so that one message and few commands cover them all.
 
 const MAX_GROUPS = 20;
 const MAX_KEYS = 100;

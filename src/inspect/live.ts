@@ -7,8 +7,6 @@ import { pushAll } from '../util/arrays.ts';
 import type { DiffSide, SideKey } from './diff.ts';
 import { displayKey } from './display/text.ts';
 
-// § Presents the running cluster as one side of a diff.
-
 type Pages = AsyncIterable<readonly KeyValue[]>;
 
 /** The snapshot with which the cluster is compared. */
@@ -82,7 +80,7 @@ function sideKeyOf({ key, createRevision, modRevision, version, lease }: KeyValu
   return { key, createRevision, modRevision, version, lease, valueBytes: undefined, value };
 }
 
-// § Reads the values of listed keys on demand. Each read also fetches the values that will probably be needed next.
+// Reads the values of listed keys on demand. Each read also fetches the values that will probably be needed next.
 
 export class LiveValues {
   readonly #live: Pick<LiveRange, 'get'>;

@@ -9,8 +9,6 @@ import { newerSchema } from '../mvcc/schema.ts';
 import { compareBigints, partitionPoint } from '../util/values.ts';
 import type { KeyEntry, KeyRevision, OpenedSnapshot } from './types.ts';
 
-// § The revisions that a snapshot contains, and the state of a key at one of them.
-
 export interface RevisionRange {
   /** The compact revision, or 1n if the history was never compacted. */
   readonly first: bigint;
@@ -61,7 +59,7 @@ export function liveAt(entry: KeyEntry, revision: bigint): KeyRevision | undefin
   return change === undefined || change.tombstone ? undefined : change;
 }
 
-// § Merges the changes to one key from one or more backups with the same history.
+// Merges the changes to one key from one or more backups with the same history.
 
 /** The interval in which a revision was written: later than `after`, and no later than `before`. Times are RFC 3339. */
 export interface TimeBracket {
@@ -139,7 +137,7 @@ export function bracketText({ after, before }: TimeBracket): string | undefined 
   return after === undefined ? undefined : `after ${seconds(after)}`;
 }
 
-// § Finds the revision just before keys were deleted, from all known changes to those keys. Pure.
+// Finds the revision just before keys were deleted, from all known changes to those keys. Pure.
 
 export interface CountedChange {
   readonly main: bigint;

@@ -24,8 +24,6 @@ import { downloadHint, isAddress, looksLikeSnapshot } from './foreign-snapshots.
 import { inspectScratch } from './scratch.ts';
 import type { OpenedSnapshot, OpenSnapshotOptions } from './types.ts';
 
-// § Opens a snapshot file: as etcdctl saves it, or compressed, zipped or encrypted. Reports the type of any other file.
-
 type FileOptions = Pick<OpenSnapshotOptions, 'identities' | 'signal' | 'scratchDirectory' | 'note' | 'progress'> & {
   /** Holds the contents of a zip or gzip file. Default: an unencrypted file in the scratch directory. */
   readonly scratch?: Scratch;
@@ -222,7 +220,7 @@ async function* counted(chunks: AsyncIterable<Buffer>, report: (bytes: number) =
   }
 }
 
-// § Identifies files that are not snapshots by their first bytes, so that the error can name the mistake.
+// Identifies files that are not snapshots by their first bytes, so that the error can name the mistake.
 
 export interface ForeignKind {
   readonly what: string;

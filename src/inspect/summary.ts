@@ -3,8 +3,6 @@ import { displayKey } from './display/text.ts';
 import { changeAt } from './revisions.ts';
 import type { KeyEntry } from './types.ts';
 
-// § Reports database usage by key prefix, as `du` does for a disk. Memory use does not depend on the number of keys.
-
 export interface PrefixSize {
   /** Undefined for the sum of the smallest prefixes. */
   readonly prefix: Buffer | undefined;
@@ -101,7 +99,7 @@ function noCounts(): Counts {
   return { keys: 0, liveBytes: 0, historyRecords: 0, historyBytes: 0 };
 }
 
-// § Sums counts by group. To bound memory, the smallest groups are merged when there are too many.
+// Sums counts by group. To bound memory, the smallest groups are merged when there are too many.
 
 export interface Group<Counts> {
   /** Undefined for the group that merges many small groups. */

@@ -15,8 +15,6 @@ import type { KeyDirectory, KeyEntry, KeyRange } from '../types.ts';
 import type { Keep, KeysWithHistory, Past } from './past.ts';
 import { type Deletion, isExact, type KeyState } from './timeline.ts';
 
-// § Searches for objects that were deleted shortly before their namespace, as Helm and Flux do.
-
 export interface ContentsQuery {
   readonly registry: string;
   readonly namespace: string;
@@ -179,7 +177,7 @@ function absentState(name: string, main: bigint): ObjectState {
   return { name, main, kind: 'absent', counts: false };
 }
 
-// § Finds the objects that were deleted in a range of revisions, from their states in reverse order. Pure.
+// Finds the objects that were deleted in a range of revisions, from their states in reverse order. Pure.
 //
 // Example: the range is 41 to 60. Backup B has revisions 50 to 60, with the tombstone of `web` at 55, so `web` was intact
 // until 54. Backup A ends at 30, and also has `app`, which B lacks. So `app` was intact until 30, and gone by 50.

@@ -10,8 +10,6 @@ import type { KeyRange } from '../types.ts';
 import type { Keep, KeysWithHistory, Past, ReadablePoint } from './past.ts';
 import { type Deletion, isExact, type KeyState, Timeline } from './timeline.ts';
 
-// § Searches for the last deletion of one key or Kubernetes object.
-
 export interface KeyQuery {
   readonly key: Buffer;
   readonly keyring: Keyring;
@@ -156,8 +154,6 @@ class KeySearch {
 function absentAt(main: bigint): KeyState {
   return { main, kind: 'absent', createRevision: 0n };
 }
-
-// § Searches for the last state before keys with a prefix, or objects of a kind, were deleted.
 
 export interface RangeDeletion extends Deletion {
   readonly keys: number;

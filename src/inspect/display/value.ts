@@ -15,8 +15,6 @@ import {
 } from './kubernetes.ts';
 import { isText, safeLine, safeLines } from './text.ts';
 
-// § Formats values for a terminal and masks secrets.
-
 /** `sealed`: encrypted by the Kubernetes API server. */
 export type ContentKind = 'empty' | 'text' | 'json' | 'kubernetes' | 'sealed' | 'binary';
 
@@ -167,7 +165,7 @@ function printableAscii(bytes: Buffer): string {
   return Array.from(bytes, (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '.')).join('');
 }
 
-// § Indents JSON. Operates on the text, to preserve numbers beyond 2^53 and the order of fields.
+// Indents JSON. Operates on the text, to preserve numbers beyond 2^53 and the order of fields.
 
 /** In deeper documents, lines would be mostly indentation. */
 const MAX_INDENT_DEPTH = 100;
@@ -222,7 +220,7 @@ function newline(depth: number): string {
   return `\n${INDENT.repeat(depth)}`;
 }
 
-// § Masks Kubernetes Secrets, detected by key or kind, and the RKE2 and k3s keys under `/bootstrap/`. When in doubt, a
+// Masks Kubernetes Secrets, detected by key or kind, and the RKE2 and k3s keys under `/bootstrap/`. When in doubt, a
 // value is masked, because a single flag reveals it.
 
 /** `secrets` as the first or second segment (`/registry/secrets/`), or anywhere before a namespace and a name. */

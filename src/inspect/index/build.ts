@@ -26,8 +26,6 @@ import { type PageScanOptions, type PagesInTree, scanInline, scanPages } from '.
 import type { RecordFields } from './record-fields.ts';
 import { ITEM_KEY, itemPage, REVISION_BYTES } from './sort-run.ts';
 
-// § Builds a key index: gets the records in file order, sorts them on disk, and writes the index. Memory is bounded.
-
 export interface BuildOptions {
   readonly subject: IndexSubject;
   /** The decoded snapshot. */
@@ -112,7 +110,7 @@ function isWithin(leaf: Buffer, { keyAt, keyEnd }: RecordFields, { from, to }: K
   return to === undefined || compareBytes(leaf, keyAt, keyEnd, to, 0, to.length) < 0;
 }
 
-// § Writes a key index from sorted items.
+// Writes a key index from sorted items.
 
 /** The bytes are valid until `write` returns or its promise resolves. */
 interface IndexSink {

@@ -15,8 +15,6 @@ import {
   type Run,
 } from './sort-run.ts';
 
-// § Sorts the records of a snapshot. Each full run is sorted in memory and written to disk, and all runs are merged at the end.
-
 /** Enough for 100 000 records with keys of 40 bytes. */
 const RUN_LENGTH = 8 * 2 ** 20;
 
@@ -198,7 +196,7 @@ function siftDown(heap: ItemCursor[]): void {
   heap[index] = item;
 }
 
-// § Sorts the items of a run by key and revision, five times as fast as with `Buffer.compare`. It packs four symbols and the
+// Sorts the items of a run by key and revision, five times as fast as with `Buffer.compare`. It packs four symbols and the
 // number of the item into 64 bits, which V8 sorts natively. Equal items continue with the next four symbols.
 
 /** A word has four symbols of 9 bits (0 = end of the key, else the byte plus one) and 24 bits for the number of the item. */

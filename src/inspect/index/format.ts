@@ -7,9 +7,6 @@ import { REVISION_LENGTH } from '../../mvcc/revision.ts';
 import { command } from '../../util/quote.ts';
 import type { KeyRevision } from '../types.ts';
 
-// § The format of a key index (docs/reference/formats.md, "Key index"): blocks of entries sorted by key, a list of the blocks, and a
-// footer. A reader needs the footer, the list and one block. The list has about 40 bytes for each block of 64 KiB.
-
 export const INDEX_VERSION = 1;
 export const FOOTER_LENGTH = 128;
 const MAGIC = Buffer.from('EWKEYIDX');
@@ -225,7 +222,7 @@ function readLease(cursor: VarintCursor): bigint | undefined {
   return new DataView(bytes.buffer, bytes.byteOffset).getBigInt64(at, true);
 }
 
-// § Unsigned varints as in protobuf, for numbers up to 2^53.
+// Unsigned varints as in protobuf, for numbers up to 2^53.
 
 /** 53 bits, seven in each byte. */
 export const MAX_VARINT_LENGTH = 8;

@@ -1,6 +1,7 @@
 /**
  * Reads all records of a database in one sequential pass. Walking the tree would jump between pages, and each jump
  * would fetch and decode a 1 MiB frame.
+ *
  * Which pages belong to the tree is known only after the last page. The scan therefore returns the records of every
  * page that looks like a leaf, and the caller drops the records of free pages at the end. Free pages have stale
  * content: errors in them must not stop the pass, and their length may be wrong. Each page is therefore checked
@@ -26,14 +27,6 @@ import type { Scratch, ScratchFile } from '../../mvcc/scratch.ts';
 import { partitionPoint } from '../../util/values.ts';
 import { noFields, readFields, type RecordFields } from './record-fields.ts';
 import type { ItemLocation } from './sort-run.ts';
-
-// § Reads all records of a database in one sequential pass. Walking the tree would jump between pages, and each jump
-// would fetch and decode a 1 MiB frame.
-//
-// Which pages belong to the tree is known only after the last page. The scan therefore returns the records of every
-// page that looks like a leaf, and the caller drops the records of free pages at the end. Free pages have stale
-// content: errors in them must not stop the pass, and their length may be wrong. Each page is therefore checked
-// separately.
 
 /** The bucket path, for error messages. */
 const PATH = ['key'];
@@ -256,7 +249,7 @@ function noRecord(id: number): Error {
   return damaged({ id, path: PATH }, 'it has an element that is not an etcd record');
 }
 
-// § Stores the children of all branch pages, including free pages that used to be branches. For an 8 GiB file these lists
+// Stores the children of all branch pages, including free pages that used to be branches. For an 8 GiB file these lists
 // can take gigabytes, so they spill to a scratch file, and only their offsets stay in memory.
 
 /** The number of children kept in memory: enough for a 1 GiB database without free pages. */

@@ -26,8 +26,6 @@ import {
   type LocatedRevision,
 } from './format.ts';
 
-// § Opens the key index of a backup.
-
 /**
  * @param values reads the values of the keys
  * @returns undefined for a snapshot file, or a backup without an index
@@ -77,9 +75,6 @@ async function asIndex<Result>(id: string, read: () => Promise<Result>): Promise
     throw damaged ? indexInvalid(error.message, id) : error;
   }
 }
-
-// § Reads a key index, fetching only the blocks that a lookup needs. Every value is checked against its record in the
-// snapshot, so a wrong index causes an error, never a wrong value.
 
 /** Far above etcd's request limit of 1.5 MiB. Keeps a damaged index from exhausting memory. */
 const MAX_RECORD_LENGTH = 256 * 2 ** 20;

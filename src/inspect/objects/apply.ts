@@ -9,8 +9,6 @@ import type { KubernetesObject, Pod } from '../../kubernetes/objects.ts';
 import { isBuiltInGroup } from '../../kubernetes/resources.ts';
 import type { StoredObject } from '../../kubernetes/types.ts';
 
-// § The order in which `kubectl apply` succeeds, and the objects that Kubernetes creates itself.
-
 /** Dependencies come first. */
 const FIRST = [
   'Namespace',
@@ -135,7 +133,7 @@ function hasFinished(object: Pod): boolean {
   return objectsOf(conditions).some(({ type, status }) => status === 'True' && (type === 'Complete' || type === 'Failed'));
 }
 
-// § Groups the instructions for many Kubernetes objects, so that each sentence is shown once.
+// Groups the instructions for many Kubernetes objects, so that each sentence is shown once.
 
 /** The comments in the YAML have what exceeds these limits. */
 const MAX_SENTENCES = 20;

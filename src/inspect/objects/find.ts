@@ -19,7 +19,7 @@ import { onlyKey, prefixRange } from '../range.ts';
 import type { KeyRange } from '../types.ts';
 import { type ApiServer, DEFAULT_NAMESPACE, type ObjectSelection } from './registry.ts';
 
-// § Resolves the Kubernetes kinds that a user names, among built-in kinds and the custom resources defined in the same data.
+// Resolves the Kubernetes kinds that a user names, among built-in kinds and the custom resources defined in the same data.
 
 const DEFINITIONS = RESOURCES.find(({ kind }) => kind === 'CustomResourceDefinition')!;
 
@@ -91,7 +91,7 @@ function sharedLength(a: string, b: string): number {
   return length;
 }
 
-// § Finds the key of one Kubernetes object, and suggests where else a missing object could be.
+// Finds the key of one Kubernetes object, and suggests where else a missing object could be.
 
 export interface FoundObject {
   readonly resource: Resource;
@@ -164,7 +164,7 @@ export function unknownKind(text: string, source: string): WardenError {
   });
 }
 
-// § The key ranges of a database that hold the objects of given kinds, or of a namespace.
+// The key ranges of a database that hold the objects of given kinds, or of a namespace.
 
 export interface ResourceRange {
   /** Undefined for custom resources. */

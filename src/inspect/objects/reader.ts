@@ -5,8 +5,6 @@ import type { Json, JsonObject, StoredObject } from '../../kubernetes/types.ts';
 import { contentOf } from '../../kubernetes/writes.ts';
 import { yamlOf } from '../../kubernetes/yaml.ts';
 
-// § Renders stored Kubernetes objects as text. Loaded lazily, because the field table is large.
-
 /** @returns undefined for a value that is not an object, or that Kubernetes has encrypted */
 export function readObject(value: Buffer): StoredObject | undefined {
   const stored = decodeStored(value);
@@ -27,7 +25,7 @@ export function objectLines(data: JsonObject): string[] {
     .split('\n');
 }
 
-// § Compares two versions of an object field by field. Ignores fields that change on every write.
+// Compares two versions of an object field by field. Ignores fields that change on every write.
 
 export interface ChangedField {
   /** The field path, such as `spec.template.spec.containers[web].image`. */

@@ -13,10 +13,6 @@ import { safeLine } from '../display/text.ts';
 import { afterPrefix, prefixRange } from '../range.ts';
 import type { KeyRange } from '../types.ts';
 
-// § Detects the prefixes under which API servers store their objects: `/registry` for Kubernetes, `/kubernetes.io` and
-// `/openshift.io` for OpenShift (storagePrefix in its configuration), or any custom `--etcd-prefix`. Hosted control planes,
-// such as Kamaji's, keep many API servers in one etcd.
-
 /** The data of one API server. */
 export interface ApiServer {
   readonly side: DiffSide;

@@ -7,8 +7,6 @@ import type { ServerKeys } from '../encryption-configurations.ts';
 import { keyFaultText } from '../keyring.ts';
 import { type Owner, ownersOf, secretPlaceOf } from '../objects/owners.ts';
 
-// § Collects what can go wrong with the Kubernetes objects of a put. It keeps no decrypted value.
-
 const MAX_OWNED_SECRETS = 20;
 
 export class ObjectReview {
@@ -41,7 +39,7 @@ export class ObjectReview {
   }
 }
 
-// § Checks whether the API server could read the values that are put back. One that it cannot read breaks every list of its kind.
+// Checks whether the API server could read the values that are put back. One that it cannot read breaks every list of its kind.
 
 export type Readability =
   | { readonly kind: 'readable'; readonly plain: Buffer }

@@ -8,8 +8,6 @@ import { liveAt } from '../revisions.ts';
 import type { KeyDirectory, KeyEntry, KeyRange, KeyRevision } from '../types.ts';
 import { readValues, type UnreadValue, unreadValueOf } from '../values.ts';
 
-// § Types for putting keys from a backup back into a live cluster.
-
 /** A key that differs between the backup and the live cluster. */
 export interface Change {
   readonly kind: 'added' | 'changed';
@@ -62,8 +60,6 @@ export interface Put {
   readonly outcome: 'put' | 'already-there' | 'conflict' | 'failed' | 'not-tried';
   readonly reason?: string;
 }
-
-// § Compares the keys of a backup with a live cluster and lists the changes that putting them back would make. Writes nothing.
 
 /** All changes are held in memory, and the user must review them. Beyond this limit, a full restore is the better choice. */
 const MAX_CHANGES = 100_000;
@@ -241,7 +237,7 @@ export function leaseAfter({ lease, liveLease }: Change): bigint {
   return lease === 'keep' ? liveLease : lease;
 }
 
-// § Narrows a large range down to the keys that may change. It reads the cluster in pages, while a plan sends a request per key.
+// Narrows a large range down to the keys that may change. It reads the cluster in pages, while a plan sends a request per key.
 
 /** Fewer keys are read one by one in a fraction of a second. */
 const MIN_KEYS = 1_000;

@@ -6,8 +6,6 @@ import type { KeyValue } from '../../mvcc/key-value.ts';
 import { Groups, PREFIX_DEPTH, prefixOf } from '../summary.ts';
 import { type Levels, type Origin, originOf, Origins } from './origin.ts';
 
-// § Estimates from the live keys who wrote how much: etcd counts the writes to each key since its creation.
-
 export interface LiveKeyCounts {
   readonly keys: number;
   /** The size of the keys and values. */

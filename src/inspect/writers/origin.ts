@@ -4,8 +4,6 @@ import { locationOfKey, type ObjectLocation, resourceOfKey, RESOURCES } from '..
 import { writerOf } from '../../kubernetes/writes.ts';
 import { prefixOf } from '../summary.ts';
 
-// § Attributes a write: in Kubernetes to a kind, a namespace and a writer, otherwise to its key prefix.
-
 export type Origin = { readonly prefix: Buffer; readonly kind?: undefined } | ObjectOrigin;
 
 export interface ObjectOrigin extends ObjectLocation {
@@ -50,7 +48,7 @@ export function originOf(name: string): Origin {
   return { kind, namespace, writer: writer ?? undefined, ...(registry === null ? {} : { registry }) };
 }
 
-// § Learns the custom prefixes of API servers from a stream of keys and values.
+// Learns the custom prefixes of API servers from a stream of keys and values.
 
 /** Decoding is slow, so the search stops after this many objects that revealed no prefix. */
 const MAX_FAILED_SEARCHES = 10_000;
@@ -91,7 +89,7 @@ function registryAbove(key: Buffer, value: Buffer): string | undefined {
     });
 }
 
-// § Merges the rows of a summary, because a client that writes a little to many places would otherwise rank last.
+// Merges the rows of a summary, because a client that writes a little to many places would otherwise rank last.
 
 interface Row {
   readonly origin: Origin | undefined;

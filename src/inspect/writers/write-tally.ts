@@ -7,8 +7,6 @@ import type { Revision } from '../../mvcc/revision.ts';
 import { Groups } from '../summary.ts';
 import { type Levels, type Origin, originOf, Origins } from './origin.ts';
 
-// § Sums change log entries by origin, in bounded memory.
-
 export interface Written {
   /** The number of writes, including deletions. */
   readonly writes: number;
