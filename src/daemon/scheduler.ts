@@ -11,8 +11,6 @@ import { ClusterController, type ClusterStatus, type ControllerPorts } from './c
 import { initCounters } from './cluster/job-metrics.ts';
 import { configurationFor } from './jobs/child-process.ts';
 
-// § Drives all configured clusters: it calls each controller's `tick` whenever work may be due.
-
 const OBSERVE_INTERVAL_MS = 60_000;
 /**
  * The pause after each iteration, as a multiple of its duration, which limits CPU use with many clusters. The loop
@@ -175,7 +173,7 @@ function settingsOf(name: string, config: Config): string {
     .digest('hex');
 }
 
-// § The metrics as one cluster's controller sees them. A job or a probe may end long after a reload has removed its
+// The metrics as one cluster's controller sees them. A job or a probe may end long after a reload has removed its
 // cluster or store. Nothing would update or remove the series that it then sets, so they would alert permanently.
 
 interface ClusterMetrics extends Metrics {

@@ -29,8 +29,6 @@ import type { Logger } from '../telemetry/logger.ts';
 import { command } from '../util/quote.ts';
 import { withTimeout } from '../util/timeouts.ts';
 
-// § What the daemon does first when it runs in an etcd pod.
-
 export interface StartupContext {
   readonly config: Config;
   /** Returns the current configuration, because the credentials of a store may arrive after the pod has started. */
@@ -100,7 +98,7 @@ async function bootstrap(pod: SidecarPod, context: StartupContext, onState: (sta
   }
 }
 
-// § Gives an empty volume its first data, but only on evidence that the cluster has never existed.
+// Gives an empty volume its first data, but only on evidence that the cluster has never existed.
 
 /** `blocked` needs an operator. `waiting` is normal while the pods of a new cluster start. */
 export type BootstrapState =
@@ -223,7 +221,7 @@ async function writeLines(path: string, lines: readonly string[]): Promise<void>
   await writeAtomically(path, (temporary) => writeNew(temporary, Buffer.from(`${lines.join('\n')}\n`)));
 }
 
-// § Decides from the reports of all pods what an empty volume may do. Pure.
+// Decides from the reports of all pods what an empty volume may do. Pure.
 
 export type Evidence =
   /** The cluster was created with this volume, which has never had data. */

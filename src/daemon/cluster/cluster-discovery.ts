@@ -25,9 +25,6 @@ import { protectionStateFile, ProtectionTracker } from './protection-tracker.ts'
 import { drillStateFile, knownClustersFile } from './state-files.ts';
 import { VerificationSchedule } from './verification-schedule.ts';
 
-// § Discovers clusters that have backups in the stores but are not configured. The status page shows them. With `watch`,
-// the daemon also evaluates, verifies and drills their backups.
-
 const INTERVAL_MS = 60 * 60_000;
 const WATCH_INTERVAL_MS = 15 * 60_000;
 const RETRY_MS = 60_000;
@@ -234,7 +231,7 @@ export class ClusterDiscovery {
   }
 }
 
-// § A cluster that is known only from its backups: it is not configured, and this daemon has no access to its etcd. With
+// A cluster that is known only from its backups: it is not configured, and this daemon has no access to its etcd. With
 // `watch`, its backups are evaluated, verified and drilled like those of a configured cluster.
 
 interface Schedules {

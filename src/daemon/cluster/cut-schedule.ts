@@ -19,9 +19,6 @@ import { recordAction } from './job-metrics.ts';
 import { isActive } from './leader-election.ts';
 import type { MemberWithQuota, Observation } from './observer.ts';
 
-// § Keeps history from filling the quota between the scheduled rounds. The less room a member has left, the more often it
-// is probed. Its cuts wait neither for other jobs nor for the cluster lock, because they pause no member.
-
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 60_000;
 
@@ -208,7 +205,7 @@ export class CutSchedule {
   }
 }
 
-// § Reads the size of one member between the daemon's probes of the whole cluster. One call on an open connection costs
+// Reads the size of one member between the daemon's probes of the whole cluster. One call on an open connection costs
 // so little that it can run every few seconds, and it never waits for a member that is down.
 
 type StatusClient = Pick<MemberClient, 'status' | 'close'>;
@@ -253,7 +250,7 @@ class SizeProbe {
   }
 }
 
-// § Logs the notices of maintenance rounds, and keeps their quota warnings for the findings. Rounds can be seconds apart,
+// Logs the notices of maintenance rounds, and keeps their quota warnings for the findings. Rounds can be seconds apart,
 // so each kind of notice is logged once a day.
 
 const REPEAT_MS = 24 * 3_600_000;

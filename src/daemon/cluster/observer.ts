@@ -29,8 +29,6 @@ import { maximum } from '../../util/arrays.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterContext } from './context.ts';
 
-// § Probes an etcd cluster at least once a minute, for metrics, readiness, the API and maintenance.
-
 export type Observe = (cluster: ClusterConfig, signal: AbortSignal, logger: Logger) => Promise<ClusterView>;
 
 /** Loads the etcd client on the first probe, so that an idle daemon needs less memory. */
@@ -391,7 +389,7 @@ function recordForecast(metrics: Metrics, cluster: string, found: QuotaForecast 
   else metrics.set('etcd_warden_etcd_quota_reached_timestamp_seconds', { cluster }, found.reachedMs / 1000);
 }
 
-// § Determines each member's quota with few requests. Since etcd 3.6.6, members report it in their status.
+// Determines each member's quota with few requests. Since etcd 3.6.6, members report it in their status.
 
 /** Reads the metrics endpoint of one member. */
 export type ReadQuota = (

@@ -13,9 +13,6 @@ import type { ClusterContext } from './context.ts';
 import type { LeadershipState } from './leader-election.ts';
 import { clusterStateFile, isTime, type StoreIds } from './state-files.ts';
 
-// § Tracks when the backups of a cluster last changed between healthy and unhealthy. This cannot be derived from the
-// stores alone, because retention removes most old backups.
-
 export interface ProtectionState {
   /** Whether the backups are healthy. The state file stores the field under this name. */
   readonly inOrder: boolean;
@@ -90,8 +87,6 @@ export function protectionStateFile(stateDir: string, cluster: string, storeIds?
     decode: ({ inOrder, sinceMs }) => (typeof inOrder === 'boolean' && isTime(sinceMs) ? { inOrder, sinceMs } : undefined),
   });
 }
-
-// § Selects the facts about the backups from the daemon's state.
 
 /** The part of `ClusterStatus` that is about the backups. */
 interface BackupStatus extends BackupFacts {

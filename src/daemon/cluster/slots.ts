@@ -1,5 +1,6 @@
 /**
- * Decides which scheduled backup to take. A slot is a time that matches the cron expression.
+ * Decides which scheduled backup or task to run. A slot is a time that matches the cron expression.
+ *
  * Each slot must run at most once, even if the wall clock jumps, so the state holds ranges of handled slots, not only
  * the last one. If a clock runs an hour ahead for a while, the daemon neither repeats slots when the clock is set back,
  * nor skips all slots until the wrong time has passed.
@@ -11,12 +12,6 @@ import { abortAfter } from '../../util/timeouts.ts';
 import { MAX_SLEEP_MS } from '../clock.ts';
 import type { ClusterContext } from './context.ts';
 import type { Candidacy } from './leader-election.ts';
-
-// § Decides which scheduled backup to take. A slot is a time that matches the cron expression.
-//
-// Each slot must run at most once, even if the wall clock jumps, so the state holds ranges of handled slots, not only
-// the last one. If a clock runs an hour ahead for a while, the daemon neither repeats slots when the clock is set back,
-// nor skips all slots until the wrong time has passed.
 
 /** Both ends are inclusive. All times are in Unix milliseconds. */
 export type Range = readonly [fromMs: number, toMs: number];
@@ -166,7 +161,7 @@ function jitter(slots: Slots, due: number, { jitterMs, random }: SlotContext): n
   return Math.floor(random() * Math.min(jitterMs, (next - due) / 2));
 }
 
-// § Learns from etcd when a scheduled backup was last stored. The stores do not show the backups in another host's directory.
+// Learns from etcd when a scheduled backup was last stored. The stores do not show the backups in another host's directory.
 
 const POLL_INTERVAL_MS = 20_000;
 
@@ -210,7 +205,7 @@ export class ServedSlots {
   }
 }
 
-// § Runs a scheduled task for one cluster, one run at a time.
+// Runs a scheduled task for one cluster, one run at a time.
 
 export class ScheduledTask {
   readonly #context: Pick<ClusterContext, 'logger' | 'stopping'>;

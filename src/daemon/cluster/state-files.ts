@@ -9,9 +9,6 @@ import type { DrillSummary } from '../../verify/drill-summary.ts';
 import { NO_CLUSTER } from '../jobs/registry.ts';
 import { EMPTY_SLOT_STATE, type Range, type SlotState } from './slots.ts';
 
-// § The files in the state directory that hold the daemon's state for each cluster. They are caches: if a file is
-// missing, damaged or from a different version, the daemon starts without it and recovers most of it from the stores.
-
 /** Returns `storeIdsOf` for the stores of the cluster, which a reload can change. */
 export type StoreIds = () => readonly string[];
 

@@ -16,8 +16,6 @@ import type { HungDisk } from './hung-disks.ts';
 import { type JobKind, type JobRequest, NO_CLUSTER } from './registry.ts';
 import type { ChildMessage, ParentMessage } from './serve-job.ts';
 
-// § Runs a job in a child process, and makes sure that the process exits.
-
 export interface ChildOptions {
   readonly job: JobRequest;
   /** Names the job in errors. Defaults to its kind and cluster. */
@@ -271,7 +269,7 @@ function crashed(name: string, code: number | null, signal: NodeJS.Signals | nul
   return new JobError('job-crashed', `${name} terminated with ${how} without a result${reason}`, { hint });
 }
 
-// § Selects the environment and configuration that a job's process receives. Other processes can read its environment in
+// Selects the environment and configuration that a job's process receives. Other processes can read its environment in
 // /proc, and crash reports copy it, so credentials are sent over IPC. NOTIFY_SOCKET and WATCHDOG_* stay with the
 // daemon, because systemd would mistake the job's messages for the daemon's.
 

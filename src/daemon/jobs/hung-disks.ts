@@ -16,8 +16,6 @@ import { formatDurationShort } from '../../util/units.ts';
 import type { Clock } from '../clock.ts';
 import { NO_CLUSTER } from './registry.ts';
 
-// § Connects the monitor of the stores' disks with the list of processes that are blocked on them.
-
 interface HangTrackerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,7 +43,7 @@ export function createHangTrackers(options: HangTrackerOptions): { readonly disk
   return { disks, abandonedJobs };
 }
 
-// § Detects hung disks of local stores. The daemon itself never touches them, because a process in uninterruptible sleep
+// Detects hung disks of local stores. The daemon itself never touches them, because a process in uninterruptible sleep
 // cannot be killed. Instead, one child process per store writes a small file. While a disk hangs, that process stays
 // blocked on it, and no job may use the store.
 
@@ -209,7 +207,7 @@ export class DiskMonitor {
   }
 }
 
-// § Tracks job processes that cannot be killed. They no longer occupy a queue slot, but may still modify a store.
+// Tracks job processes that cannot be killed. They no longer occupy a queue slot, but may still modify a store.
 
 const POLL_INTERVAL_MS = 5_000;
 

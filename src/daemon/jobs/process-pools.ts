@@ -21,7 +21,7 @@ import {
 } from './child-process.ts';
 import type { ChildMessage, ParentMessage } from './serve-job.ts';
 
-// § Small jobs reuse the process of an earlier job, because starting a process costs more time and memory than their work.
+// Small jobs reuse the process of an earlier job, because starting a process costs more time and memory than their work.
 
 /** The jobs of one cluster follow each other within seconds. */
 const LINGER_MS = 10_000;
@@ -86,7 +86,7 @@ function readAnonymousRss(pid: number | undefined): number {
   return Number(kib ?? 0) * 1024;
 }
 
-// § Decides which clusters share a change log recorder process. Its only thread reads TLS files synchronously, so
+// Decides which clusters share a change log recorder process. Its only thread reads TLS files synchronously, so
 // clusters whose files are on a different disk get their own process. If that disk hangs, the other clusters continue.
 
 /** A process that crashes within this time may be in a crash loop caused by one cluster. */
@@ -166,7 +166,7 @@ export function disksOf(config: Pick<Config, 'stateDir'>, cluster: ClusterConfig
   return [...needed].sort().join(' ');
 }
 
-// § One child process that hosts many jobs, concurrently or in sequence. It starts with the first job.
+// One child process that hosts many jobs, concurrently or in sequence. It starts with the first job.
 
 export interface HostedJobOptions extends Pick<
   ChildOptions,

@@ -10,7 +10,7 @@ import { exitProcess } from '../../util/runtime/exit.ts';
 import { BUILD_ID } from './build-id.ts';
 import { type JobRequest, JOBS } from './registry.ts';
 
-// § The IPC messages between the daemon and a job's process. The job refuses to start unless both are the same build:
+// The IPC messages between the daemon and a job's process. The job refuses to start unless both are the same build:
 // after an upgrade, the old daemon starts jobs of the new build until it is restarted.
 
 /** Never change the shape of `error`: daemons of other versions read it too. */
@@ -56,8 +56,6 @@ export type ParentMessage =
   | { readonly type: 'stop' }
   | { readonly type: 'hangs'; readonly folders: readonly string[] }
   | { readonly type: 'to'; readonly id: string; readonly message: StartMessage | { readonly type: 'stop' } };
-
-// § The job's side of the IPC channel: it receives the job, runs it, sends one result and exits.
 
 /** If the daemon dies, the job gets this long to abort uploads and remove temporary files. */
 const ORPHAN_GRACE_MS = 5_000;

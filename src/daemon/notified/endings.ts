@@ -16,9 +16,6 @@ import { awaitsRecheck, isCheckedByStandby, MAINTENANCE_CODES } from '../status/
 import { type KeeperContext, RecordKeeper } from './record-keeper.ts';
 import { DAEMON_SUFFIX, type Entry, isSameEntry } from './records.ts';
 
-// § Ends the problems that the notifier does not follow: those of an earlier process, of a timer, and of a removed
-// cluster. The records never hold back a notification.
-
 interface EndingsContext extends KeeperContext {
   readonly host: Host;
   readonly inPod: boolean;
@@ -197,7 +194,7 @@ function isClusterless({ record, notice }: Entry): boolean {
   return record.endsWith(DAEMON_SUFFIX) && CLUSTERLESS_CODES.has(notice.code);
 }
 
-// § Decides which daemon ends a recorded problem: one that would find it, if it still existed. Pure.
+// Decides which daemon ends a recorded problem: one that would find it, if it still existed. Pure.
 
 export interface DaemonFacts {
   readonly config: Pick<Config, 'clusters' | 'stores'>;

@@ -40,8 +40,6 @@ export class JobResults {
   }
 }
 
-// § Derives from the jobs of a single run which of its parts succeeded, and its exit code.
-
 /** The first part that failed sets the exit code. The backup comes first, because only its failure justifies a retry. */
 const PARTS = ['backup', 'maintenance', 'verification', 'copies', 'retention'] as const;
 

@@ -31,8 +31,6 @@ import { notify, quotaConditionsOf, uncheckedByParts, withFailedParts } from './
 import { hasFailed, JobResults, maintenanceNoticesOf, type Part, partsOf } from './parts.ts';
 import { problemsOfSingleRun, type RunProblems } from './run-problems.ts';
 
-// § Implements `run --once`: the daemon's controllers and job queue, without its scheduler, leader election and listeners.
-
 export interface OnceRequest {
   readonly clusters: readonly ClusterConfig[];
   readonly inPod: boolean;
@@ -230,7 +228,7 @@ async function assess(
   return conditionsOf([status], ready, { [status.cluster]: [...findings, ...ofDisks] });
 }
 
-// § A store that hangs costs a job about ten minutes of retries. Six jobs can follow a backup, and a timer starts no run
+// A store that hangs costs a job about ten minutes of retries. Six jobs can follow a backup, and a timer starts no run
 // while one is active. So a store that has failed the backup gets one attempt per request for the rest of the run.
 
 /** A backup fails with one of these if no store responds. */

@@ -15,8 +15,6 @@ import type { Metrics } from '../../telemetry/metrics.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { deadEndpointFindings, deadVoterFindings, transientFindings } from './findings.ts';
 
-// § Selects the problems for which the daemon sends notifications.
-
 const UNSENDABLE_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'never'));
 const IMMEDIATE_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'at-once'));
 const DELAYED_CODES: ReadonlySet<string> = new Set(codesWhere(({ notify }) => notify === 'if-lasting'));
@@ -86,7 +84,7 @@ function severityOf(code: string): Condition['severity'] {
   return texts[code]?.verdict === 'warn' ? 'warning' : 'critical';
 }
 
-// § Decides which problems of a cluster could not be checked. Notifications and `etcd_warden_finding` do not resolve those.
+// Decides which problems of a cluster could not be checked. Notifications and `etcd_warden_finding` do not resolve those.
 // A check that the configuration turns off is not among them: its problems would never end. Pure.
 
 type Problem = Omit<AbsentProblem, 'severity'>;

@@ -16,8 +16,7 @@ import type { Logger } from '../../telemetry/logger.ts';
 import type { ClusterStatus } from '../cluster/controller.ts';
 import { backupFactsOf } from '../cluster/protection-tracker.ts';
 
-// § Assesses a cluster from the daemon's in-memory state, without querying etcd or a store.
-
+/** Queries neither etcd nor a store. */
 export function assessStatus(status: ClusterStatus, nowMs: number, mode: MonitoringFacts['mode'] = 'confirmed'): Assessment {
   const { backupsOff, observation, succession, maintenance, failedProbe, recording, doctorRun } = status;
   const doctorFindings = doctorRun?.checks.flatMap(({ findings }) => findings) ?? [];
@@ -55,7 +54,7 @@ export function transientFindings({ maintenance, ...status }: ClusterStatus): Fi
   return [...(status.backupsOff === true ? [] : evaluateAttempts(status)), ...maintenanceFindings(maintenance)];
 }
 
-// § Adds next steps to the daemon's findings, the same ones that `doctor` and `status` show.
+// Adds next steps to the daemon's findings, the same ones that `doctor` and `status` show.
 
 type Advice = typeof import('../../doctor/advice.ts') &
   typeof import('../../doctor/rolling/command-builders.ts') &

@@ -6,7 +6,7 @@ import { runTaskJob, type TaskContext } from './context.ts';
 import type { InventoryTask } from './inventory.ts';
 import { hasWaitingBackups } from './stored-backups.ts';
 
-// § Removes old backups, and reports what could not be removed.
+// Removes old backups, and reports what could not be removed.
 
 export class PruneTask {
   readonly #context: TaskContext;
@@ -58,7 +58,7 @@ export class PruneTask {
   }
 }
 
-// § Removes the leftovers of crashed jobs, once a day.
+// Removes the leftovers of crashed jobs, once a day.
 
 /** A sweep skips recent files, so the leftovers of a crash must age first. */
 const SWEEP_INTERVAL_MS = 24 * 60 * 60_000;

@@ -9,7 +9,7 @@ import { runTaskJob, type TaskContext } from './context.ts';
 import type { InventoryTask } from './inventory.ts';
 import { countMissingCopies, hasWaitingBackups } from './stored-backups.ts';
 
-// § Completes missing copies in the background, because that may take hours, and tracks the stores that are behind.
+// Completes missing copies in the background, because that may take hours, and tracks the stores that are behind.
 
 interface CopyEvents {
   /** The backups that were waiting for a copy may now be pruned. */
@@ -114,7 +114,7 @@ export class CopyTask {
   }
 }
 
-// § Builds missing key indexes, and verifies the backups in which that finds damage.
+// Builds missing key indexes, and verifies the backups in which that finds damage.
 
 export class KeyIndexTask {
   readonly #context: TaskContext;
@@ -176,7 +176,7 @@ function meansDamage(code: ErrorCode): boolean {
   return ERRORS[code].exit === ERRORS['verification-failed'].exit;
 }
 
-// § Requests the proofs that could not be made when their backups were taken.
+// Requests the proofs that could not be made when their backups were taken.
 
 export class ProofTask {
   readonly #context: TaskContext;
@@ -215,7 +215,7 @@ export class ProofTask {
   }
 }
 
-// § The active daemon joins the segments of the change log. A standby uploads those that it recorded while it was active.
+// The active daemon joins the segments of the change log. A standby uploads those that it recorded while it was active.
 
 export class ChangeLogTask {
   readonly #context: TaskContext;

@@ -1,6 +1,6 @@
 /**
- * Runs the tasks that follow the backups of one cluster, in the order of `#runAsActive`. Each task has its own file
- * and its own state. A failed task is retried in the next run.
+ * Runs the tasks that follow the backups of one cluster, in the order of `#runAsActive`. Each task has its own state.
+ * A failed task is retried in the next run.
  */
 import type { BackupResult } from '../../../backup/backup.ts';
 import type { InventoryBackup } from '../../../backup/inventory/inventory.ts';
@@ -15,9 +15,6 @@ import { ChangeLogTask, CopyTask, KeyIndexTask, ProofTask } from './completion.t
 import { type TaskContext, taskContextOf } from './context.ts';
 import { InventoryTask } from './inventory.ts';
 import { awaitsAcceptance, hasStoreError, hasUnlistedStore, NOTHING_STORED, type StoredBackups } from './stored-backups.ts';
-
-// § Runs the tasks that follow the backups of one cluster, in the order of `#runAsActive`. Each task has its own file
-// and its own state. A failed task is retried in the next run.
 
 /** Once one store has responded, the first inventory waits this long for the other stores. */
 const FIRST_INVENTORY_GRACE_MS = 10_000;
@@ -242,7 +239,7 @@ export class PostBackupTasks {
   }
 }
 
-// § Decides when the post-backup tasks run although no backup has ended. Pure.
+// Decides when the post-backup tasks run although no backup has ended. Pure.
 
 const INTERVAL_MS = 60 * 60_000;
 /** This is short because an operator who mounts a store's missing disk then waits for the status to recover. */
