@@ -20,9 +20,6 @@ import type {
 } from './planner/types.ts';
 import type { LastDone, MaintainRequest } from './types.ts';
 
-// § Updates and merges maintenance records. Two daemons, and the two copies (in etcd and in a file), can each have
-// different entries. Every entry therefore has a timestamp, and the newest one wins.
-
 export type Change =
   | { readonly kind: 'observed'; readonly mark?: RevisionMark | undefined; readonly lastRun?: MaintenanceHistory['lastRun'] }
   | { readonly kind: 'compacted-elsewhere'; readonly foreign: ForeignCompaction }
@@ -136,7 +133,7 @@ function newer<Entry extends { readonly atMs: number }>(a: Entry | undefined, b:
   return a === undefined || (b !== undefined && b.atMs > a.atMs) ? b : a;
 }
 
-// § Combines revision marks, and keeps their number small enough for a key in etcd.
+// Combines revision marks, and keeps their number small enough for a key in etcd.
 
 /** With this many, the gap between two marks stays below a third of their age, even after years. */
 export const MAX_MARKS = 96;
@@ -164,7 +161,7 @@ export function mergedMarks(a: readonly RevisionMark[] = [], b: readonly Revisio
   return marks.length === 0 ? undefined : marks;
 }
 
-// § Selects the observations that a round records for later rounds.
+// Selects the observations that a round records for later rounds.
 
 type Request = Pick<MaintainRequest, 'work' | 'withoutDaemon'>;
 

@@ -28,11 +28,6 @@ import type {
 } from './planner/types.ts';
 import { type Change, EMPTY_HISTORY, historyOf, merged, withChange, withoutEntriesAfter } from './record-entries.ts';
 
-// § The maintenance record: when the cluster was last compacted and disarmed, when and how fast each member was
-// defragmented, the last failure, and the times of revisions. It is stored in etcd, so that all processes share it, and
-// in the state directory, because etcd rejects writes under NOSPACE. It only spaces steps out, predicts their duration
-// and dates revisions, so a problem with the record never stops a round.
-
 export interface RecordOptions {
   /** The cluster name. */
   readonly name: string;
@@ -189,7 +184,7 @@ async function readRecordFile(path: string): Promise<string | undefined> {
   return head?.toString();
 }
 
-// § The maintenance record as JSON, in etcd and in the state directory:
+// The maintenance record as JSON, in etcd and in the state directory:
 //
 //   { "schema": 1, "clusterId": "<hex>", "compaction": { "atMs", "revision": "<decimal>", "newest"?, "oneOff"? },
 //     "defrags": { "<member ID, hex>": { "atMs", "tookMs", ... } }, "disarmedMs", "failure": { "atMs", "count", "rule", "reason" },

@@ -27,8 +27,6 @@ import { marksOf, readStoredTimes } from './revision-times.ts';
 import { samplesFile } from './samples.ts';
 import type { MaintainRequest, Observation, Samples } from './types.ts';
 
-// § Opens what a round needs: the clients, the maintenance record, and a probe that gathers all facts for the planner.
-
 /** Clients keep filling the database, so a cut hardly waits for the stores. */
 const CUT_STORE_TIMEOUT_MS = 2_000;
 
@@ -136,7 +134,7 @@ function growthReaderOf({ growth, withoutDaemon }: MaintainRequest): (state: Clu
   };
 }
 
-// § Derives the growth of the last minutes from the daemon's samples, so that every probe on its host can warn of it.
+// Derives the growth of the last minutes from the daemon's samples, so that every probe on its host can warn of it.
 
 /** Two of the daemon's regular samples. */
 const WINDOW_MS = 20 * 60_000;
@@ -161,7 +159,7 @@ export function recentGrowthOf(samples: Samples, { clusterId, members, nowMs }: 
   };
 }
 
-// § Finds the last revision in a cluster's change log. Compaction must not go past it.
+// Finds the last revision in a cluster's change log. Compaction must not go past it.
 
 /** A running recorder saves its state more often than this. */
 const MAX_STATE_AGE_MS = 60_000;

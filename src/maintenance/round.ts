@@ -19,10 +19,6 @@ import { moveLeader } from './steps/move-leader.ts';
 import { nameOf, settle, type StepContext, type StepOutcome, unexpectedResult } from './steps/step-context.ts';
 import type { ActionResult, Observation, RoundResult } from './types.ts';
 
-// § One round of maintenance: probe the cluster, plan, run one step, and probe again. Each step may change the cluster,
-// so every plan is used for one step only. The round ends when nothing is left to do, when a rule refuses, or when a
-// step has an unexpected result.
-
 export interface RoundOptions {
   readonly cluster: string;
   readonly request: RoundRequest;
@@ -263,7 +259,7 @@ async function recordFailure(
   return { cluster, outcome: 'failed', actions, plan: last, failure: { code, message, hint } };
 }
 
-// § Tracks how long a round waits for an obstacle to clear, and for the members to settle. All times are `performance.now()`.
+// Tracks how long a round waits for an obstacle to clear, and for the members to settle. All times are `performance.now()`.
 
 class RoundWaits {
   readonly #timings: StepContext['timings'];

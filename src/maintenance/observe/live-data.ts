@@ -10,8 +10,6 @@ import { type KeyValue, parseKeyValue } from '../../mvcc/key-value.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { ClusterState, TopWriter } from '../planner/types.ts';
 
-// § Measures the live keys of a cluster near its quota: their total size, the largest prefixes, and the largest writer.
-
 const SHOWN_PREFIXES = 4;
 /** From this share of the keys on, the others are assumed to be alike. */
 const MIN_COVERAGE = 0.25;
@@ -121,7 +119,7 @@ function sourceOf({ members }: Pick<ClusterState, 'members'>): string | undefine
   return members.filter(({ reachable }) => reachable).toSorted((a, b) => rank(a) - rank(b))[0]?.endpoint;
 }
 
-// § Determines who fills the history, from its latest revisions. The live keys alone cannot show that: they lack what a
+// Determines who fills the history, from its latest revisions. The live keys alone cannot show that: they lack what a
 // client has deleted again, and they count every renewal of a lease since its creation.
 
 /** Half of the limit in etcd/kv/pages.ts, because clients keep writing until etcd starts the replay. */
@@ -216,7 +214,7 @@ async function tallyWrites(
   return tally;
 }
 
-// § Estimates the size of a defragmented database from its live keys. Two values of 1.5 KB fill a 4 KiB page, for example. Pure.
+// Estimates the size of a defragmented database from its live keys. Two values of 1.5 KB fill a 4 KiB page, for example. Pure.
 
 const PAGE_BYTES = 4096;
 const PAGE_HEADER_BYTES = 16;

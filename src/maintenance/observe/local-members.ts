@@ -14,8 +14,6 @@ import { isErrno } from '../../util/errno.ts';
 import { nameText } from '../../util/names.ts';
 import { withTimeout } from '../../util/timeouts.ts';
 
-// § Finds the members of a cluster that run on this host.
-
 const SEARCH_TIMEOUT_MS = 10_000;
 
 export interface LocalMembers {
@@ -51,7 +49,7 @@ function lacksIdentity({ complete, name, peerUrls, clientUrls }: Launch): boolea
   return !complete && (name === undefined || peerUrls.length + clientUrls.length === 0);
 }
 
-// § Finds the disks of the members that this process can see: on this host, mounted by the chart, or through the other sidecars.
+// Finds the disks of the members that this process can see: on this host, mounted by the chart, or through the other sidecars.
 
 /** The chart's DaemonSet mounts the data directory of its node here. */
 const NODE_DATA_DIR = join(VOLUME_PATH, 'node');

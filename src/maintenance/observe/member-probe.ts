@@ -13,8 +13,6 @@ import type { MaintenanceHistory, MemberGauges, MemberState } from '../planner/t
 import { type MetricsReading, quotaOf } from './metrics-parser.ts';
 import type { MetricsReader } from './metrics.ts';
 
-// § Observes one member: its status, its metrics, and whether it is compacting.
-
 export interface MemberProbeContext {
   readonly access: ClusterAccess;
   readonly metrics: MetricsReader;
@@ -216,7 +214,7 @@ const ABSENT = {
   leader: 0n,
 } as const;
 
-// § Interprets consecutive readings of one member's /metrics.
+// Interprets consecutive readings of one member's /metrics.
 
 /** etcd always keeps one read transaction open. */
 const BASELINE_OPEN_READS = 1;

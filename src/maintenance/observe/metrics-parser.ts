@@ -7,9 +7,6 @@ import type { MemberStatus } from '../../etcd/types.ts';
 import { DEFAULT_QUOTA, quotaBytesOf } from '../../platform/quota-setting.ts';
 import type { Quota } from '../planner/types.ts';
 
-// § Extracts about twenty values from the 2 000 lines of a member's /metrics as they stream in.
-// test/integration/maintenance/observation.test.ts checks which etcd version has which series.
-
 /** Each value is the sum over its series, or undefined if the member has no such series. */
 type MetricValues = Readonly<Record<(typeof SERIES_FIELDS)[number][1], number | undefined>>;
 

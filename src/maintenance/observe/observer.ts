@@ -31,9 +31,6 @@ import type { ReadDisks } from './local-members.ts';
 import { type ObservedMember, probeMember, probeTargetsOf } from './member-probe.ts';
 import { openMetrics } from './metrics.ts';
 
-// § Observes everything that the planner needs to know about a cluster. A probe changes nothing. Each call has a deadline
-// of at most two seconds, so that a blocked member shows up as slow instead of delaying the probe.
-
 export interface ObserverOptions {
   readonly cluster: ClusterConfig;
   readonly access: ClusterAccess;
@@ -225,7 +222,7 @@ function newest(revisions: readonly (bigint | undefined)[]): bigint | undefined 
   return revisions.reduce((max, one) => (one !== undefined && (max === undefined || one > max) ? one : max), undefined);
 }
 
-// § Finds the shortest lease of the cluster's clients, which limits how long the whole cluster may pause.
+// Finds the shortest lease of the cluster's clients, which limits how long the whole cluster may pause.
 
 /** The leader lists the leases in the order of their expiry (Leases in lease/lessor.go), so the short ones come first. */
 const MAX_LEASES = 100;

@@ -1,5 +1,6 @@
 /**
  * Chooses the next member to defragment: followers first, starting with the one that has the most free space.
+ *
  * The leader is defragmented last. A member serves no requests during defragmentation. A blocked leader still sends
  * heartbeats, because raft does not need the database for them. No other member takes over, so no lease is renewed in
  * the whole cluster. The leader therefore waits until all other members are done, transfers leadership to a healthy
@@ -52,13 +53,6 @@ import {
   type View,
   viewOf,
 } from './view.ts';
-
-// § Chooses the next member to defragment: followers first, starting with the one that has the most free space.
-//
-// The leader is defragmented last. A member serves no requests during defragmentation. A blocked leader still sends
-// heartbeats, because raft does not need the database for them. No other member takes over, so no lease is renewed in
-// the whole cluster. The leader therefore waits until all other members are done, transfers leadership to a healthy
-// voter, and is defragmented as a follower.
 
 /** An operator must see these refusals even if there is nothing to defragment. */
 export const CRITICAL_RULES: ReadonlySet<Rule> = new Set<Rule>(['corrupt-alarm', 'members-disagree', 'no-quorum', 'disk-filled']);
@@ -134,7 +128,7 @@ function defragment({ member, why }: Candidate, leads: boolean): Action {
   return { kind: 'defrag', member: member.id, why: why!, predictedMs: predictedPauseMs(member), gainBytes: freeBytes(member), leads };
 }
 
-// § Determines which members should be defragmented, and what prevents that for each of them.
+// Determines which members should be defragmented, and what prevents that for each of them.
 
 /**
  * Why members are considered. `routine`: the daemon selects members that cross a threshold. `worthwhile`: an operator
@@ -332,7 +326,7 @@ function outsideWindow(member: MemberState, view: View): readonly RuleCheck[] {
   ];
 }
 
-// § etcd rejects Defragment on a learner. But a learner applies every write, and its NOSPACE alarm stops the whole cluster.
+// etcd rejects Defragment on a learner. But a learner applies every write, and its NOSPACE alarm stops the whole cluster.
 
 /** Whether the member is a learner that is near its quota, and that maintenance would shrink if it could. */
 export function isBloatedLearner(member: MemberState, policy: Policy): boolean {
@@ -358,7 +352,7 @@ export function learnerRemedy({ id, name, version }: MemberState): string {
   return `${offline}; or make it a voter first: \`${command('etcd-warden', 'member', 'promote', memberArgument(name, id))}\``;
 }
 
-// § Explains why etcd's own fragmentation alert fires for a member, although maintenance is meant to prevent that.
+// Explains why etcd's own fragmentation alert fires for a member, although maintenance is meant to prevent that.
 
 /** The alert and its condition are from contrib/mixin/alerts/alerts.libsonnet in etcd. */
 export const FRAGMENTATION_ALERT = 'etcdDatabaseHighFragmentationRatio';

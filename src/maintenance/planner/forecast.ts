@@ -4,8 +4,6 @@ import { DAY_MS } from '../../util/units.ts';
 import { MIN_RATE_SPAN_MS } from './quota/growth.ts';
 import { freeBytes } from './thresholds.ts';
 
-// § Predicts from its recent growth when a member will reach its quota.
-
 export interface SizeSample {
   readonly timeMs: number;
   readonly dbSize: number;
@@ -99,7 +97,7 @@ function thinned(points: readonly Point[]): readonly Point[] {
   return points.filter((_, index) => (points.length - 1 - index) % step === 0);
 }
 
-// § Measures how fast a file grows although it has free pages. A large value needs adjacent pages, so it does not fit
+// Measures how fast a file grows although it has free pages. A large value needs adjacent pages, so it does not fit
 // into the gaps that small values have left. Limiting the bytes in use then does not limit the file.
 //
 // This rate tells when a file needs a defragmentation. A cut needs an amount instead, at once and for the fullest

@@ -19,8 +19,6 @@ import {
   whyDegraded,
 } from './view.ts';
 
-// § Rules about the state of the members, and about tasks that other clients run on them.
-
 interface GaugeRule {
   readonly rule: RuleCheck['rule'];
   readonly gauge: Exclude<keyof MemberGauges, 'startedMs'>;
@@ -229,7 +227,7 @@ function learners(view: View): readonly RuleCheck[] {
   });
 }
 
-// § A voter that is cut off from its peers still responds to Status, with the size and the revision that it had then. It
+// A voter that is cut off from its peers still responds to Status, with the size and the revision that it had then. It
 // adds nothing to the quorum, and applies no compaction. Maintenance treats it like a member that does not respond.
 
 /** No election takes this long while the other voters have a leader. */

@@ -30,9 +30,6 @@ import {
   whyDegraded,
 } from './view.ts';
 
-// § Rules for the cluster as a whole. One refusal stops the step, but every rule is evaluated, so that --dry-run can show
-// all of them. The most important rules come first.
-
 /** The backoff after a failed round. It doubles with each further failure. */
 const BACKOFF = { firstMs: 5 * 60_000, maxMs: 6 * 3_600_000 };
 /** The cluster rejects writes, so wait only as long as an election or a restart takes. */
@@ -120,7 +117,7 @@ function quorumAtRisk(view: View): RuleCheck {
   });
 }
 
-// § Rules for the daemon while it recovers from NOSPACE with voters down. The remaining members are often a bare
+// Rules for the daemon while it recovers from NOSPACE with voters down. The remaining members are often a bare
 // majority, so each defragmentation briefly pauses the cluster. But the cluster rejects writes anyway, and the others
 // may be down for days.
 
@@ -181,7 +178,7 @@ function downText(down: View['down']): string {
   return `${namesOf(down)} ${plural(down.length, 'is', 'are')} down`;
 }
 
-// § With one or two voters, a defragmentation pauses the whole cluster. These rules decide when that is acceptable.
+// With one or two voters, a defragmentation pauses the whole cluster. These rules decide when that is acceptable.
 
 /** Patroni demotes its primary after `retry_timeout`, which by default is a third of its lease. */
 const LEASE_SHARE = 1 / 3;
@@ -231,7 +228,7 @@ function deadlinesOf({ state: { leases, kubernetes } }: View): readonly Deadline
   return deadlines.sort((a, b) => a.ms - b.ms);
 }
 
-// § A defragmentation writes a second copy of the database next to the first. If the disk fills up, the copy can stay
+// A defragmentation writes a second copy of the database next to the first. If the disk fills up, the copy can stay
 // behind, and etcd can no longer write its WAL.
 
 /** The copy can be larger than the bytes in use, because etcd fills its pages to 90 % at most. */
@@ -279,7 +276,7 @@ export function diskFilled(view: View): readonly RuleCheck[] {
   return [refusedCheck('disk-filled', `${message}; automatic defragmentation is paused`, { member: name, hint })];
 }
 
-// § Rules about known bugs in etcd versions. The table of bugs is in src/etcd/known-bugs.ts.
+// Rules about known bugs in etcd versions. The table of bugs is in src/etcd/known-bugs.ts.
 
 /** Returns warnings about all members. `forbiddenFor` refuses individual members. */
 function versionGates(purpose: Purpose, view: View): readonly RuleCheck[] {

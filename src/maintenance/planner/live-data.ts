@@ -6,8 +6,6 @@ import { isTooFullInRecovery, safeLimitText, sizesInRecovery } from './threshold
 import type { ClusterState, MemberState } from './types.ts';
 import { type ManualCommands, namesOf, refusedCheck, type RuleCheck, type View } from './view.ts';
 
-// § Determines whether live keys or their history fill a cluster. Compaction removes only history.
-
 type LiveData = NonNullable<ClusterState['live']>;
 
 /** The page estimate may be this much too high. */
@@ -128,7 +126,7 @@ export function contentText({ live, members, revision, compactRevision, marks, n
   return `${used}, and ${history} (${count(changes, 'revision')}, ${age})`;
 }
 
-// § Estimates the average size of a member's records, which etcd does not report. A record is one version of one key.
+// Estimates the average size of a member's records, which etcd does not report. A record is one version of one key.
 
 /** The default of --max-txn-ops. */
 const MAX_RECORDS_PER_REVISION = 128;

@@ -24,8 +24,6 @@ import {
   withClockSetBack,
 } from './view.ts';
 
-// § Chooses the next step of a round, or explains why there is none. plan.ts then adds commands to the hints.
-
 /** This is enough for a nine-member cluster, which needs 22 steps. */
 const MAX_STEPS = 40;
 
@@ -203,7 +201,7 @@ function harmlessOnly({ action, checks }: Decision, reasons: readonly RuleCheck[
   return { ...(isUseful ? { action } : {}), checks: mergeChecks(checks, reasons), reasons };
 }
 
-// § Simulates the cluster state after a step, for dry runs. Real rounds probe the cluster instead.
+// Simulates the cluster state after a step, for dry runs. Real rounds probe the cluster instead.
 
 /** Each step advances the clock, so that steps of this round can be distinguished from earlier ones. */
 const STEP_MS = 1;

@@ -10,9 +10,6 @@ import { draftPlan } from './next-step.ts';
 import type { ClusterState, Gate, Plan, Policy, Refusal, RoundRequest, Rule, Work } from './types.ts';
 import { isZeroId, type ManualCommands, type RuleCheck, viewOf } from './view.ts';
 
-// § Plans a round. The plan depends only on the cluster state. Two daemons that observe the same state choose the same
-// step, so they never defragment two members concurrently, even without a lock.
-
 export function plan(state: ClusterState, policy: Policy, request: RoundRequest): Plan {
   const { refusals, gates, ...draft } = draftPlan(state, policy, request);
   const commands = manualCommandsOf(state, policy);
@@ -23,7 +20,7 @@ export function plan(state: ClusterState, policy: Policy, request: RoundRequest)
   };
 }
 
-// § Determines which commands an operator can run now. All code that suggests a maintenance command uses this module, so
+// Determines which commands an operator can run now. All code that suggests a maintenance command uses these functions, so
 // that no suggested command is refused.
 
 /** What an operator must resolve before any command can clear NOSPACE. */

@@ -5,8 +5,6 @@ import { formatBytes, formatDurationShort } from '../../util/units.ts';
 import type { AlarmState, ClusterState, MemberState, Policy, Quota } from './types.ts';
 import { byId, type View } from './view.ts';
 
-// § Determines whether a member is near its quota or has too much free space.
-
 export interface Sizes {
   readonly dbSize: number;
   readonly dbSizeInUse: number;
@@ -159,7 +157,7 @@ export function crossedThresholds(
   return found;
 }
 
-// § Describes the limits in messages. A limit that comes from an option names it, and a guess says that it is one.
+// Describes the limits in messages. A limit that comes from an option names it, and a guess says that it is one.
 
 /** Returns text such as `its quota of 2.00 GiB`. */
 export function quotaText(source: Quota['source'], bytes: number): string {

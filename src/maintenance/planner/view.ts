@@ -4,8 +4,6 @@ import { memberArgument } from '../../util/names.ts';
 import { command } from '../../util/quote.ts';
 import type { Action, AlarmState, ClusterState, Gate, MemberState, Policy, RoundRequest, Rule } from './types.ts';
 
-// § What all rules need to know about the cluster, computed once.
-
 export interface View {
   readonly state: ClusterState;
   readonly policy: Policy;
@@ -150,8 +148,6 @@ export function namesOf(members: readonly MemberState[]): string {
     .map(({ name }) => name)
     .join(', ');
 }
-
-// § The verdict of one rule on one step, and the decision that follows from several verdicts.
 
 /** `defrag` includes the leadership transfer. `orphans` means disarming the alarms of removed members. */
 export type Purpose = 'defrag' | 'compaction' | 'disarm' | 'orphans';

@@ -1,8 +1,10 @@
 /**
  * Compacts the history, and waits until every member has freed its space.
+ *
  * etcd responds when one member has deleted the old revisions, but the others may still be working (apply.go). The same
  * compaction is therefore requested again from each member, which responds when it is done. If a member cannot be
  * queried, its bytes in use must stop falling.
+ *
  * Even then the bytes in use are stale. etcd reads them at the start of a transaction (backend.go, begin), and freed
  * pages count only after up to three more commits. While clients write, those follow within a moment. Otherwise the
  * last three revisions are compacted one at a time: each compaction is a commit on every member, and etcd allows it
@@ -21,17 +23,6 @@ import { holdsPages } from '../planner/quota/cut.ts';
 import { pastCutOf } from '../planner/quota/depth.ts';
 import type { Action, ClusterState, MemberState } from '../planner/types.ts';
 import { memberOf, nameOf, type StepContext, type StepOutcome, unexpectedResult, withStepClient } from './step-context.ts';
-
-// § Compacts the history, and waits until every member has freed its space.
-//
-// etcd responds when one member has deleted the old revisions, but the others may still be working (apply.go). The same
-// compaction is therefore requested again from each member, which responds when it is done. If a member cannot be
-// queried, its bytes in use must stop falling.
-//
-// Even then the bytes in use are stale. etcd reads them at the start of a transaction (backend.go, begin), and freed
-// pages count only after up to three more commits. While clients write, those follow within a moment. Otherwise the
-// last three revisions are compacted one at a time: each compaction is a commit on every member, and etcd allows it
-// under NOSPACE. But each also scans all keys.
 
 /** A cut waits for the slower members as long as the first one took, and at least this long. */
 const MIN_GRACE_MS = 2_000;
@@ -242,7 +233,7 @@ async function withProgress<T>(context: StepContext, message: string, work: () =
   }
 }
 
-// § Follows the writes of clients, because etcd updates its bytes in use only when it commits.
+// Follows the writes of clients, because etcd updates its bytes in use only when it commits.
 
 /** Freed pages count only after up to this many commits. */
 const STALE_COMMITS = 3;
@@ -298,7 +289,7 @@ function fastestVoterOf({ members }: ClusterState): MemberState | undefined {
   return serving.toSorted((a, b) => a.readMs! - b.readMs!)[0];
 }
 
-// § Reports what a compaction has freed. A member that sends a snapshot, as for a backup, frees nothing until that ends.
+// Reports what a compaction has freed. A member that sends a snapshot, as for a backup, frees nothing until that ends.
 
 interface FreedSpace {
   /** The most bytes that a member has freed. */

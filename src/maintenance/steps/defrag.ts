@@ -20,11 +20,6 @@ import { lagOf } from '../planner/view.ts';
 import type { ActionResult } from '../types.ts';
 import { memberOf, type StepClient, type StepContext, type StepOutcome, unexpectedResult, withStepClient } from './step-context.ts';
 
-// § Defragments one member, which pauses it. The call is sent once, on a dedicated connection.
-// The member continues even if the call is canceled, times out or fails (etcd, maintenance.go, Defragment). The step
-// therefore ends only when the member has served a linearizable read, even if the call failed. Only a timer gives up
-// earlier, to report a NOSPACE recovery that a snapshot reader may block.
-
 type Defrag = Extract<Action, { kind: 'defrag' }>;
 
 /** A defragmentation is overdue after this many times its predicted time, whichever process started it. */
@@ -308,7 +303,7 @@ function refuseNewCorrupt(before: ClusterState, after: ClusterState): void {
   );
 }
 
-// § Measures how long a member serves no requests during its defragmentation. The duration of the call does not show
+// Measures how long a member serves no requests during its defragmentation. The duration of the call does not show
 // that: with the NonBlockingDefrag feature gate (etcd #22425), a member copies its database in the background and pauses
 // only at the end.
 
@@ -347,7 +342,7 @@ function startPauseMeter(client: Pick<StepClient, 'linearizableRead'>, signal: A
   };
 }
 
-// § Waits until a member is serving again after its defragmentation.
+// Waits until a member is serving again after its defragmentation.
 
 /**
  * Waits until the member serves a linearizable read and has caught up. An unresponsive member may still be

@@ -2,29 +2,34 @@
  * Removes the oldest history before the quota is reached. Such a compaction is a *cut*. It begins when the bytes in use
  * reach a *limit*, and aims at a *target* below it. A round compacts as far as should be enough, measures the result,
  * and takes further steps until enough is free. etcd reuses the freed pages, so no defragmentation is needed.
+ *
  * An example, which cut.test.ts replays. Sizes are percentages of a quota of 2 GiB. A daemon starts when live data takes
  * 20 and history 50. Revisions up to 600 created the live keys, and those up to 5600 are the history. Clients overwrite
  * keys with 0.1 per second, and from 120 s on with 1 per second. *Expected* is the growth until the daemon can act again.
- * time    file   in use   expected   limit   target   decision
- * 55 s   75.5   75.5      3.2       80.0    72.5     none              (1)
- * 104 s   80.4   80.4      3.4       80.0    72.5     compact to 896    (2)
- * 105 s   80.5   77.5      3.4       80.0    72.5     compact to 1411   (3)
- * 106 s   80.5   72.5      3.4       80.0    72.5     none              (4)
- * 127 s   80.9   80.9     22.2       72.2    65.7     compact to 3001   (5)
- * 128 s   81.9   66.0     22.2       72.2    65.7     none
- * 135 s   81.9   73.0     27.5       66.9    61.0     compact to 4226   (6)
- * 136 s   81.9   61.7     27.5       66.9    61.0     none
+ *
+ *   time    file   in use   expected   limit   target   decision
+ *    55 s   75.5   75.5      3.2       80.0    72.5     none              (1)
+ *   104 s   80.4   80.4      3.4       80.0    72.5     compact to 896    (2)
+ *   105 s   80.5   77.5      3.4       80.0    72.5     compact to 1411   (3)
+ *   106 s   80.5   72.5      3.4       80.0    72.5     none              (4)
+ *   127 s   80.9   80.9     22.2       72.2    65.7     compact to 3001   (5)
+ *   128 s   81.9   66.0     22.2       72.2    65.7     none
+ *   135 s   81.9   73.0     27.5       66.9    61.0     compact to 4226   (6)
+ *   136 s   81.9   61.7     27.5       66.9    61.0     none
+ *
  * (1) The bytes in use have grown by 5, so a round counts the live data. Most of them are history, and it still fits.
  * (2) The limit is reached. 60 of history fit below it, and the target keeps 7/8 of that: 20 + 52.5. So about 8 must go.
- * The daemon has not seen the first 5600 revisions being written, and assumes that their 50 are spread evenly.
+ *     The daemon has not seen the first 5600 revisions being written, and assumes that their 50 are spread evenly.
  * (3) The first 600 revisions held no history, so the step freed only 3. That is below the limit, but not halfway to the
- * target, so the round takes another step.
+ *     target, so the round takes another step.
  * (4) The round ends. The file keeps its size, and new writes go to its free pages.
  * (5) The burst lowers the limit. History and the expected growth may fill 93 % of the 80 that the live data leaves,
- * so the limit is 20 + 74.4 - 22.2.
+ *     so the limit is 20 + 74.4 - 22.2.
  * (6) The measured rate is still catching up with the burst, so the limit falls further. The file has stopped growing,
- * and etcd has refused no write.
+ *     and etcd has refused no write.
+ *
  * There are nine marks on the quota. Those on the bytes in use lead to a cut, and those on the file to a defragmentation.
+ *
  * | mark | of                | name                   | in               | meaning                                               |
  * |------|-------------------|------------------------|------------------|-------------------------------------------------------|
  * | 25 % | in use            | EMPTY_SHARE            | growth.ts        | Below it, earlier growth is forgotten.                |
@@ -41,7 +46,9 @@
  * | 95 % | file              | ALMOST_FULL            | ../thresholds.ts | Even a small gain is worth a defragmentation. Three   |
  * |      |                   |                        |                  | or more voters keep no free pages for history.        |
  * | 99 % | file              | MAX_KEPT_FILE_SHARE    | ../free-pages.ts | One or two voters keep no free pages either.          |
+ *
  * There are five estimates of growth. A cut uses only `state.growth`, which is the first in a daemon and the second under a timer.
+ *
  * | estimate           | in                     | measures                             | serves                                      |
  * |--------------------|------------------------|--------------------------------------|---------------------------------------------|
  * | GrowthTracker      | growth.ts              | bytes in use, between probes         | when a daemon cuts, and how deep            |
@@ -49,8 +56,9 @@
  * | recentGrowthOf     | ../../recent-growth.ts | bytes in use, in samples of 20 min   | `live-data-grows`, without `state.growth`   |
  * | FileGrowthTracker  | ../file-growth.ts      | the file, while it has free pages    | an urgent defragmentation of 1 or 2 voters  |
  * | forecast           | ../forecast.ts         | both, in samples of a day by default | the quota forecast: reports and alerts only |
- * pressure.ts computes the limit and the target, from the sizes of cut.ts. depth.ts chooses the revision of a
- * step, and depth.ts evaluates it. This file decides whether the step runs, and notices.ts what operators are told.
+ *
+ * pressure.ts computes the limit and the target, from the settled sizes (see below). depth.ts chooses the revision of a
+ * step, and evaluates it. This file decides whether the step runs, and notices.ts what operators are told.
  */
 import { MAX_LAG } from '../../../etcd/cluster/voters.ts';
 import { maximum } from '../../../util/arrays.ts';
@@ -77,67 +85,6 @@ import {
 } from '../view.ts';
 import { depthOf, spareMsOf } from './depth.ts';
 import { hasHistoryWorthCutting, type Pressure, pressureOf } from './pressure.ts';
-
-// § Removes the oldest history before the quota is reached. Such a compaction is a *cut*. It begins when the bytes in use
-// reach a *limit*, and aims at a *target* below it. A round compacts as far as should be enough, measures the result,
-// and takes further steps until enough is free. etcd reuses the freed pages, so no defragmentation is needed.
-//
-// An example, which cut.test.ts replays. Sizes are percentages of a quota of 2 GiB. A daemon starts when live data takes
-// 20 and history 50. Revisions up to 600 created the live keys, and those up to 5600 are the history. Clients overwrite
-// keys with 0.1 per second, and from 120 s on with 1 per second. *Expected* is the growth until the daemon can act again.
-//
-//   time    file   in use   expected   limit   target   decision
-//    55 s   75.5   75.5      3.2       80.0    72.5     none              (1)
-//   104 s   80.4   80.4      3.4       80.0    72.5     compact to 896    (2)
-//   105 s   80.5   77.5      3.4       80.0    72.5     compact to 1411   (3)
-//   106 s   80.5   72.5      3.4       80.0    72.5     none              (4)
-//   127 s   80.9   80.9     22.2       72.2    65.7     compact to 3001   (5)
-//   128 s   81.9   66.0     22.2       72.2    65.7     none
-//   135 s   81.9   73.0     27.5       66.9    61.0     compact to 4226   (6)
-//   136 s   81.9   61.7     27.5       66.9    61.0     none
-//
-// (1) The bytes in use have grown by 5, so a round counts the live data. Most of them are history, and it still fits.
-// (2) The limit is reached. 60 of history fit below it, and the target keeps 7/8 of that: 20 + 52.5. So about 8 must go.
-//     The daemon has not seen the first 5600 revisions being written, and assumes that their 50 are spread evenly.
-// (3) The first 600 revisions held no history, so the step freed only 3. That is below the limit, but not halfway to the
-//     target, so the round takes another step.
-// (4) The round ends. The file keeps its size, and new writes go to its free pages.
-// (5) The burst lowers the limit. History and the expected growth may fill 93 % of the 80 that the live data leaves,
-//     so the limit is 20 + 74.4 - 22.2.
-// (6) The measured rate is still catching up with the burst, so the limit falls further. The file has stopped growing,
-//     and etcd has refused no write.
-//
-// There are nine marks on the quota. Those on the bytes in use lead to a cut, and those on the file to a defragmentation.
-//
-// | mark | of                | name                   | in               | meaning                                               |
-// |------|-------------------|------------------------|------------------|-------------------------------------------------------|
-// | 25 % | in use            | EMPTY_SHARE            | growth.ts        | Below it, earlier growth is forgotten.                |
-// | 50 % | in use            | WARNING_SHARE          | pressure.ts      | Above it, each 5 % of growth starts a round (1).      |
-// | 60 % | in use            | NOTICED_SHARE          | growth.ts        | Probes speed up, to notice a burst before this mark.  |
-// | 80 % | in use            | CUT_SHARE              | pressure.ts      | The usual limit (2). Much live data raises it.        |
-// | 93 % | in use + expected | MAX_ROOM_SHARE         | pressure.ts      | Caps the limit (5). Under Kubernetes, it alone sets   |
-// |      |                   |                        |                  | the limit. A share of the room beside the live data.  |
-// | 97 % | in use + expected | IMMINENT_SHARE         | pressure.ts      | A cut no longer waits for the change log or a running |
-// |      |                   |                        |                  | defragmentation, and doubts estimates of live data.   |
-// | 80 % | file              | maintenance.quotaShare | ../thresholds.ts | A defragmentation is due, unless history will refill  |
-// |      |                   |                        |                  | the free pages. NOSPACE is disarmed only below it,    |
-// |      |                   |                        |                  | or below 80 % if the option is lower.                 |
-// | 95 % | file              | ALMOST_FULL            | ../thresholds.ts | Even a small gain is worth a defragmentation. Three   |
-// |      |                   |                        |                  | or more voters keep no free pages for history.        |
-// | 99 % | file              | MAX_KEPT_FILE_SHARE    | ../free-pages.ts | One or two voters keep no free pages either.          |
-//
-// There are five estimates of growth. A cut uses only `state.growth`, which is the first in a daemon and the second under a timer.
-//
-// | estimate           | in                     | measures                             | serves                                      |
-// |--------------------|------------------------|--------------------------------------|---------------------------------------------|
-// | GrowthTracker      | growth.ts              | bytes in use, between probes         | when a daemon cuts, and how deep            |
-// | growthSinceLastRun | growth.ts              | bytes in use, between runs           | the same for a timer; `runs-too-rarely`     |
-// | recentGrowthOf     | ../../recent-growth.ts | bytes in use, in samples of 20 min   | `live-data-grows`, without `state.growth`   |
-// | FileGrowthTracker  | ../file-growth.ts      | the file, while it has free pages    | an urgent defragmentation of 1 or 2 voters  |
-// | forecast           | ../forecast.ts         | both, in samples of a day by default | the quota forecast: reports and alerts only |
-//
-// pressure.ts computes the limit and the target, from the sizes of cut.ts. depth.ts chooses the revision of a
-// step, and depth.ts evaluates it. This file decides whether the step runs, and notices.ts what operators are told.
 
 /** @returns undefined if the history fits */
 export function planCut(view: View): Decision | undefined {
@@ -249,7 +196,7 @@ export function inUseText({ member, inUseBytes, quotaBytes }: Pressure): string 
   return `${memberText(member.name)} has ${shareText(inUseBytes / quotaBytes)} of ${quotaText(member.quota.source, quotaBytes)} in use`;
 }
 
-// § After a compaction, some members report their old size for a while. That size would call for one cut after another.
+// After a compaction, some members report their old size for a while. That size would call for one cut after another.
 // But all members store the same data, so the others show what is left.
 
 /**

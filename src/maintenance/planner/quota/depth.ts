@@ -1,6 +1,7 @@
 /**
  * Chooses how deep one step of a cut goes. For each compaction etcd scans all keys, however little it removes, and
  * clients keep writing in the meantime.
+ *
  * Example: 30 % of the quota is history, and 10 % must go. The daemon has seen 20 % being written, from revision 9000
  * to 11000. With time for another step, the cut tries revision 9000, because the other 10 % should lie before it.
  * Without that time, it counts only on what was measured, and goes to revision 10000.
@@ -9,13 +10,6 @@ import { maximum } from '../../../util/arrays.ts';
 import type { ClusterState, CutStep, PastCut } from '../types.ts';
 import { bytesAt, measuredPartOf, type Point, revisionAt } from './growth.ts';
 import { fullestOf, type Pressure, pressureOf } from './pressure.ts';
-
-// § Chooses how deep one step of a cut goes. For each compaction etcd scans all keys, however little it removes, and
-// clients keep writing in the meantime.
-//
-// Example: 30 % of the quota is history, and 10 % must go. The daemon has seen 20 % being written, from revision 9000
-// to 11000. With time for another step, the cut tries revision 9000, because the other 10 % should lie before it.
-// Without that time, it counts only on what was measured, and goes to revision 10000.
 
 /** etcd scans 1000 keys at a time. After each batch it commits, and sleeps for 10 ms. */
 const SCAN_MS_PER_KEY = 0.03;
@@ -106,7 +100,7 @@ function sufficientRevisionOf({ historyBytes, excessBytes, measured, measuredByt
   return revisionAt(measured, mayBeLiveBytes + excessBytes);
 }
 
-// § Evaluates a step of a cut, from the cluster before and after it. Later steps and rounds decide by the result.
+// Evaluates a step of a cut, from the cluster before and after it. Later steps and rounds decide by the result.
 
 /** A step was in vain if it freed less than this share of what it should have. */
 const IN_VAIN_SHARE = 0.1;

@@ -2,8 +2,6 @@
 import type { ClusterState, Growth, MemberState, WrittenMark } from '../types.ts';
 import { fullestOf, hasGrownNotably, isUnderPressure, type Usage } from './pressure.ts';
 
-// § Measures how fast the bytes in use grow: between the probes of a daemon, or between the runs of a timer.
-
 /** The daemon probes often enough for a burst that would fill a whole quota in this time. */
 export const FASTEST_FILL_MS = 30_000;
 /** Such a burst is noticed before it has passed this share of the quota. */
@@ -154,7 +152,7 @@ export function growthSinceLastRun({ past, members, nowMs }: ClusterState): Grow
   return { bytesPerSecond: (addedBytes * 1000) / spanMs, horizonMs, addedBytes, sinceLastRunMs: spanMs };
 }
 
-// § Measures what clients write, from the bytes in use at each probe. A compaction lowers those bytes, and so hides writes.
+// Measures what clients write, from the bytes in use at each probe. A compaction lowers those bytes, and so hides writes.
 
 /** A few large writes within one second are not a rate. */
 export const MIN_RATE_SPAN_MS = 5_000;
@@ -240,7 +238,7 @@ export class WriteMeter {
   }
 }
 
-// § Maps revisions to bytes. etcd does not report the size of a range of revisions, but each probe of the daemon pairs a
+// Maps revisions to bytes. etcd does not report the size of a range of revisions, but each probe of the daemon pairs a
 // revision with the bytes in use.
 
 /** Marks closer than this share of the quota are merged. */
