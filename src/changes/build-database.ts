@@ -16,10 +16,6 @@ import { mainOf } from '../mvcc/revision.ts';
 import type { Scratch } from '../mvcc/scratch.ts';
 import { damaged, entryAt, PREFIX, revisionLengthAt, type SegmentEntry, type SegmentHeader } from './segments/frames.ts';
 
-// § Builds the database as it was at a revision other than that of a backup: first the records of the backup, then those
-// of the change log. etcd rebuilds its whole index from this bucket on startup, so the result is the same as if the
-// changes had been applied there.
-
 export interface BuildOptions {
   readonly base: Bolt;
   /** The newest revision of the base. */
@@ -235,7 +231,7 @@ async function* untilDamage(
   }
 }
 
-// § A database in a scratch file. It is written in one pass, but the two meta pages at its start are written last, so
+// A database in a scratch file. It is written in one pass, but the two meta pages at its start are written last, so
 // they stay in memory.
 
 export interface ScratchDatabase extends PageSink {

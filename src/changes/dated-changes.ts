@@ -7,8 +7,6 @@ import { type SegmentEntry, Tail } from './segments/frames.ts';
 import { type ReadSegmentOptions, readSegments } from './segments/read-segments.ts';
 import { chooseSegments, coverage, type StoredSegment } from './segments/segments.ts';
 
-// § Reads the change log in order, with the time of each change.
-
 export interface Dated<Kept> {
   readonly kept: Kept;
   /** The change had happened by this mark. Undefined within a very large transaction. */
@@ -82,7 +80,7 @@ async function* withTimeMarks<Kept>(
   for (const kept of waiting) yield { kept, by: undefined, after };
 }
 
-// § Reads the change log of a cluster from a given time, even if the cluster has been restored or replaced since.
+// Reads the change log of a cluster from a given time, even if the cluster has been restored or replaced since.
 
 /** Allows for clock skew between stores and hosts. */
 const CLOCK_SKEW_MS = 10 * 60_000;

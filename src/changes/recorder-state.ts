@@ -1,6 +1,8 @@
 /**
  * The local directory of a recorder holds the changes that are not in all stores yet:
- * <changes.folder>/<cluster>/<digest of endpoints and stores>-<digest of recipients>
+ *
+ *     <changes.folder>/<cluster>/<digest of endpoints and stores>-<digest of recipients>
+ *
  * Two daemons on one host may use one cluster name for two etcd clusters, so the name alone is not enough. Older segments
  * may lie in `<changes.folder>/<cluster>` itself.
  */
@@ -13,13 +15,6 @@ import { replaceSmallFile } from '../disk/small-file.ts';
 import { fromStoredNames, toStoredNames, type WithStoredNames } from '../format/stored-names.ts';
 import { compareBigints } from '../util/values.ts';
 import type { BreakReason } from './recorder/recording-report.ts';
-
-// § The local directory of a recorder holds the changes that are not in all stores yet:
-//
-//     <changes.folder>/<cluster>/<digest of endpoints and stores>-<digest of recipients>
-//
-// Two daemons on one host may use one cluster name for two etcd clusters, so the name alone is not enough. Older segments
-// may lie in `<changes.folder>/<cluster>` itself.
 
 type Locations = Pick<Config, 'stateDir' | 'stores'>;
 
@@ -52,7 +47,7 @@ function recipientsDigestOf({ encryption }: ClusterConfig): string {
   return shortDigestOf(encryption.recipients.toSorted());
 }
 
-// § `state.json` in the local directory of a recorder. With it, a recorder resumes even if no store responds.
+// `state.json` in the local directory of a recorder. With it, a recorder resumes even if no store responds.
 
 /** A request for a full backup. */
 export interface BackupNeed {

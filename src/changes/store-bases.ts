@@ -15,9 +15,6 @@ import { firstRevision, recoveryWindow, type RecoveryWindow, revisionClock, type
 import { type KeptChanges, windowStart } from './retention.ts';
 import { coverage, type RevisionRange } from './segments/segments.ts';
 
-// § Each store with the change log must be able to restore the recovery window alone. Its retention rules do not know
-// that, so this finds the base backups that it lacks. Pure.
-
 /** The recorded part of one generation. */
 interface History {
   readonly generationId: string;
@@ -141,7 +138,7 @@ function withoutHistory(base: BaseBackup): BaseBackup {
   return { ...base, first: base.revision };
 }
 
-// § Names the parts of the recovery window that `restore --at` may refuse: on this host, or from one store alone. Pure.
+// Names the parts of the recovery window that `restore --at` may refuse: on this host, or from one store alone. Pure.
 
 /** The window is shown in whole seconds. */
 const PRECISION_MS = 1000;

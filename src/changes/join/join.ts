@@ -31,7 +31,7 @@ import { writeEntries } from '../segments/write-entries.ts';
 import { findFirstDifference } from './compare.ts';
 import { hasPlainCopy, JOINING_DIRECTORY, readPlainCopy, trimPlainCopies } from './plaintext-copies.ts';
 
-// § The job that joins the change log segments of a cluster in each of its stores.
+// The job that joins the change log segments of a cluster in each of its stores.
 
 export interface JoinedStore extends JoinResult {
   /** A note about the store. */
@@ -78,7 +78,7 @@ export async function joinChanges(
   return results;
 }
 
-// § Decides which segments to join, so that a day of changes takes only tens of objects. Pure.
+// Decides which segments to join, so that a day of changes takes only tens of objects. Pure.
 
 interface JoinPlan<S> {
   /** Each group is a contiguous range of revisions, in order. */
@@ -144,9 +144,6 @@ function byRange(a: Joinable, b: Joinable): number {
   if (a.last !== b.last) return a.last > b.last ? -1 : 1;
   return a.key < b.key ? -1 : 1;
 }
-
-// § Joins the small segments of a store. The joined segment is written and read back before the small ones are deleted,
-// so that every change survives a crash.
 
 interface JoinOptions {
   /** The recorder's directory, which holds temporary files and the plaintext copies of encrypted segments. */

@@ -28,10 +28,6 @@ import { readPrefix } from '../segments/frames.ts';
 import { PENDING } from './segment-spool.ts';
 import { encodedSegmentOf, findOlderThan, LOCAL_SEGMENT_SUFFIX, RecorderGate, Uploads } from './uploads.ts';
 
-// § Leftovers are unsent changes in the other directories of this cluster name. They come from an older layout or
-// configuration, or from another daemon. Only a backup of their generation in our stores shows that they are ours: a
-// generation ID is random, whereas clones share their cluster ID. All other leftovers stay on disk.
-
 type Context = Pick<JobContext, 'config' | 'logger' | 'signal'>;
 type Role = 'active' | 'standby';
 
@@ -192,7 +188,7 @@ export async function readInheritedState(config: Config, cluster: ClusterConfig,
   return isAmbiguous ? undefined : candidates[0];
 }
 
-// § Uploads changes that this host recorded before another daemon became active, for example during a store outage. The
+// Uploads changes that this host recorded before another daemon became active, for example during a store outage. The
 // other daemon may have recorded only what etcd still had.
 
 export interface DeliveryResult {

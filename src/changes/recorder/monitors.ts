@@ -15,7 +15,7 @@ import type { BackupNeed } from '../recorder-state.ts';
 import { encodeHash } from '../segments/frames.ts';
 import { connectToCluster, type NewestBackup } from './start-position.ts';
 
-// § Periodically requests the hash of a member's data (HashKV) and records the response. A point-in-time restore can then
+// Periodically requests the hash of a member's data (HashKV) and records the response. A point-in-time restore can then
 // prove that it built the same data. HashKV blocks writes on the member, so the `proof` limits apply, and the cluster
 // lock keeps other work out.
 
@@ -80,7 +80,7 @@ export class Checkpoints {
   }
 }
 
-// § Detects changes to etcd's users and roles. Passwords cannot be read from etcd, only from a backup.
+// Detects changes to etcd's users and roles. Passwords cannot be read from etcd, only from a backup.
 
 /** Each query adds an entry to the raft log. */
 const POLL_INTERVAL_MS = 60_000;

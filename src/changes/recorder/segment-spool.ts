@@ -19,9 +19,6 @@ import { encodeEarlier, encodeHeader, encodeTime, SEGMENT_SCHEMA, type SegmentHe
 import { LeaseEntries, type Leases } from './leases.ts';
 import { LOCAL_SEGMENT_SUFFIX, type Uploads } from './uploads.ts';
 
-// § The spool of a recorder. It writes changes to a local segment, and every few seconds closes that segment and uploads
-// it. While the generation is unknown, closed segments wait in the `pending` directory.
-
 export interface SegmentSpoolOptions {
   readonly cluster: string;
   /** The cluster ID of the history to record, in hexadecimal. */
@@ -235,7 +232,7 @@ export class SegmentSpool {
   }
 }
 
-// § A local segment is the file to which changes are written immediately, before they are uploaded. It holds plaintext
+// A local segment is the file to which changes are written immediately, before they are uploaded. It holds plaintext
 // entries and is readable only by its owner. After a crash, everything up to its last time mark is intact, because a
 // mark follows the last change of a complete revision.
 

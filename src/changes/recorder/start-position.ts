@@ -20,8 +20,6 @@ import type { BreakReason } from './recording-report.ts';
 import type { Break } from './revision-chain.ts';
 import type { RecorderGate } from './uploads.ts';
 
-// § Reads what a recorder must know about the cluster and its backups before it starts.
-
 /**
  * Queries one member after a linearizable read, because a lagging member would look like a rollback. The read also
  * renews an expired auth token, which a watch cannot do. The client is that of a follower if possible, because the
@@ -86,7 +84,7 @@ export async function readBackups(
   };
 }
 
-// § Decides where a recorder starts or resumes, and whether a new backup is needed. Pure.
+// Decides where a recorder starts or resumes, and whether a new backup is needed. Pure.
 
 /** The newest usable backup of the current generation. */
 export interface NewestBackup {

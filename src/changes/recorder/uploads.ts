@@ -29,9 +29,6 @@ import { parseSegmentKey, type Segment, segmentKey } from '../segments/segments.
 import { SegmentWriter } from '../segments/signature.ts';
 import { unresolvedLeases } from './leases.ts';
 
-// § Uploads closed local segments: compresses and encrypts each one, then sends it to every store. An encoded segment
-// stays in the directory until all stores have it, whatever happens to the daemon.
-
 export interface UploadOptions {
   readonly cluster: string;
   readonly directory: string;
@@ -313,7 +310,7 @@ async function putOnce(store: Store, key: string, body: Buffer, signal: AbortSig
   }
 }
 
-// § Keeps the gate of the change log up to date. A recorder runs for hours, while other hosts start or stop encrypting.
+// Keeps the gate of the change log up to date. A recorder runs for hours, while other hosts start or stop encrypting.
 
 type Context = Pick<JobContext, 'config' | 'logger' | 'signal'>;
 

@@ -8,10 +8,6 @@ import { WardenError } from '../../errors.ts';
 import { parseFingerprint } from '../../format/fingerprint.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 
-// § The plaintext of a segment (docs/reference/formats.md) is a sequence of entries. Each entry starts with its length (four bytes,
-// little-endian) and a letter for its kind. Records are identical to those in etcd's `key` bucket, so a database can be
-// built from them without conversion.
-
 export interface SegmentHeader {
   readonly schema: number;
   readonly tool: string;
@@ -269,7 +265,7 @@ export function damaged(name: string, reason: string): WardenError {
   return new WardenError('changes-damaged', `the change log in ${name} is damaged: ${reason}`);
 }
 
-// § Fingerprints of the last changes in the change log. After a rollback, a cluster reuses revision numbers for different
+// Fingerprints of the last changes in the change log. After a rollback, a cluster reuses revision numbers for different
 // changes, so recording resumes only if the cluster still has these changes.
 
 /** The first record of a revision, as in etcd's `key` bucket. */

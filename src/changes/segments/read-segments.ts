@@ -14,8 +14,6 @@ import { completeEntries, readEntries, type SegmentEntry } from './frames.ts';
 import type { StoredSegment } from './segments.ts';
 import { readSignedDigest, verifyUnchanged } from './signature.ts';
 
-// § Reads stored segments. If a copy is damaged or unreadable, the next store is tried.
-
 export interface ReadSegmentOptions {
   readonly stores: readonly Store[];
   readonly identities: readonly string[] | undefined;
@@ -164,7 +162,7 @@ function unreadable({ key, first, last }: StoredSegment, cause: Error): WardenEr
   });
 }
 
-// § Fetches small segments ahead of their reader. An hour of changes has 180 of them, and each costs a round trip.
+// Fetches small segments ahead of their reader. An hour of changes has 180 of them, and each costs a round trip.
 
 /** The store of one copy of a segment, or its stand-in that has the bytes in memory. */
 export type SegmentCopy = Pick<Store, 'name' | 'stream'>;

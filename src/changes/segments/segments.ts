@@ -1,6 +1,8 @@
 /**
  * Segments hold the changes of a contiguous range of revisions. Their names encode the range:
- * <cluster>/changes/<generation ID>/<first>-<last>-<random>.zst[.age]
+ *
+ *     <cluster>/changes/<generation ID>/<first>-<last>-<random>.zst[.age]
+ *
  * The revisions have 19 digits, so that names sort by them. Segments may overlap, for example when
  * two daemons recorded at the same time: within one generation, the same revision is always the same
  * change.
@@ -10,14 +12,6 @@ import { isGenerationId, isSuffix, newSuffix, type RandomBytes } from '../../for
 import { DAMAGE_MARK_SUFFIX } from '../../format/object-keys.ts';
 import type { Store } from '../../store/types.ts';
 import { compareBigints } from '../../util/values.ts';
-
-// § Segments hold the changes of a contiguous range of revisions. Their names encode the range:
-//
-//     <cluster>/changes/<generation ID>/<first>-<last>-<random>.zst[.age]
-//
-// The revisions have 19 digits, so that names sort by them. Segments may overlap, for example when
-// two daemons recorded at the same time: within one generation, the same revision is always the same
-// change.
 
 export interface Segment {
   readonly key: string;
@@ -132,8 +126,6 @@ export function overlappingPairs<S extends RevisionRange>(segments: readonly S[]
 function byFirst(a: RevisionRange, b: RevisionRange): number {
   return compareBigints(a.first, b.first) || compareBigints(a.last, b.last);
 }
-
-// § Lists the change log of a cluster across all stores.
 
 /** A segment and the stores that hold it, in configuration order. */
 export interface StoredSegment extends Segment {
