@@ -11,9 +11,6 @@ import type { Logger } from '../telemetry/logger.ts';
 import { type Address, bind } from './address.ts';
 import { type HttpResponse, problem, rawResponse, send } from './response.ts';
 
-// § An HTTP listener that withstands many idle connections and slow, huge or malformed requests. It ignores request bodies.
-// The handler and the certificate can change while the socket stays bound.
-
 export interface Request {
   readonly method: string;
   /** The path is not percent-decoded. */
@@ -175,8 +172,6 @@ function drain(request: IncomingMessage): void {
   });
 }
 
-// § The open connections of a listener.
-
 /** The grace period for in-flight requests when the listener closes. */
 const CLOSE_GRACE_PERIOD_MS = 1_000;
 
@@ -237,7 +232,7 @@ class OpenConnections {
   }
 }
 
-// § Limits how fast one client's requests reach node:http, and how long the client may take. node:http processes a 64 KiB
+// Limits how fast one client's requests reach node:http, and how long the client may take. node:http processes a 64 KiB
 // chunk without yielding: up to 1900 requests, which block the event loop for 50 ms. This stream forwards small pieces
 // instead, and holds back the next piece until the earlier requests have their responses.
 

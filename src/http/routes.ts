@@ -7,8 +7,6 @@ import { reportWithoutDetails, withoutDetails } from './page/without-details.ts'
 import { type HttpResponse, json, problem } from './response.ts';
 import type { ApiSource, ProbeSource, ReadyReport } from './types.ts';
 
-// § The routes of the probes and the API (docs/reference/health.md, docs/reference/api.md).
-
 /** Requests within this time share one response, because the metrics and the status page are expensive to compute. */
 const CACHE_TTL_MS = 1_000;
 /** HAProxy's health check sends OPTIONS by default. */
@@ -183,7 +181,7 @@ function cached<T>(make: () => Promise<T>, ttlMs: number): () => Promise<T> {
   };
 }
 
-// § `/health` and `/livez` in the format of etcd (server/etcdserver/api/etcdhttp/health.go), so that its checks work here too.
+// `/health` and `/livez` in the format of etcd (server/etcdserver/api/etcdhttp/health.go), so that its checks work here too.
 
 const LIVE: HttpResponse = { status: 200, contentType: 'text/plain; charset=utf-8', body: 'ok\n' };
 
@@ -209,7 +207,7 @@ function excludedCodes(query: URLSearchParams): ReadonlySet<string> {
   return new Set(names.map((name) => ALARM_CODES.get(name) ?? name));
 }
 
-// § Keeps pollers from starving the event loop, and with it `/livez` and the scheduler.
+// Keeps pollers from starving the event loop, and with it `/livez` and the scheduler.
 
 const PERIOD_MS = 1_000;
 /** The time in each period that the computations may take. */

@@ -10,8 +10,6 @@ import type { PageCluster, PageEtcd, PageJob, PageMember, PageStore } from './mo
 import { newestLabelOf, protectionOf } from './summary.ts';
 import { timeline } from './timeline.ts';
 
-// § Renders one cluster: a summary row with its state, and the details below it.
-
 export interface ClusterRenderOptions {
   readonly nowMs: number;
   /** The ID is unique on the page and stable across refreshes. */
@@ -169,7 +167,7 @@ function footnote({ role, doctorRunMs, configured, backupsOff }: PageCluster, no
   return parts.length === 0 ? undefined : html`<p class="note">${parts.map((part) => html`${part} `)}</p>`;
 }
 
-// § Renders the members of a cluster, and their database size against the quota.
+// Renders the members of a cluster, and their database size against the quota.
 
 export function memberSection({ quorum, members, leaderChanges }: PageEtcd): Html {
   const responding = members.filter(({ role }) => role !== 'unreachable').length;

@@ -1,8 +1,6 @@
 /** Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything. */
 import type { Verdict } from '../../doctor/types.ts';
 
-// § Builds HTML. All text goes through {@link escapeText}, because names, keys, paths and errors can contain anything.
-
 /** Markup that needs no escaping. */
 export class Html {
   readonly markup: string;

@@ -17,8 +17,6 @@ import { SCRIPT } from './script.ts';
 import { STYLES } from './styles.ts';
 import { newestLabelOf, protectionOf, summarize } from './summary.ts';
 
-// § Serves the status page at `GET /`.
-
 /** The page, both uncompressed and gzipped. */
 export interface RenderedPage {
   readonly plain: Buffer;
@@ -66,8 +64,6 @@ const SECURITY_HEADERS: Readonly<Record<string, string>> = {
 function hashOf(text: string): string {
   return `sha256-${createHash('sha256').update(text).digest('base64')}`;
 }
-
-// § Renders the complete page as text.
 
 /** The Content Security Policy contains their hashes, so these elements must contain exactly this text. */
 const STYLE_ELEMENT = constant(`<style>${STYLES}</style>`);
@@ -218,7 +214,7 @@ function overview(sorted: readonly ClusterEntry[], linked: readonly ClusterEntry
   </nav>`;
 }
 
-// § Renders clusters as table rows, for a page with hundreds of clusters.
+// Renders clusters as table rows, for a page with hundreds of clusters.
 
 interface ClusterEntry {
   /** The ID is unique on the page and stable across refreshes. */
