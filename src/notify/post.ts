@@ -13,8 +13,6 @@ import { parseRetryAfter } from '../util/net/retry-after.ts';
 import { certificateFaultOf } from '../util/net/tls-faults.ts';
 import { abortAfter, isTimeUp } from '../util/timeouts.ts';
 
-// § Makes one HTTP request to a configured URL. Errors name only the host, because the path often contains a secret.
-
 export interface OutgoingRequest {
   readonly url: string;
   /** If undefined, a GET request is sent. */
@@ -144,7 +142,7 @@ async function requestOnce(
   }
 }
 
-// § Retries a notification within a single run, because the next run may be a day away.
+// Retries a notification within a single run, because the next run may be a day away.
 
 interface Pacing {
   /** How long the receiver asks us to wait. */

@@ -30,8 +30,6 @@ function redact(text: string, { url, secret }: { url: string; secret: string | u
   return keys.reduce((left, key) => left.replaceAll(key, '***'), text);
 }
 
-// § Formats notifications for each kind of receiver, and interprets the receiver's response.
-
 /** WeCom accepts 2048 bytes, the others ten times as many. */
 const MAX_TEXT_BYTES = 2_000;
 /** A step that leaves less room for its problem is omitted. */
@@ -218,7 +216,7 @@ function hmac(key: string, text: string): string {
   return createHmac('sha256', key).update(text).digest('base64');
 }
 
-// § Formats the first step for a receiver that gets one line. The title of a step may refer to its commands, so none is dropped in silence.
+// Formats the first step for a receiver that gets one line. The title of a step may refer to its commands, so none is dropped in silence.
 
 /** Longer commands would displace other problems from the notification. */
 const MAX_COMMANDS_LENGTH = 600;

@@ -9,8 +9,6 @@ import type { FindingText } from '../telemetry/findings/types.ts';
 import { orUndefined } from '../util/fallback.ts';
 import type { Condition } from './types.ts';
 
-// § The format in which daemons and single runs record the problems that they have notified.
-
 /** It has no text, because messages name paths and addresses that etcd's other users need not see. */
 export interface SentNotice {
   readonly receiver: string;
@@ -75,7 +73,7 @@ export function titleOf({ code, host }: SentNotice): string {
   return texts[code]?.title ?? code;
 }
 
-// § Names the host in problems that other hosts may not have. A label would split one alert into several, and break silences.
+// Names the host in problems that other hosts may not have. A label would split one alert into several, and break silences.
 
 export interface Host {
   /** For example `host db1` or `node n1`. */
