@@ -10,7 +10,7 @@ import { dayOf, dayPrefix, parseRecordKey, startOf } from './format.ts';
 import { type ObjectContent, StoredRecord } from './objects.ts';
 import type { BackupRun, CopyRun, Recorded, StoreOutcome } from './types.ts';
 
-// § Reads the record of a cluster from all its stores. Each store has the entries that reached it, so their union counts.
+// Reads the record of a cluster from all its stores. Each store has the entries that reached it, so their union counts.
 
 export interface ObjectNote {
   readonly store: string;
@@ -108,7 +108,7 @@ async function readDays(record: StoredRecord, sinceDay: string): Promise<ObjectC
   return [...contents, ...(await Promise.all(batches.filter(({ name }) => !bundled.has(name)).map((batch) => record.read(batch))))];
 }
 
-// § Joins the recorded runs and the backups that still exist into one sequence of attempts. Pure.
+// Joins the recorded runs and the backups that still exist into one sequence of attempts. Pure.
 
 /** The code for a store that lacks an unrecorded backup, or cannot be listed. Nothing says whether it ever got it. */
 export const UNCONFIRMED = 'unconfirmed';

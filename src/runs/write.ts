@@ -18,8 +18,6 @@ import { batchKey, encodeBatch, recordPrefix } from './format.ts';
 import { pendingRunsOf } from './pending.ts';
 import type { BackupRun, CheckRun, Run, RunSchedule } from './types.ts';
 
-// § Adds entries to the record. Each write is a new object, so hosts never overwrite each other, and nothing is deleted.
-
 /** The run is over, and an operator or a heartbeat waits for its result. */
 const WRITE_TIMEOUT_MS = 5_000;
 
@@ -110,8 +108,6 @@ async function writeBatch(store: Store, cluster: string, runs: readonly Run[], c
   await store.put(batchKey(cluster, newId(now(), randomBytes)), encodeBatch(cluster, [...earlier, ...runs], signer), { signal });
   if (earlier.length > 0) await pending.remove(earlier);
 }
-
-// § Builds the parts of entries that several writers share.
 
 /** Only a daemon sets these. Times are in RFC 3339. */
 export interface RunRequest {
