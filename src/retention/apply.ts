@@ -1,6 +1,7 @@
 /**
- * Decides which backups one store keeps, and why. Rules select the backups that the policy wants. Guards protect
+ * Decides which backups each store keeps, and why. Rules select the backups that the policy wants. Guards protect
  * backups regardless of the policy: the last good backup is never removed.
+ *
  * Rules count each generation separately. A released generation is counted together with the later ones, so that its
  * backups expire.
  */
@@ -8,12 +9,6 @@ import { maximum } from '../util/arrays.ts';
 import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import { describePolicy, isEmptyPolicy, isGood, reasonsByRule, reasonsForUncertainTime } from './rules.ts';
 import type { ClusterPolicy, RetentionBackup, RetentionGeneration, RetentionInput, RetentionPolicy, RetentionVerdict } from './types.ts';
-
-// § Decides which backups one store keeps, and why. Rules select the backups that the policy wants. Guards protect
-// backups regardless of the policy: the last good backup is never removed.
-//
-// Rules count each generation separately. A released generation is counted together with the later ones, so that its
-// backups expire.
 
 type GuardInput = Omit<RetentionInput, 'policy'>;
 
@@ -175,7 +170,7 @@ function isOlder(a: Pick<RetentionBackup, 'timeMs' | 'id'>, b: Pick<RetentionBac
   return a.timeMs === b.timeMs ? a.id < b.id : a.timeMs < b.timeMs;
 }
 
-// § Retention across the stores of a cluster: which backups a store should have, and which it gives up when it is short of space.
+// Retention across the stores of a cluster: which backups a store should have, and which it gives up when it is short of space.
 
 export function policyOn(policy: ClusterPolicy, store: string): RetentionPolicy {
   return policy.stores !== undefined && Object.hasOwn(policy.stores, store) ? policy.stores[store]! : policy;

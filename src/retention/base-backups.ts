@@ -3,9 +3,6 @@
  * earlier backup and the change log after that backup.
  */
 
-// § Finds the base backups that point-in-time recovery needs. Each point in the recovery window is rebuilt from an
-// earlier backup and the change log after that backup.
-
 export interface BaseBackup {
   readonly id: string;
   readonly revision: bigint;

@@ -5,9 +5,6 @@
 import { formatDuration } from '../util/units.ts';
 import type { KeepRules, RetentionBackup, RetentionPolicy, RetentionVerdict } from './types.ts';
 
-// § The keep rules of a policy, modeled on restic's `forget`: each rule keeps the newest backup of each period until it
-// reaches its count.
-
 interface Rule {
   readonly name: string;
   readonly count: (policy: KeepRules) => number;
