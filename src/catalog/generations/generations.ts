@@ -33,12 +33,12 @@
  * | question                                                | file                                             |
  * |---------------------------------------------------------|--------------------------------------------------|
  * | What do the stores record?                              | facts.ts                                         |
- * | Which state does each generation have?                  | states.ts, with announcements.ts and states.ts   |
+ * | Which state does each generation have?                  | states.ts, with announcements.ts                 |
  * | Who is the owner?                                       | owner.ts, with identify.ts and continuity.ts     |
  * | Is there evidence that the owner is a stranger?         | evidence.ts, with refusal.ts                     |
- * | What must the owner's rules not remove?                 | foreign.ts, with continuity.ts                        |
- * | Which generation does a new backup get?                 | assignment.ts, after assignment.ts refuses a clone |
- * | Which backups are marked within their generation?       | successions.ts, emptied.ts, this file        |
+ * | What must the owner's rules not remove?                 | foreign.ts, with continuity.ts                   |
+ * | Which generation does a new backup get?                 | assignment.ts, which refuses a clone first       |
+ * | Which backups are marked within their generation?       | successions.ts, emptied.ts, this file            |
  * | What do other commands learn, and what are users told?  | cluster-ids.ts, mismatch.ts                      |
  *
  * This directory is pure. src/changes/probe-owner.ts measures the running cluster for it, and src/backup/cleanup/ask-owner.ts
