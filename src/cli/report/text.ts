@@ -124,7 +124,7 @@ function backupsText({ runs, unrecordedBackups }: RunReport): string {
   const shortfalls = [...new Set(short.flatMap((run) => run.shortfalls ?? []))].join(', ');
   return [
     `${stored.size} stored`,
-    short.length > 0 && `${short.length} with a shortfall (${shortfalls})`,
+    short.length > 0 && `${short.length} with a shortfall: stored, but not as configured (${shortfalls})`,
     failed.length > 0 && count(failed.length, 'failed attempt'),
   ]
     .filter(Boolean)
@@ -199,7 +199,8 @@ const RUN_COLUMNS: readonly Column<RunRow>[] = [
 ];
 
 function resultText({ outcome, code, level, signed }: RunRow): string {
-  const detail = outcome === 'ok' ? level : code;
+  const depth = level === 'started' ? 'etcd started on the restored data' : level;
+  const detail = outcome === 'ok' ? depth : code;
   return `${outcome}${detail === undefined ? '' : ` (${detail})`}${signed === false ? ', NOT SIGNED' : ''}`;
 }
 

@@ -266,7 +266,7 @@ test('a report starts with a verdict for each cluster, which --strict follows, a
     ['started', 9_000],
     ['offline', 60_000],
   ] as const) {
-    const { id, time, host: name } = hourOf(level === 'started' ? 19 : 20);
+    const { id, time, host: name } = hourOf(level === 'started' ? 20 : 19);
     const drill = {
       kind: 'drill',
       id: id.replace('rrrrrr', 'dddddd'),
@@ -289,6 +289,7 @@ test('a report starts with a verdict for each cluster, which --strict follows, a
     expect.stringMatching(/^main +met +longest time without a backup 1h, backup.maxAge 2h15m$/),
   ]);
   expect(stdout).toMatch(/drills +1 ok, 1 offline \(no etcd was started\); the slowest restore took 9.0s/);
+  expect(stdout).toMatch(/9.0s +ok \(etcd started on the restored data\)/);
   for (const [args, exitCode] of [
     [[], 15],
     [['--cluster', 'main'], 0],
