@@ -6,15 +6,8 @@ import { stampOf } from '../../data-dir/moved-away.ts';
 import { locateSetAside, stampIn } from '../../data-dir/set-aside.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
 import { type DataCopy, readAccount } from '../../restore/loss/compare.ts';
-import {
-  emptyCopy,
-  readClusterCopy,
-  readDiskCopy,
-  readMemberCopy,
-  saveWarningsOf,
-  unreadableCopy,
-  withHistory,
-} from '../../restore/loss/copies.ts';
+import { emptyCopy, readClusterCopy, readDiskCopy, readMemberCopy, unreadableCopy, withHistory } from '../../restore/loss/copies.ts';
+import { saveWarningsOf } from '../../restore/loss/save-command.ts';
 import { nameOf, subjectOf } from './next-step.ts';
 import type { ReplaceRecord, ReplaceState, Symptom } from './types.ts';
 

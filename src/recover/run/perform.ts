@@ -4,7 +4,7 @@ import { errorDetails } from '../../errors.ts';
 import type { ProcedureOutcome } from '../../member/procedure.ts';
 import type { ReplaceTask } from '../../member/replace/replace.ts';
 import type { LossAccount } from '../../restore/loss/account/types.ts';
-import { saveWarningsOf } from '../../restore/loss/copies.ts';
+import { saveWarningsOf } from '../../restore/loss/save-command.ts';
 import { maximum } from '../../util/arrays.ts';
 import type { RecoverContext } from '../context.ts';
 import { hasStoppedHost } from '../decide/progress.ts';

@@ -8,7 +8,7 @@ import { CONTROL_PLANE, heldPathOf, manifestPathOf } from '../../platform/static
 import type { OnSwap } from '../build/types.ts';
 import { asksForNewest, rankData, type SearchOptions } from '../candidates/choose.ts';
 import type { LossAccount } from '../loss/account/types.ts';
-import { findRestoreSaveWarnings } from '../loss/copies.ts';
+import { findRestoreSaveWarnings } from '../loss/save-command.ts';
 import { type PerformedRestore, performRestore } from '../perform.ts';
 import { lostTlsWarnings } from '../plan/members.ts';
 import { omittedMemberWarnings } from '../plan/old-members.ts';

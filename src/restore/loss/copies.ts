@@ -1,4 +1,4 @@
-/** Finds out where the history of a disk, a member or a cluster ends, and words the command that saves moved data. */
+/** Finds out where the history of a disk, a member or a cluster ends. */
 import { realpath } from 'node:fs/promises';
 import type { DataPaths } from '../../data-dir/data-dir.ts';
 import { asDataDir } from '../../data-dir/moved-away.ts';
@@ -6,11 +6,8 @@ import { asError } from '../../errors.ts';
 import { withMember } from '../../etcd/client/member-client.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
-import { readAttempts } from '../../platform/attempts/read.ts';
-import { pushAll } from '../../util/arrays.ts';
-import { command } from '../../util/quote.ts';
 import { withTimeout } from '../../util/timeouts.ts';
-import type { GivenUp, History, LossAccount } from './account/types.ts';
+import type { History } from './account/types.ts';
 import type { DataCopy } from './compare.ts';
 
 // Finds out where the history of a disk, a member or a cluster ends. What cannot be read is a result, not an error.
@@ -97,28 +94,4 @@ export async function readClusterCopy(
     withMember(access, chosen.endpoint, (client) => client.linearizableRead(limited));
   if (quorum) await withTimeout(STATUS_TIMEOUT_MS, signal, catchUp).catch(() => undefined);
   return withHistory(await readMemberCopy(name, access, chosen.endpoint, signal), { kind: 'cluster' });
-}
-
-/** @param keptData completes "writes that ... lacks" */
-export function saveWarningsOf(givenUp: readonly GivenUp[], moved: DataPaths | undefined, keptData: string): string[] {
-  // Without a revision, the data cannot be read.
-  const onDisk = givenUp.find(({ kind, until }) => kind === 'disk' && until !== null);
-  if (onDisk === undefined || moved === undefined) return [];
-  const walFlag = moved.walDir === undefined ? [] : ['--from-wal-dir', moved.walDir];
-  const save = command('etcd-warden', 'export', moved.dataDir, 'old.db', ...walFlag);
-  const found = `the data that was moved aside ${onDisk.certainty === 'lost' ? 'has' : 'may have'} writes that ${keptData} lacks`;
-  return [`${found}. \`${save}\` saves it for \`diff\` and \`get --put\``];
-}
-
-/** Call this after the restore has moved the data aside. */
-export async function findRestoreSaveWarnings(replaced: readonly DataPaths[], loss: LossAccount | null): Promise<string[]> {
-  if (loss === null) return [];
-  const warnings: string[] = [];
-  for (const paths of replaced) {
-    const { setAside } = await readAttempts(paths);
-    const moved = setAside.findLast(({ reason }) => reason === 'before-restore');
-    const givenUp = loss.givenUp.filter(({ name }) => name === paths.dataDir);
-    pushAll(warnings, saveWarningsOf(givenUp, moved, 'the restored data'));
-  }
-  return warnings;
 }
