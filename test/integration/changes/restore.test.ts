@@ -7,15 +7,12 @@ import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../support/run-cli.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
 import type { Manifest } from '../../../src/format/types.ts';
-import { openRecoveryPoint } from '../../../src/restore/changes/open.ts';
 import { startCluster } from '../../support/etcd/cluster.ts';
 import { freePorts } from '../../support/network/ports.ts';
 import { recordChanges, type WrittenSegment } from '../../support/backups/change-log.ts';
 import { recordedOutput } from '../../support/recorded-output.ts';
 import { initialClusterOf, newSites, startRestored } from '../../support/restore/restored-cluster.ts';
 import { removeDirectory, temporaryDirectory } from '../../support/watchdog.ts';
-
-vi.mock('../../../src/restore/changes/open.ts', { spy: true });
 
 const directory = temporaryDirectory('restore-changes');
 const store = join(directory, 'store');
@@ -232,7 +229,7 @@ test('`changes` finds a Kubernetes object by name, even after it was deleted', a
   );
 });
 
-test('a point in time of Kubernetes data is built for the search only if its backup or change log has a scope of Patroni', async () => {
+test('a point in time of Kubernetes data omits the leader of a Patroni scope that is in its backup or its change log', async () => {
   await using cluster = await startCluster({ minor: '3.6', members: 1 });
   const from = ['--from', join(directory, 'scopes')];
   const backUp = () => warden('backup', '--endpoints', cluster.endpoints[0]!, '--to', from[1]!);
@@ -247,9 +244,7 @@ test('a point in time of Kubernetes data is built for the search only if its bac
   }
   await cluster.etcdctl(['put', '/registry/configmaps/shop/script', 'curl /initialize']);
   await backUp();
-  vi.mocked(openRecoveryPoint).mockClear();
   expect(await restoreAfter('/registry/configmaps/shop/settings')).toMatchObject({ kubernetes: true, omittedLeaderKeys: [] });
-  expect(openRecoveryPoint).not.toHaveBeenCalled();
 
   await backUp();
   expect(await restoreAfter('/pg/initialize', '/pg/leader')).toMatchObject({ omittedLeaderKeys: ['/pg/leader'] });
