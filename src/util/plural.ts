@@ -17,7 +17,7 @@ export function times(number: number): string {
 
 /** Returns `m1` or `m1, m2 and m3`. */
 export function listText(words: readonly string[]): string {
-  return new Intl.ListFormat('en-GB').format(words);
+  return words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
 }
 
 /** Returns `m1, m2 and 3 more`. */
