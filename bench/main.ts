@@ -37,7 +37,7 @@ const USAGE = `npm run bench -- NAME
     [--with etcdutl,defragmented,only]
   verify                             the same for a verification, against \`etcdutl snapshot status\`
     [--with again]
-  queries                            time of \`get\` for one key of a backup, and of \`status\`
+  queries                            time of \`get\` for one key of a backup, and of \`status\` and \`list\`
   For these four:
     [--databases 170MiB,2GiB]          from ${DATABASE_NAMES.join(', ')}; also for \`rss\`, \`jobs\` and \`prepare\`
     [--rounds 5]
