@@ -1,11 +1,11 @@
 /** Watches all keys through one member until the stream ends. It never reconnects, because only the caller knows where to resume. */
 import { refused, WardenError } from '../../errors.ts';
-import { explainCall, interruption } from './call-errors.ts';
+import { type CallContext, explainCall, interruption } from './call-errors.ts';
 import { credentialsOf } from './credentials.ts';
 import { isProxyList, type MemberClient, withMember } from './member-client.ts';
 import { parseKeyValue } from '../../mvcc/key-value.ts';
 import type { ClusterAccess } from '../types.ts';
-import { callWatch, WATCH_METHOD } from '../transport/watch-call.ts';
+import { callWatch, WATCH_METHOD, type WatchCall, type WatchSink } from '../transport/watch-call.ts';
 import type { WatchResponse } from '../transport/watch-parser.ts';
 
 /** How long the remaining changes may take to arrive after the abort. */
@@ -42,6 +42,9 @@ export interface WatchOptions {
   readonly needsLeader?: boolean;
 }
 
+/** A grpc-proxy rejects the request that is meant for a member. */
+type Outcome = 'stopped' | 'rejected-by-proxy';
+
 /**
  * Resolves when `onResponse` returns `stop`.
  * @throws WardenError the reason why the stream ended: `unreachable`, `no-quorum`, `permission-denied`, `interrupted`
@@ -52,117 +55,145 @@ export async function watchMember(access: ClusterAccess, options: WatchOptions):
   await withMember(access, endpoint, async (client) => {
     // A learner rejects the call, and the watch reports any other failure.
     const { members = [] } = (await client.memberList({ signal }).catch(() => undefined)) ?? {};
-    const mayBeProxy =
-      isProxyList(members) || (members.length > 0 && !members.some(({ clientUrls }) => clientUrls.includes(client.endpoint)));
-    if (mayBeProxy && (await client.isNamespaced(signal)))
+    const isProxy = isProxyList(members);
+    const isUnlisted = members.length > 0 && !members.some(({ clientUrls }) => clientUrls.includes(client.endpoint));
+    if ((isProxy || isUnlisted) && (await client.isNamespaced(signal)))
       throw refused(
         `${client.endpoint} is an etcd grpc-proxy with --namespace, which hides and renames keys`,
         'set endpoints to the members, or to a proxy without --namespace',
       );
-    if (isProxyList(members) || (await watch(access, options, undefined)) === 'proxy') await watch(access, options, client);
+    const outcome = await watch(access, options, isProxy ? client : undefined);
+    if (outcome === 'rejected-by-proxy') await watch(access, options, client);
   });
 }
 
-/**
- * @param proxy the client of the endpoint, if it is known to be a grpc-proxy
- * @returns `proxy` if a grpc-proxy has rejected the request
- */
-async function watch(access: ClusterAccess, options: WatchOptions, proxy: MemberClient | undefined): Promise<'proxy' | undefined> {
-  const { endpoint, from, signal, onResponse, progressIntervalMs, needsLeader } = options;
+/** @param proxy the client of the endpoint, if it is known to be a grpc-proxy */
+async function watch(access: ClusterAccess, options: WatchOptions, proxy: MemberClient | undefined): Promise<Outcome> {
+  const { signal } = options;
   const credentials = credentialsOf(access);
-  const address = credentials.parse(endpoint);
+  const address = credentials.parse(options.endpoint);
   const token = await credentials.fetchToken(address, { signal, optional: false });
   if (signal.aborted) throw interruption(signal, 'the watch');
-  const { promise, resolve, reject } = Promise.withResolvers<'proxy' | undefined>();
-  const context = { endpoint: address.url, method: WATCH_METHOD, user: access.user, signal, deadlineMs: undefined, tls: credentials.tls };
-  const fail = (error: Error): void => reject(explainCall(error, context));
-  let responded = true;
-  let drainTimer: NodeJS.Timeout | undefined;
-  let waiting = 0;
-  let isClosed = false;
+  const { tls } = credentials;
+  const request = { from: options.from, viaProxy: proxy !== undefined, needsLeader: options.needsLeader };
+  const context = { endpoint: address.url, method: WATCH_METHOD, user: access.user, signal, deadlineMs: undefined, tls };
+  const open = (sink: WatchSink): WatchCall => callWatch(address, tls, request, { token, dialTimeoutMs: access.dialTimeoutMs }, sink);
+  return await new WatchStream(open, context, options, proxy).follow();
+}
+
+/** One Watch call: it delivers the responses, checks that the stream is alive, and drains it after an abort. */
+class WatchStream {
+  readonly #outcome = Promise.withResolvers<Outcome>();
+  readonly #context: CallContext;
+  readonly #options: WatchOptions;
+  readonly #proxy: MemberClient | undefined;
+  readonly #call: WatchCall;
+  #hasResponded = true;
+  #isClosed = false;
+  #pendingCallbacks = 0;
+  #drainTimer: NodeJS.Timeout | undefined;
   /** Through a proxy: the revision of the last event. */
-  let delivered = from - 1n;
-  function take(response: WatchResponse): void {
-    if (isClosed) return;
-    responded = true;
-    // A grpc-proxy generates some responses itself, without a cluster ID. That does not indicate a different history.
-    if (response.clusterId === 0n) {
-      if (proxy === undefined) resolve('proxy');
-      else if (response.canceled)
-        reject(new WardenError('etcd-failed', `${address.url} canceled the watch: ${response.cancelReason || 'no reason given'}`));
-      return;
+  #delivered: bigint;
+
+  constructor(open: (sink: WatchSink) => WatchCall, context: CallContext, options: WatchOptions, proxy: MemberClient | undefined) {
+    this.#context = context;
+    this.#options = options;
+    this.#proxy = proxy;
+    this.#delivered = options.from - 1n;
+    this.#call = open({ onResponse: (response) => this.#receive(response), ended: (error) => this.#failCall(error) });
+  }
+
+  async follow(): Promise<Outcome> {
+    const { signal, progressIntervalMs } = this.#options;
+    const progressTimer = setInterval(() => this.#checkAlive(), progressIntervalMs);
+    const drain = (): void => this.#drain();
+    signal.addEventListener('abort', drain, { once: true });
+    try {
+      return await this.#outcome.promise;
+    } finally {
+      clearInterval(progressTimer);
+      clearTimeout(this.#drainTimer);
+      signal.removeEventListener('abort', drain);
+      this.#close();
     }
-    const last = proxy && response.events.at(-1);
-    if (last !== undefined) delivered = parseKeyValue(last.record).modRevision;
-    const result = onResponse(response);
+  }
+
+  #receive(response: WatchResponse): void {
+    if (this.#isClosed) return;
+    this.#hasResponded = true;
+    if (response.clusterId === 0n) return this.#receiveFromProxy(response);
+    const last = this.#proxy && response.events.at(-1);
+    if (last !== undefined) this.#delivered = parseKeyValue(last.record).modRevision;
+    const result = this.#options.onResponse(response);
     if (result === 'stop') {
-      close();
-      resolve(undefined);
-    } else if (result !== undefined) {
-      waiting += 1;
-      call.pause();
-      result.then(
-        () => {
-          waiting -= 1;
-          if (waiting === 0) call.resume();
-        },
-        (error: unknown) => {
-          close();
-          reject(error);
-        },
-      );
+      this.#close();
+      return this.#outcome.resolve('stopped');
     }
+    if (result !== undefined) this.#pauseUntil(result);
     // The response to the final progress request arrives after all earlier changes.
-    if (drainTimer !== undefined && response.events.length === 0) interrupt();
+    if (this.#drainTimer !== undefined && response.events.length === 0) this.#interrupt();
   }
-  const limits = { token, dialTimeoutMs: access.dialTimeoutMs };
-  const call = callWatch(address, credentials.tls, { from, viaProxy: proxy !== undefined, needsLeader }, limits, {
-    onResponse: take,
-    ended: fail,
-  });
-  function close(): void {
-    isClosed = true;
-    call.close();
+
+  /** A grpc-proxy generates some responses itself, without a cluster ID. That does not indicate a different history. */
+  #receiveFromProxy({ canceled, cancelReason }: WatchResponse): void {
+    if (this.#proxy === undefined) return this.#outcome.resolve('rejected-by-proxy');
+    if (!canceled) return;
+    const message = `${this.#context.endpoint} canceled the watch: ${cancelReason || 'no reason given'}`;
+    this.#outcome.reject(new WardenError('etcd-failed', message));
   }
+
+  #pauseUntil(callback: Promise<void>): void {
+    this.#pendingCallbacks += 1;
+    this.#call.pause();
+    const resume = (): void => {
+      this.#pendingCallbacks -= 1;
+      if (this.#pendingCallbacks === 0) this.#call.resume();
+    };
+    callback.then(resume, (error: unknown) => this.#abandon(error));
+  }
+
+  #checkAlive(): void {
+    if (this.#pendingCallbacks > 0) return;
+    if (this.#hasResponded) {
+      this.#hasResponded = false;
+      return this.#requestProgress();
+    }
+    const timeoutMs = 2 * this.#options.progressIntervalMs;
+    const message = `${this.#context.endpoint} did not respond to a watch progress request within ${timeoutMs} ms`;
+    this.#abandon(new WardenError('unreachable', message, { hint: this.#proxy === undefined ? HIDDEN_PROXY_HINT : undefined }));
+  }
+
   /** A grpc-proxy ignores progress requests. A linearizable read shows instead whether the watch has every revision. */
-  function requestProgress(): void {
-    if (proxy === undefined) return call.requestProgress();
-    proxy
+  #requestProgress(): void {
+    if (this.#proxy === undefined) return this.#call.requestProgress();
+    this.#proxy
       .page({ key: Buffer.from('health'), countOnly: true })
       .then(({ clusterId, revision }) => {
-        if (revision <= delivered) take({ ...PROGRESS, clusterId, revision: delivered });
+        if (revision <= this.#delivered) this.#receive({ ...PROGRESS, clusterId, revision: this.#delivered });
       })
-      .catch(fail);
+      .catch((error: Error) => this.#failCall(error));
   }
-  const progressTimer = setInterval(() => {
-    if (waiting > 0) return;
-    if (!responded) {
-      close();
-      reject(
-        new WardenError('unreachable', `${address.url} did not respond to a watch progress request within ${2 * progressIntervalMs} ms`, {
-          hint: proxy === undefined ? HIDDEN_PROXY_HINT : undefined,
-        }),
-      );
-      return;
-    }
-    responded = false;
-    requestProgress();
-  }, progressIntervalMs);
-  function interrupt(): void {
-    close();
-    reject(interruption(signal, 'the watch'));
+
+  #drain(): void {
+    this.#drainTimer = setTimeout(() => this.#interrupt(), DRAIN_TIMEOUT_MS);
+    this.#requestProgress();
   }
-  const onAbort = (): void => {
-    drainTimer = setTimeout(interrupt, DRAIN_TIMEOUT_MS);
-    requestProgress();
-  };
-  signal.addEventListener('abort', onAbort, { once: true });
-  try {
-    return await promise;
-  } finally {
-    clearInterval(progressTimer);
-    clearTimeout(drainTimer);
-    signal.removeEventListener('abort', onAbort);
-    close();
+
+  #interrupt(): void {
+    this.#abandon(interruption(this.#options.signal, 'the watch'));
+  }
+
+  #failCall(error: Error): void {
+    this.#outcome.reject(explainCall(error, this.#context));
+  }
+
+  #abandon(error: unknown): void {
+    this.#close();
+    this.#outcome.reject(error);
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    this.#call.close();
   }
 }
