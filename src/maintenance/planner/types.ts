@@ -211,7 +211,7 @@ export interface TopWriter {
   readonly place: string;
 }
 
-/** Earlier maintenance of the cluster, by any process (src/maintenance/record). */
+/** Earlier maintenance of the cluster, by any process (src/maintenance/record.ts). */
 export interface MaintenanceHistory {
   readonly compaction: PastCompaction | undefined;
   readonly defrags: Readonly<Record<string, PastDefrag>>;
