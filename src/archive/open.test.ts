@@ -10,7 +10,7 @@ import { RoundTrips } from '../../test/support/stores/round-trips.ts';
 import { seeded } from '../../test/support/random.ts';
 import { decodeBytes, decodeStream, hashContent, hashStoredAndDecode, hashStored } from './decode.ts';
 import { FRAME_LENGTH } from './zstd/frames.ts';
-import { createReadRecord } from './zstd/read-record.ts';
+import { createReadRecord } from './zstd/frame-access.ts';
 import { type OpenArchive, openObject, openPath, reopenObject } from './open.ts';
 import { createArchiveWriter } from './archive-writer.ts';
 import { encodeSeekTable } from './zstd/seek-table.ts';

@@ -2,8 +2,7 @@
  * Finds out whether the identity of this host decrypts the backups. After half a key rotation it does not, although they
  * are intact. Nothing about that is stored, because another host may have the key.
  */
-import { createHeader, openHeader } from '../archive/age/age.ts';
-import { loadIdentities } from '../archive/age/identity.ts';
+import { createHeader, loadIdentities, openHeader } from '../archive/age/age.ts';
 import { canDecryptObject } from '../archive/open.ts';
 import { newestFor } from '../catalog/choice.ts';
 import { sourcesOf } from '../catalog/copies.ts';

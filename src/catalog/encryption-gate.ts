@@ -2,8 +2,7 @@
  * The gate through which data enters a store. Every writer asks it for the recipients of new objects, and passes it with
  * each plain object. Recipients never come from a store, because its writer could choose them.
  */
-import { MAX_HEADER_LENGTH, openHeader } from '../archive/age/age.ts';
-import { loadIdentities } from '../archive/age/identity.ts';
+import { loadIdentities, MAX_HEADER_LENGTH, openHeader } from '../archive/age/age.ts';
 import { hostFileNoteOf } from '../config/load/default-file.ts';
 import type { ClusterConfig } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

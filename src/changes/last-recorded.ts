@@ -1,5 +1,5 @@
 /** Reads the end of the change log. A backup continues that history only if the cluster still has these changes. */
-import { loadIdentities } from '../archive/age/identity.ts';
+import { loadIdentities } from '../archive/age/age.ts';
 import { saltOf } from '../catalog/history/fingerprints.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import type { JobContext } from '../context.ts';

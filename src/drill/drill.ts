@@ -6,7 +6,7 @@
  * `failed` means that a restore would not reproduce the data in the backup. `inconclusive` means that the drill could
  * not run: this implies nothing about the backup, and the drill counts as not done.
  */
-import { loadIdentities } from '../archive/age/identity.ts';
+import { loadIdentities } from '../archive/age/age.ts';
 import { openObject } from '../archive/open.ts';
 import { type FactOutcome, writeCheck } from '../catalog/facts.ts';
 import { findBackup } from '../catalog/find.ts';

@@ -15,7 +15,7 @@ import {
   type DecodedSummary,
   type StoredSummary,
 } from '../archive/decode.ts';
-import { createReadRecord, type ReadRecord } from '../archive/zstd/read-record.ts';
+import { createReadRecord, type ReadRecord } from '../archive/zstd/frame-access.ts';
 import { reopenObject } from '../archive/open.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { type Backup, hadVerifiedContent } from '../catalog/types.ts';

@@ -1,12 +1,13 @@
-/**
- * The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. The
- * age-encryption package creates and decrypts headers. It processes payloads at only 100 MB/s; age-payload.ts uses
- * node:crypto and is five times as fast.
- */
+/** The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. */
 import { hkdfSync, randomBytes } from 'node:crypto';
+import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { isImageInPod } from '../../util/container.ts';
 import { secretKeyHint } from '../../util/pod-hints.ts';
+
+// § The header of an age file (age-encryption.org/v1, C2SP age.md), which determines who can decrypt it. The
+// age-encryption package creates and decrypts headers. It processes payloads at only 100 MB/s; age-payload.ts uses
+// node:crypto and is five times as fast.
 
 export const AGE_MAGIC = 'age-encryption.org/v1\n';
 
@@ -154,4 +155,10 @@ function deriveKeys(fileKey: Uint8Array, nonce: Buffer, headerLength: number): A
 
 function headerDamaged(reason: string, cause?: unknown): WardenError {
   return new WardenError('verification-failed', `the age header is damaged: ${reason}`, { cause });
+}
+
+/** Returns the age identities configured for a cluster, or undefined if it has only recipients. */
+export async function loadIdentities(cluster: Pick<ClusterConfig, 'encryption'> | undefined): Promise<readonly string[] | undefined> {
+  const secret = cluster?.encryption.identity;
+  return secret === undefined ? undefined : parseIdentities(secret.read(), secret.origin);
 }

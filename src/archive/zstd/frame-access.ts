@@ -1,13 +1,15 @@
-/**
- * Random access to the plain bytes of a seekable zstd file: only the frames that hold them are
- * fetched and decoded.
- */
+/** Random access to the plain bytes of a zstd file: only the frames that a read needs are decoded. */
+import { crc32 } from 'node:zlib';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { WardenError } from '../../errors.ts';
+import type { AgeKey } from '../age/age.ts';
 import { checkedAccess } from '../file-access.ts';
-import { frameChecksumOf, type ReadRecord } from './read-record.ts';
+import { CHECKSUM_LENGTH, DESCRIPTOR_AT, DESCRIPTOR_CHECKSUM, parseFrameHeader } from './frame-header.ts';
 import { decodeFrame, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { FOOTER_LENGTH, type Frame, frameAt, indexFrames, parseSeekTable, seekTableLength } from './seek-table.ts';
+
+// § Random access to the plain bytes of a seekable zstd file: only the frames that hold them are
+// fetched and decoded.
 
 /** The size of the cache of decoded frames. Tree lookups return to the upper pages repeatedly. */
 export const CACHE_BYTES = 8 * 2 ** 20;
@@ -100,4 +102,43 @@ export function frameAccess(inner: RandomAccess, frames: readonly Frame[], check
     const plain = plains.length === 1 ? plains[0]! : Buffer.concat(plains as Buffer[]);
     return plain.subarray(from, from + length);
   });
+}
+
+// § What a sequential pass records about an archive, so that any part can be re-read later, provided that the archive has
+// not changed. Without this check, parts of two files could be mistaken for one when a sync or a rollback replaces the
+// object. Size and modification time may not change with the content, and not every S3 server honors If-Match.
+
+export interface ReadRecord {
+  /** The key is set only for an encrypted archive. */
+  key: AgeKey | undefined;
+  readonly frames: Frame[];
+  /** The result of {@link frameChecksumOf} for each frame. */
+  readonly checks: number[];
+}
+
+export function createReadRecord(): ReadRecord {
+  return { key: undefined, frames: [], checks: [] };
+}
+
+/**
+ * Returns the frame's own content checksum, which costs nothing. Falls back to CRC32, because other tools may write
+ * frames without a checksum.
+ */
+export function frameChecksumOf(frame: Buffer): number {
+  return hasChecksum(frame) ? frame.readUInt32LE(frame.length - CHECKSUM_LENGTH) : crc32(frame);
+}
+
+/**
+ * Removes the checksum from a frame. Computing it takes a tenth of the decoder's time, and the caller verifies a hash
+ * of all stored bytes anyway.
+ * @param frame is modified in place
+ */
+export function withoutChecksum(frame: Buffer): Buffer {
+  if (!hasChecksum(frame)) return frame;
+  frame[DESCRIPTOR_AT]! &= ~DESCRIPTOR_CHECKSUM;
+  return frame.subarray(0, frame.length - CHECKSUM_LENGTH);
+}
+
+function hasChecksum(frame: Buffer): boolean {
+  return parseFrameHeader(frame)?.checksum === true;
 }

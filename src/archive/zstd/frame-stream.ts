@@ -12,7 +12,7 @@ import {
 } from './frame-header.ts';
 import { createFrameDecoder, FRAME_LENGTH, MAX_FRAME_LENGTH, tooLarge } from './frames.ts';
 import { decodeLongFrame } from './long-frame.ts';
-import { frameChecksumOf, type ReadRecord, withoutChecksum } from './read-record.ts';
+import { frameChecksumOf, type ReadRecord, withoutChecksum } from './frame-access.ts';
 import { type Frame, parseSeekTable, SEEK_TABLE_MAGIC } from './seek-table.ts';
 
 /**

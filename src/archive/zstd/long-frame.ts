@@ -1,14 +1,24 @@
-/** Decodes a frame of any length as a stream. The `zstd` command writes a whole file as one frame. */
+/** Decodes a frame of any length as a stream. */
 import { Readable } from 'node:stream';
 import { constants, createZstdDecompress } from 'node:zlib';
 import { asError, refused, usageError, WardenError } from '../../errors.ts';
 import { isErrno } from '../../util/errno.ts';
 import { formatBytes } from '../../util/units.ts';
-import type { ByteQueue } from '../byte-queue.ts';
-import type { FrameHeader } from './frame-header.ts';
+import { ByteQueue } from '../byte-queue.ts';
+import {
+  BLOCK_HEADER_LENGTH,
+  CHECKSUM_LENGTH,
+  type FrameHeader,
+  MAX_FRAME_HEADER_LENGTH,
+  parseFrameHeader,
+  SKIPPABLE_HEADER_LENGTH,
+  skippableLength,
+  walkBlocks,
+} from './frame-header.ts';
 import { MAX_FRAME_LENGTH } from './frames.ts';
 import type { Frame } from './seek-table.ts';
-import { passFrame } from './split-stream.ts';
+
+// § Decodes a frame of any length as a stream. The `zstd` command writes a whole file as one frame.
 
 /** `zstd --long=31` has the largest window that zstd writes. */
 const MAX_WINDOW_LOG = 31;
@@ -72,4 +82,61 @@ function decoderError(error: unknown, label: string): WardenError {
       'decompress the file with `zstd -d -D DICTIONARY`, and pass the decompressed file',
     );
   return new WardenError('verification-failed', `${label} is damaged: ${asError(error).message}`, { cause: error });
+}
+
+// § Prepares a zstd stream for Node's decoder, whose older releases drop the rest of a chunk after the end of a frame
+// (nodejs/node#64741), and report no error for a truncated frame (nodejs/node#64592).
+
+const CHUNK_LENGTH = 2 ** 20;
+
+/**
+ * Yields the same bytes, in chunks that never span two frames. It holds no complete frame in
+ * memory. Bytes that are not zstd are passed on, so that the decoder names the fault.
+ * @param onTruncated is called if the stream ends inside a frame
+ * @param checkFrame may refuse a frame before it is yielded
+ */
+export async function* splitAtFrames(
+  source: AsyncIterable<Buffer>,
+  onTruncated: () => void,
+  checkFrame: (header: FrameHeader) => void,
+): AsyncGenerator<Buffer> {
+  const queue = new ByteQueue(source);
+  try {
+    while (await queue.fill(1)) {
+      await queue.fill(MAX_FRAME_HEADER_LENGTH);
+      const start = queue.peek(MAX_FRAME_HEADER_LENGTH);
+      const header = parseFrameHeader(start);
+      if (header !== undefined) checkFrame(header);
+      if (header === undefined) yield* pass(queue, SKIPPABLE_HEADER_LENGTH + (skippableLength(start) ?? Infinity), onTruncated);
+      else yield* passFrame(queue, header, onTruncated);
+    }
+  } finally {
+    await queue.close();
+  }
+}
+
+/** Yields the stored bytes of the frame at the start of the queue. */
+async function* passFrame(queue: ByteQueue, header: FrameHeader, onTruncated: () => void): AsyncGenerator<Buffer> {
+  yield* pass(queue, header.headerLength, onTruncated);
+  yield* passBlocks(queue, onTruncated);
+  if (header.checksum) yield* pass(queue, CHECKSUM_LENGTH, onTruncated);
+}
+
+async function* passBlocks(queue: ByteQueue, onTruncated: () => void): AsyncGenerator<Buffer> {
+  while (await queue.fill(BLOCK_HEADER_LENGTH)) {
+    const { end, stoppedAt } = walkBlocks(queue.peek(queue.length), 0);
+    yield* pass(queue, stoppedAt === 'reserved-type' ? Infinity : end, onTruncated);
+    if (stoppedAt !== 'end-of-bytes') return;
+  }
+  yield* pass(queue, BLOCK_HEADER_LENGTH, onTruncated);
+}
+
+async function* pass(queue: ByteQueue, length: number, onTruncated: () => void): AsyncGenerator<Buffer> {
+  let left = length;
+  while (left > 0 && (await queue.fill(1))) {
+    const chunk = queue.take(Math.min(left, CHUNK_LENGTH));
+    left -= chunk.length;
+    yield chunk;
+  }
+  if (left > 0 && length !== Infinity) onTruncated();
 }

@@ -2,7 +2,7 @@
  * Frees up space for a backup or a copy. Otherwise backups would stop permanently, because `prune` only runs after a
  * backup. Removes only backups that the rules of the store do not keep.
  */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import type { Clearance } from '../../catalog/removal/clearance.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
 import type { Catalog } from '../../catalog/types.ts';

@@ -1,5 +1,5 @@
 /** Keeps the last backup that the identity of this host decrypts, while it decrypts no newer one. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { isRestorableFrom } from '../../catalog/choice.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';

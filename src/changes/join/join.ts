@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { createArchiveWriter } from '../../archive/archive-writer.ts';
 import { decodeStream, hashStored } from '../../archive/decode.ts';
 import { finishSelfChecking } from '../../archive/self-checking.ts';

@@ -5,7 +5,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, messageWithHint, withRetryNote } from '../../errors.ts';

@@ -1,5 +1,5 @@
 /** The part of the change log that the arguments and flags of `changes` select. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { compareReadings, periodOf } from '../../catalog/find.ts';
 import { type Dated, type Gap, readChangesSince } from '../../changes/dated-changes.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';

@@ -1,6 +1,6 @@
 /** What the commands that inspect a snapshot share: they open it with its keys, format keys, and report a missing one. */
 import { isUtf8 } from 'node:buffer';
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import type { Catalog } from '../../catalog/types.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { usageError, WardenError } from '../../errors.ts';

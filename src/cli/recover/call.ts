@@ -1,5 +1,5 @@
 /** What the modes of `recover` share: the screen, the confirmation, the form of the result, and the stores. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { ERRORS, usageError, WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';

@@ -1,5 +1,5 @@
 /** Opens the stores for a data directory, which needs a backup only if its database is damaged. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import type { RestoreInputs } from '../../restore/prepare/prepare.ts';
 import type { Invocation } from '../command.ts';
 import { configuredStores, withCatalog } from '../selection.ts';

@@ -1,5 +1,5 @@
 /** Opens what a restore, a preview or a plan reads: the stores, the keys and the etcd of this host. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { WardenError } from '../../errors.ts';
 import { accessOf } from '../../etcd/client/access.ts';

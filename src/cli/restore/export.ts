@@ -1,7 +1,7 @@
 /** Implements `export` with `--at` or `--revision`, and the export of a data directory. */
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { exportBackup, exportPointInTime, type ExportResult, type ExportSink } from '../../restore/export/export.ts';
 import { requireAcceptedPoint } from '../../restore/changes/accepted-point.ts';
 import { recordingOf } from '../../restore/changes/gap.ts';

@@ -110,7 +110,7 @@ export const JOBS = {
       withClusterStores(request, context, async (stores, cluster) => {
         const [{ indexNewest }, { loadIdentities }] = await Promise.all([
           import('../../backup/key-index.ts'),
-          import('../../archive/age/identity.ts'),
+          import('../../archive/age/age.ts'),
         ]);
         return indexNewest(stores, cluster, await loadIdentities(cluster), context);
       }),
@@ -291,7 +291,7 @@ interface VerifyRequest extends ClusterRequest {
 function verify(request: VerifyRequest, context: JobContext): Promise<VerifyLine[]> {
   return withClusterStores(request, context, async (stores, cluster) => {
     const [{ loadIdentities }, { loadCatalog, SLOW_STORE_TIMEOUT_MS }, { verifyCopy }] = await Promise.all([
-      import('../../archive/age/identity.ts'),
+      import('../../archive/age/age.ts'),
       import('../../catalog/load.ts'),
       import('../../verify/verify.ts'),
     ]);
@@ -316,7 +316,7 @@ function verifyChanges(
 ): Promise<ChangeLogLine[]> {
   return withClusterStores(request, context, async (stores, cluster) => {
     const [{ loadIdentities }, { loadCatalog, SLOW_STORE_TIMEOUT_MS }, { verifyChangeLog }] = await Promise.all([
-      import('../../archive/age/identity.ts'),
+      import('../../archive/age/age.ts'),
       import('../../catalog/load.ts'),
       import('../../verify/verify-change-log.ts'),
     ]);

@@ -1,5 +1,5 @@
 /** Compares each member's database size with its quota, and finds out what uses the space. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { newestFor } from '../../catalog/choice.ts';
 import { ASSUMED_OWNER } from '../../catalog/generations/owner.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';

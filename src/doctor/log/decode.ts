@@ -2,10 +2,9 @@
 import { Readable } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
-import { packedFormat } from '../../archive/packed-formats.ts';
+import { packedFormat } from '../../archive/format-detection.ts';
 import { type FrameHeader, skippableLength } from '../../archive/zstd/frame-header.ts';
-import { ANY_WINDOW, requireWindow } from '../../archive/zstd/long-frame.ts';
-import { splitAtFrames } from '../../archive/zstd/split-stream.ts';
+import { ANY_WINDOW, requireWindow, splitAtFrames } from '../../archive/zstd/long-frame.ts';
 import { usageError } from '../../errors.ts';
 
 // Opens a log that may be compressed with gzip or zstd, and may start with a byte order mark. The text is returned as

@@ -1,5 +1,5 @@
 /** Compares the member lists that the members and the newest backup have stored with the live list. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { newestFor } from '../../catalog/choice.ts';
 import { absenceText } from '../../catalog/find.ts';
 import type { Backup } from '../../catalog/types.ts';

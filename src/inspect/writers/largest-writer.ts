@@ -2,7 +2,7 @@
  * Identifies the heaviest writer in a cluster that is approaching its quota. The change log is the best source, and the
  * live keys are the fallback.
  */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { readChangesSince } from '../../changes/dated-changes.ts';
 import { readStoredChanges, type StoredSegment } from '../../changes/segments/segments.ts';
 import type { ClusterConfig } from '../../config/types.ts';

@@ -1,5 +1,5 @@
 /** Makes the account of keeping a running cluster: beside the backups that it does not continue, or beside another cluster. */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { newestFor } from '../../catalog/choice.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';

@@ -3,7 +3,7 @@
  * follower responded, or a member was lagging. This works until the cluster compacts the backup's revision. The proof
  * is stored as a check next to the backup.
  */
-import { loadIdentities } from '../../archive/age/identity.ts';
+import { loadIdentities } from '../../archive/age/age.ts';
 import { createScratch } from '../../archive/scratch.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
 import { memberLabel } from '../../catalog/majority.ts';

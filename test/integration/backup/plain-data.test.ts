@@ -5,7 +5,7 @@ import { cpSync, createReadStream, existsSync, mkdirSync, readdirSync, rmSync, u
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { loadIdentities } from '../../../src/archive/age/identity.ts';
+import { loadIdentities } from '../../../src/archive/age/age.ts';
 import { decodeBytes } from '../../../src/archive/decode.ts';
 import { type BackupResult, runBackup } from '../../../src/backup/backup.ts';
 import { indexNewest } from '../../../src/backup/key-index.ts';

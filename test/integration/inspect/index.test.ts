@@ -10,7 +10,7 @@ import { openKeyIndex } from '../../../src/inspect/index/reader.ts';
 import { openSnapshot } from '../../../src/inspect/open.ts';
 import type { KeyDirectory, OpenedSnapshot } from '../../../src/inspect/types.ts';
 import { loadCatalog } from '../../../src/catalog/load.ts';
-import { loadIdentities } from '../../../src/archive/age/identity.ts';
+import { loadIdentities } from '../../../src/archive/age/age.ts';
 import type { ProgressEvent } from '../../../src/context.ts';
 import { runJob } from '../../../src/daemon/jobs/registry.ts';
 import { openStores } from '../../../src/store/stores.ts';

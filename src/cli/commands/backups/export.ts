@@ -1,4 +1,4 @@
-import { loadIdentities } from '../../../archive/age/identity.ts';
+import { loadIdentities } from '../../../archive/age/age.ts';
 import type { ExportResult, ExportSink } from '../../../restore/export/export.ts';
 import type { ExportFile } from '../../../restore/export/file.ts';
 import { possibleSourcesOf } from '../../../catalog/copies.ts';

@@ -1,4 +1,4 @@
-import { loadIdentities } from '../../../archive/age/identity.ts';
+import { loadIdentities } from '../../../archive/age/age.ts';
 import type { ImportLine } from '../../../backup/transfer/import.ts';
 import { errorDetails, type ErrorDetails, explained, usageError } from '../../../errors.ts';
 import { clusterOf, targetStoresOf, withStores } from '../../../store/stores.ts';

@@ -1,4 +1,4 @@
-import { loadIdentities } from '../../../archive/age/identity.ts';
+import { loadIdentities } from '../../../archive/age/age.ts';
 import { backupsFor, latestToVerify, newestFor } from '../../../catalog/choice.ts';
 import { findBackup, idOfManifest, nothingFound, periodOf } from '../../../catalog/find.ts';
 import { type OtherRestoreChoice, otherRestoreChoiceOf } from '../../../catalog/restore-latest.ts';

@@ -1,16 +1,48 @@
-/**
- * Reads the snapshot in a zip archive, as written by RKE, and by RKE2 and k3s with
- * `--etcd-snapshot-compress` (Go's archive/zip: deflate, sizes after the data, zip64 above 4 GiB).
- *
- * yauzl reads the headers. The data is streamed here, because yauzl does not check the CRC32.
- */
+/** Reads the snapshots that other tools have packed with gzip or zip. */
 import { createReadStream } from 'node:fs';
+import { Readable } from 'node:stream';
 import { callbackify } from 'node:util';
-import { crc32, createInflateRaw } from 'node:zlib';
+import { crc32, createInflateRaw, createUnzip } from 'node:zlib';
 import type { Entry, ZipFile } from 'yauzl';
 import type { RandomAccess } from '../boltdb/random-access.ts';
 import { asError, usageError, WardenError } from '../errors.ts';
-import { withFile } from './file-access.ts';
+import { readBlocks, withFile } from './file-access.ts';
+
+// § Reads a snapshot that a script has compressed with gzip or pigz.
+
+/** The header of gzip, and those of `pigz --zlib` at its levels (RFC 1950). */
+const HEADERS = new Set([0x1f8b, 0x7801, 0x785e, 0x789c, 0x78da]);
+
+export function isGzip(start: Buffer): boolean {
+  return start.length >= 2 && HEADERS.has(start.readUInt16BE(0));
+}
+
+/**
+ * Yields the plain bytes. zlib verifies the checksum at the end.
+ * @throws WardenError `verification-failed`, and the errors of the file
+ */
+export async function* gunzip(file: RandomAccess, name: string, signal: AbortSignal): AsyncGenerator<Buffer> {
+  const source = Readable.from(readBlocks(file, signal, false), { objectMode: false });
+  const plain = source.pipe(createUnzip({ chunkSize: 2 ** 18 }));
+  // pipe() does not forward errors.
+  source.on('error', (error) => plain.destroy(error));
+  try {
+    yield* plain as AsyncIterable<Buffer>;
+  } catch (error) {
+    signal.throwIfAborted();
+    if (error instanceof WardenError) throw error;
+    const message = `${name} is a gzip file that is damaged or incomplete: ${asError(error).message}`;
+    throw new WardenError('verification-failed', message, { hint: 'use another copy', cause: error });
+  } finally {
+    source.destroy();
+    plain.destroy();
+  }
+}
+
+// § Reads the snapshot in a zip archive, as written by RKE, and by RKE2 and k3s with
+// `--etcd-snapshot-compress` (Go's archive/zip: deflate, sizes after the data, zip64 above 4 GiB).
+//
+// yauzl reads the headers. The data is streamed here, because yauzl does not check the CRC32.
 
 const LOCAL_MAGIC = 0x04034b50;
 /** Bounds the time and memory for an archive of something else. */

@@ -5,7 +5,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { seeded } from '../../test/support/random.ts';
 import { zipFile, type ZipContent, type ZipOptions } from '../../test/support/backups/zip-file.ts';
 import { WardenError } from '../errors.ts';
-import { isZip, readZip, unzip } from './zip.ts';
+import { isZip, readZip, unzip } from './unpack.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'zip-'));
 afterAll(() => rmSync(directory, { recursive: true }));
