@@ -27,7 +27,7 @@ import { render, type Text } from '../output/text.ts';
 import { reportCluster } from '../status/cluster.ts';
 import { type StatusReport, statusText } from '../status/report.ts';
 import { absenceOf } from '../status/schedule.ts';
-import { statusSummaryOf } from '../status/summary.ts';
+import { statusSummaryOf } from '../status/status.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const { signal } = new AbortController();

@@ -11,9 +11,8 @@ import { readStatefulSetIfPlanned, type RestoreCall, withRestoreCall } from '../
 import { candidatesJson, candidatesText, planBackupFirst, planOnOtherHost, type ReportedSources } from '../restore/candidates-report.ts';
 import { commandBuilderFor, otherHostFlags, ownFlags } from '../restore/commands.ts';
 import type { RestoreInvocation } from '../restore/flags.ts';
-import { remoteDataJson } from '../restore/member-data-json.ts';
+import { makePlan, memberDataOf, type PlanCall, planResult, printPlan, remoteDataJson, replanCommand } from '../restore/plan.ts';
 import { etcdFor, lossPolicyOf, salvageOf, searchOptionsOf } from '../restore/options.ts';
-import { makePlan, memberDataOf, type PlanCall, planResult, printPlan, replanCommand } from '../restore/plan.ts';
 import { chosenCluster, hasStores } from '../selection.ts';
 import { namedSourceOf, stepsResult } from './call.ts';
 import { RECOVER_FLAGS, type RecoverInvocation } from './flags.ts';

@@ -1,24 +1,29 @@
 /** Prints the plan for a source that is known: `restore --plan`, and `recover --plan` once it has its source. */
 import { describeLackingKeys } from '../../backup/inventory/kept-keys.ts';
 import { errorDetails } from '../../errors.ts';
+import { releaseOf } from '../../mvcc/head.ts';
 import type { DetectedPlatform } from '../../platform/platform.ts';
 import { planCommand, viaKubectlExec } from '../../platform/statefulset/hosts.ts';
+import type { DataSource } from '../../restore/candidates/types.ts';
 import { readPeerSource } from '../../restore/flows/peer-stores.ts';
 import { type PlannedRestore, type PlanOptions, runPlan, withPlanToken } from '../../restore/flows/plan.ts';
 import type { PlanLoss } from '../../restore/loss/restore.ts';
+import { containerEndpointFlags } from '../../restore/plan/docker.ts';
+import type { RestorePlan } from '../../restore/plan/types.ts';
 import type { PreparedRestore, RestoreOptions } from '../../restore/prepare/prepare.ts';
+import { stepJson } from '../../step.ts';
+import { nullable } from '../../util/values.ts';
 import type { CommandResult } from '../command.ts';
 import { lostText } from '../output/loss.ts';
 import { labelled, type Text, verbatim } from '../output/text.ts';
 import { hasStores } from '../selection.ts';
-import { stepJson } from '../../step.ts';
 import type { RestoreCall } from './call.ts';
 import { commandBuilderFor, newestDataFlags, planFlagsOf, storeFlags } from './commands.ts';
-import { localDataJson, type MemberData } from './member-data-json.ts';
 import { searchOptionsOf } from './options.ts';
 import { leftOutHeadline, narrow, planText, shorterText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
-import { containerEndpointFlags } from '../../restore/plan/docker.ts';
+
+// § Prints the plan for a source that is known: `restore --plan`, and `recover --plan` once it has its source.
 
 /** The etcd-warden image does not contain etcdutl. */
 const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
@@ -145,4 +150,38 @@ function refusalsAndNotesText({ running: { refusal, ifStopped }, ...prepared }: 
     labelled('note', notes),
     '',
   ];
+}
+
+// § Gives every plan in JSON the fields `source` and `preview`, also if a member's data is newer than the backups.
+
+interface MemberData {
+  /** Undefined for a data directory that the user specified. */
+  readonly best: DataSource | undefined;
+  readonly cluster: string | undefined;
+  readonly now: Date;
+}
+
+/** For data on this host. */
+function localDataJson({ source }: RestorePlan, { summary }: PreparedRestore, data: MemberData): Record<string, unknown> {
+  const preview = previewJson(source.revision, data);
+  const etcdVersion = summary && releaseOf(summary.head);
+  return {
+    source: { ...source, time: preview.time ?? undefined, cluster: data.cluster, storedBytes: source.databaseBytes, etcdVersion },
+    preview,
+  };
+}
+
+/** For data on another host or in a pod. Only a running member reports its size and version. */
+export function remoteDataJson(data: MemberData): Record<string, unknown> {
+  const { kind, name, revision, reported } = data.best ?? {};
+  const preview = previewJson(revision, data);
+  const facts = { time: preview.time, cluster: data.cluster, revision, storedBytes: reported?.bytes, etcdVersion: reported?.version };
+  return { source: nullable({ kind, name, ...facts }), preview };
+}
+
+/** A member's data is the current state, so there is nothing to compare it with. */
+function previewJson(revision: string | undefined, { best, now }: MemberData) {
+  const time = best?.time ?? (best?.kind === 'member' ? now.toISOString() : null);
+  const ageMs = time === null ? null : Math.max(0, now.getTime() - Date.parse(time));
+  return { time, ageMs, revision: revision ?? null, compared: null, newer: [] };
 }

@@ -1,24 +1,27 @@
-/** Formats the result of a restore, as text and JSON. */
+/** Formats the result of a restore and the way back from it, as text and JSON. */
 import type { TimeMark } from '../../changes/point-in-time.ts';
+import { stampText } from '../../data-dir/moved-away.ts';
 import { hex } from '../../etcd/ids.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
 import { ENDED_LEASE_TTL } from '../../mvcc/leases.ts';
-import { hasUncheckedValues, reconstructionText } from '../../restore/from-member/reconstruction.ts';
+import { omittedLeadersText } from '../../restore/build/database/omitted-keys.ts';
+import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
 import type { FinishedRestore } from '../../restore/flows/restore.ts';
+import { hasUncheckedValues, reconstructionText } from '../../restore/from-member/reconstruction.ts';
 import { GUESSED_CLIENT_URLS_WARNING } from '../../restore/plan/plan.ts';
 import { remainingSteps } from '../../restore/plan/remaining.ts';
 import type { PreparedRestore } from '../../restore/prepare/prepare.ts';
-import { omittedLeadersText } from '../../restore/build/database/omitted-keys.ts';
-import type { BuildResult, BuiltDatabase } from '../../restore/build/types.ts';
 import type { Rollback } from '../../restore/rollback.ts';
+import { type Command, lineOf } from '../../step.ts';
 import type { Store } from '../../store/types.ts';
 import { count } from '../../util/plural.ts';
 import { formatDurationShort } from '../../util/units.ts';
 import { pick } from '../output/json.ts';
-import { briefStepsText } from '../output/steps.ts';
+import { briefStepsText, indentedCommands } from '../output/steps.ts';
 import { indented, labelled, type Text, verbatim } from '../output/text.ts';
 import { narrow } from './plan-text.ts';
-import { rollbackText } from './rollback-text.ts';
+
+// § Formats the result of a restore, as text and JSON.
 
 const UNRECORDED = 'if a store has backups of the old cluster, accept the new one once it runs: `etcd-warden accept-cluster`';
 
@@ -163,4 +166,59 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
       targets.map(({ member }) => member),
     ),
   };
+}
+
+// § Formats the way back from a restore: stop, swap and start.
+
+const INDENT = 3;
+
+function rollbackText({ rollbacks, brief, plan }: FinishedRestore): Text {
+  const byMember = [...rollbacks.values()];
+  const swaps = byMember.flatMap(([newest]) => newest?.command ?? []);
+  if (swaps.length === 0) return undefined;
+
+  const around = brief?.aroundSwap;
+  const hasOtherHosts = plan.members.length > rollbacks.size;
+  const earlier = byMember.flatMap(([, ...older]) => older);
+  // The StatefulSet plan takes the command from the log of the restore Job, as one line.
+  const printed = (command: Command): Command => (plan.platform.name === 'statefulset' ? lineOf(command) : command);
+  const commands = around === undefined ? swaps.map(printed) : [around.stop, ...swaps, around.start];
+  return [
+    headingOf(around !== undefined, hasOtherHosts),
+    indentedCommands(commands, INDENT),
+    'this deletes no data, but undoes a bump: restart the clients, except Patroni',
+    [...new Set(byMember.map(destinationText))],
+    earlier.map((rollback) => earlierText({ ...rollback, command: printed(rollback.command) })),
+    hasOtherHosts && earlier.length > 0 && 'go back to the same cluster on all hosts',
+    byMember.flat().some(({ builtBy }) => builtBy === 'recover') && 'after that, `etcd-warden recover --undo` goes back past the recovery',
+  ];
+}
+
+function headingOf(hasStopAndStart: boolean, hasOtherHosts: boolean): string {
+  if (hasStopAndStart) return hasOtherHosts ? "to roll back, stop all members first, then run each host's own commands:" : 'to roll back:';
+  return hasOtherHosts
+    ? "to roll back, stop all members, run each host's own command, and start them:"
+    : 'to roll back, stop etcd, run this, and start etcd:';
+}
+
+/** Says nothing if the only way back leads to the data that was just replaced. */
+function destinationText([newest, older]: readonly Rollback[]): string | undefined {
+  if (newest === undefined) return undefined;
+  if (newest.earlierStamp === undefined && older === undefined) return undefined;
+  return `that leads to ${previousDataText(newest)}`;
+}
+
+function earlierText(rollback: Rollback): Text {
+  return [
+    `to go further back, to ${previousDataText(rollback)}, use this \`sh\` command instead:`,
+    indentedCommands([rollback.command], INDENT),
+  ];
+}
+
+/** An earlier restore may be months ago, so the time matters. The cluster ID lets the operator compare the hosts. */
+function previousDataText({ clusterId, builtBy, earlierStamp }: Rollback): string {
+  const origins = { restore: 'the data of an earlier restore', recover: 'the data of a recovery', none: 'the original data' };
+  const cluster = clusterId === undefined ? '' : ` (cluster ${clusterId})`;
+  const time = earlierStamp === undefined ? 'just before this restore' : `on ${stampText(earlierStamp)}`;
+  return `${origins[builtBy ?? 'none']}${cluster}, as it was ${time}`;
 }

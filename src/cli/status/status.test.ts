@@ -4,7 +4,7 @@ import type { MaintenanceReport, QuotaForecast } from '../../maintenance/status.
 import type { ClusterState } from '../../maintenance/planner/types.ts';
 import { render } from '../output/text.ts';
 import { type ClusterReport, clusterText as clusterPieces, type MemberReport, unhealthyMembers, withMaintenance } from './cluster.ts';
-import { maintenanceJson, maintenanceText as maintenancePieces } from './maintenance.ts';
+import { maintenanceJson, maintenanceText as maintenancePieces } from './report.ts';
 
 const clusterText = (report: ClusterReport, maintenance: MaintenanceReport | Error, width = Infinity): string =>
   render(

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Holder } from '../../etcd/coordination/leased-key.ts';
 import { backupLockPurpose } from '../../format/stored-texts.ts';
-import { firstBackupSince, workText } from './holders.ts';
+import { firstBackupSince, workText } from './gather.ts';
 
 const NOW = Date.parse('2026-11-22T12:00:00Z');
 const at = (time: string, purpose: string): Holder => ({ holder: 'host pid 7', purpose, since: `2026-11-22T${time}Z` });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterViewOf, memberView } from '../../../test/support/etcd/membership.ts';
 import { parseSurvivorArg, survivorsIn } from '../../restore/candidates/collect.ts';
-import { remoteDataJson } from './member-data-json.ts';
+import { remoteDataJson } from './plan.ts';
 
 const now = new Date('2026-11-22T13:00:00.000Z');
 
