@@ -1,24 +1,27 @@
 /** Checks that all members are present and consistent with each other, and that their disks have room. */
-import { knownQuorum, labelOf } from '../../etcd/cluster/cluster-view.ts';
-import type { ClusterView } from '../../etcd/types.ts';
+import { credentialsOf } from '../../etcd/client/credentials.ts';
+import { knownQuorum, labelOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import { knownMembersPath, readKnownMembers } from '../../etcd/cluster/known-members-file.ts';
 import { isUnknown, reachHint, unknownText, votersOf } from '../../etcd/cluster/voters.ts';
+import type { ClusterView } from '../../etcd/types.ts';
 import { FINDINGS } from '../../telemetry/findings/findings.ts';
+import { memberText } from '../../util/names.ts';
 import { count } from '../../util/plural.ts';
-import { certainOf, conditionsOf } from '../members/evaluate.ts';
-import { respondingText } from '../members/presence.ts';
-import { pastGracePeriod, parseFirstSeen, firstSeenOf } from '../members/grace-period.ts';
+import { diskLimitsOf, evaluateDisks, readMemberDisks } from '../disks.ts';
 import { findLocalMembers, type LocalMembers } from '../local-members.ts';
+import { certainOf, conditionsOf } from '../members/evaluate.ts';
 import { restartHazards } from '../members/next-restart.ts';
 import { findClosedPeerPorts, peerPortConditions } from '../members/peer-ports.ts';
-import { diskLimitsOf, evaluateDisks, readMemberDisks } from '../disks.ts';
-import { commandBuildersOf } from '../rolling/command-builders.ts';
-import { reportOf } from '../report.ts';
-import { planRollout } from '../rolling/rolling.ts';
-import type { DoctorCheck, Finding, CheckContext } from '../types.ts';
-import { evaluateSuccession } from '../members/succession.ts';
-import { memberText } from '../../util/names.ts';
-import { checkSingleEndpoint } from '../members/single-endpoint.ts';
+import { respondingText } from '../members/presence.ts';
 import { checkForSplit } from '../members/split.ts';
+import { evaluateSuccession } from '../members/succession.ts';
+import type { Condition } from '../members/types.ts';
+import { reportOf } from '../report.ts';
+import { commandBuildersOf } from '../rolling/command-builders.ts';
+import { planRollout } from '../rolling/rolling.ts';
+import type { CheckContext, DoctorCheck, Finding } from '../types.ts';
+
+// § Checks that all members are present and consistent with each other, and that their disks have room.
 
 export const members: DoctorCheck = {
   name: 'members',
@@ -83,4 +86,49 @@ function gapsOf(view: ClusterView): string[] {
   return view.members.flatMap((member) =>
     isUnknown(member, view) ? [`${memberText(labelOf(member))} ${unknownText(member)}; ${reachHint(member)}`] : [],
   );
+}
+
+// § Tracks how long conditions have lasted, so that a scheduled run does not report restarts and upgrades. Pure.
+
+/** When each condition was first observed, in ms since the Unix epoch, by condition key. */
+export type FirstSeen = Readonly<Record<string, number>>;
+
+/** @param value the state of an earlier doctor run, which may have any shape */
+export function parseFirstSeen(value: unknown): FirstSeen {
+  return Object.fromEntries(
+    Object.entries(Object(value) as Readonly<Record<string, unknown>>).filter((entry): entry is [string, number] =>
+      Number.isFinite(entry[1]),
+    ),
+  );
+}
+
+export function firstSeenOf(conditions: readonly Condition[], before: FirstSeen, nowMs: number): FirstSeen {
+  return Object.fromEntries(conditions.map(({ key }) => [key, Math.min(before[key] ?? nowMs, nowMs)]));
+}
+
+export function pastGracePeriod(conditions: readonly Condition[], since: FirstSeen, nowMs: number): Condition[] {
+  return conditions.filter(({ key, graceMs }) => nowMs - (since[key] ?? nowMs) >= graceMs);
+}
+
+// § Says beforehand that the backups of a cluster depend on one of its members.
+
+/** Returns at most one note. */
+async function checkSingleEndpoint(checkContext: CheckContext): Promise<string[]> {
+  const { access, view } = checkContext;
+  const [only, ...more] = credentialsOf(access).endpoints;
+  if (only === undefined || more.length > 0 || votersOf(view).length < 2) return [];
+  // A load balancer fails over by itself.
+  const isOneMember = statusesOf(view).some(({ endpoint, balanced }) => endpoint === only.url && balanced !== true);
+  const obstacle = isOneMember ? await findObstacle(checkContext) : undefined;
+  if (obstacle === undefined) return [];
+  return [`only one endpoint, ${only.url}: backups stop while it is down, ${obstacle}. List all members in \`endpoints\``];
+}
+
+async function findObstacle({ access, view, context }: CheckContext): Promise<string | undefined> {
+  if (access.user !== undefined) return 'because the password is sent to no other address';
+  const path = knownMembersPath({ ...access, knownMembers: { stateDir: context.config.stateDir } });
+  if (path === undefined) return 'because `discover` is off';
+  if (statusesOf(view).length < 2) return 'because no other member responds to this host';
+  const known = await readKnownMembers(path, context.signal);
+  return known === undefined ? 'unless `run` takes them and keeps its state directory' : undefined;
 }
