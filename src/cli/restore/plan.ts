@@ -23,8 +23,6 @@ import { searchOptionsOf } from './options.ts';
 import { leftOutHeadline, narrow, planText, shorterText } from './plan-text.ts';
 import { previewOptionsOf, previewResult } from './preview.ts';
 
-// § Prints the plan for a source that is known: `restore --plan`, and `recover --plan` once it has its source.
-
 /** The etcd-warden image does not contain etcdutl. */
 const JOB_BUILDER = { name: 'native', reason: 'etcdutl is not available in the Jobs' } as const;
 
@@ -152,7 +150,7 @@ function refusalsAndNotesText({ running: { refusal, ifStopped }, ...prepared }: 
   ];
 }
 
-// § Gives every plan in JSON the fields `source` and `preview`, also if a member's data is newer than the backups.
+// Gives every plan in JSON the fields `source` and `preview`, also if a member's data is newer than the backups.
 
 interface MemberData {
   /** Undefined for a data directory that the user specified. */

@@ -21,8 +21,6 @@ import { briefStepsText, indentedCommands } from '../output/steps.ts';
 import { indented, labelled, type Text, verbatim } from '../output/text.ts';
 import { narrow } from './plan-text.ts';
 
-// § Formats the result of a restore, as text and JSON.
-
 const UNRECORDED = 'if a store has backups of the old cluster, accept the new one once it runs: `etcd-warden accept-cluster`';
 
 export function restoredText(finished: FinishedRestore, stores: readonly Store[], now: Date): Text {
@@ -168,7 +166,7 @@ export function restoredJson({ prepared, performed, plan, notReplaced, rollbacks
   };
 }
 
-// § Formats the way back from a restore: stop, swap and start.
+// Formats the way back from a restore: stop, swap and start.
 
 const INDENT = 3;
 

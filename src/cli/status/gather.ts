@@ -39,8 +39,6 @@ import { type ClusterReport, readLeaderChanges, reportCluster } from './cluster.
 import type { StatusInvocation } from './flags.ts';
 import type { DaemonView } from './schedule.ts';
 
-// § Gathers the facts of `status`. If the members or the stores cannot be read, the other parts are still gathered.
-
 export interface StatusFacts {
   readonly cluster: ClusterConfig;
   /** Without a configuration file, only the backups provide the cluster name. */
@@ -198,7 +196,7 @@ async function compareWithCluster(cluster: ClusterConfig, listing: Listing, etcd
   );
 }
 
-// § Reports which etcd-warden processes are working on a cluster, for `status`.
+// Reports which etcd-warden processes are working on a cluster, for `status`.
 
 /** A newly elected daemon lists the stores before it takes a backup. */
 const STARTUP_GRACE_MS = 2 * 60_000;

@@ -26,8 +26,6 @@ import { type DaemonSetup, describeWork, type ListedStores, type StatusFacts, wo
 import { protectionOf, protectionText } from './protection.ts';
 import { type DaemonView, scheduleText, type ScheduleView } from './schedule.ts';
 
-// § Assembles the text and the JSON of `status` from its parts.
-
 export interface StatusReport extends StatusFacts {
   readonly assessment: Assessment;
   readonly faults: readonly Fault[];
@@ -184,7 +182,7 @@ function errorText(subject: string, error: Error): Text {
   return [`${subject}: ${error.message}`, error instanceof WardenError && error.hint !== undefined && hintLine(error.hint)];
 }
 
-// § Reports the next maintenance step and the quota forecast for `status`.
+// Reports the next maintenance step and the quota forecast for `status`.
 
 /** These rules mean that no action is needed, so `nothing is due` is sufficient. */
 const BENIGN_RULES: ReadonlySet<Refusal['rule']> = new Set([

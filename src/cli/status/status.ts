@@ -101,7 +101,7 @@ function unreadableText(error: Error): string {
     : 'the stores have no backup';
 }
 
-// § Summarizes the status of one cluster, for the overview of all clusters.
+// Summarizes the status of one cluster, for the overview of all clusters.
 
 /** The state is that of the worst thing that the details show, and the line names all of them. */
 export function statusSummaryOf(report: StatusReport): ClusterSummary {

@@ -21,8 +21,6 @@ import { commandBuildersOf } from '../rolling/command-builders.ts';
 import { planRollout } from '../rolling/rolling.ts';
 import type { CheckContext, DoctorCheck, Finding } from '../types.ts';
 
-// § Checks that all members are present and consistent with each other, and that their disks have room.
-
 export const members: DoctorCheck = {
   name: 'members',
   async run(checkContext) {
@@ -88,7 +86,7 @@ function gapsOf(view: ClusterView): string[] {
   );
 }
 
-// § Tracks how long conditions have lasted, so that a scheduled run does not report restarts and upgrades. Pure.
+// Tracks how long conditions have lasted, so that a scheduled run does not report restarts and upgrades. Pure.
 
 /** When each condition was first observed, in ms since the Unix epoch, by condition key. */
 export type FirstSeen = Readonly<Record<string, number>>;
@@ -110,7 +108,7 @@ export function pastGracePeriod(conditions: readonly Condition[], since: FirstSe
   return conditions.filter(({ key, graceMs }) => nowMs - (since[key] ?? nowMs) >= graceMs);
 }
 
-// § Says beforehand that the backups of a cluster depend on one of its members.
+// Says beforehand that the backups of a cluster depend on one of its members.
 
 /** Returns at most one note. */
 async function checkSingleEndpoint(checkContext: CheckContext): Promise<string[]> {
