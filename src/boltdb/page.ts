@@ -7,7 +7,7 @@
  * leaf: flags u32, position u32, key length u32, value length u32; the value follows its key.
  * Element of a branch: position u32, key length u32, child's page ID u64.
  */
-import type { ByteOrder } from './byte-order.ts';
+import type { ByteOrder } from './meta.ts';
 import { damaged } from './errors.ts';
 
 export const HEADER_LENGTH = 16;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { LITTLE_ENDIAN } from './byte-order.ts';
+import { LITTLE_ENDIAN } from './meta.ts';
 import { leafEntries, leafOffsets, type Page } from './page.ts';
 import { branchFault, runFault } from './strict.ts';
 

@@ -5,7 +5,7 @@
  */
 import type { Bolt } from '../boltdb/bolt.ts';
 import type { RandomAccess } from '../boltdb/random-access.ts';
-import type { PageSink } from '../boltdb/write/sink.ts';
+import type { PageSink } from '../boltdb/write/pages.ts';
 import { type BoltWriter, type BucketWriter, createBoltWriter } from '../boltdb/write/writer.ts';
 import { WardenError } from '../errors.ts';
 import { copyBucket } from '../mvcc/copy-bucket.ts';

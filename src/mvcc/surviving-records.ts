@@ -1,6 +1,5 @@
 /** Reads the records that are left in a damaged database, and finds the holes between them. */
-import type { Bolt } from '../boltdb/bolt.ts';
-import type { SurvivingPage } from '../boltdb/surviving.ts';
+import type { Bolt, SurvivingPage } from '../boltdb/bolt.ts';
 import { recordProblem } from './continuity.ts';
 import { notEtcd } from './errors.ts';
 import { type KeyValue, parseKeyValue } from './key-value.ts';

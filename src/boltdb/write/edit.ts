@@ -8,9 +8,7 @@ import { type BucketName, displayName, rootTree } from '../bucket-header.ts';
 import { damaged } from '../errors.ts';
 import type { RandomAccess } from '../random-access.ts';
 import { readBatches } from '../tree.ts';
-import { Blocks } from './blocks.ts';
-import { writeMetaPages } from './page-encoding.ts';
-import type { NewEntry, PageSink } from './sink.ts';
+import { Blocks, type NewEntry, type PageSink, writeMetaPages } from './pages.ts';
 import { writeSmallBucket, type Pages, type StoredBucket, writeBuckets } from './tree-writer.ts';
 
 export interface BucketEdit {

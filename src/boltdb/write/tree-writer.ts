@@ -3,12 +3,10 @@
  * One open page per level is kept in memory.
  */
 import { WardenError } from '../../errors.ts';
-import type { ByteOrder } from '../byte-order.ts';
+import type { ByteOrder } from '../meta.ts';
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, tableLength } from '../page.ts';
 import { MAX_KEY_LENGTH } from '../strict.ts';
-import type { Blocks } from './blocks.ts';
-import { bucketHeader, inlineBucket, leafLength, writeHeader } from './page-encoding.ts';
-import type { NewEntry } from './sink.ts';
+import { type Blocks, bucketHeader, inlineBucket, leafLength, type NewEntry, writeHeader } from './pages.ts';
 
 /**
  * etcd sets bbolt's fill percentage to this when it defragments (server/storage/backend/backend.go,

@@ -5,7 +5,7 @@ import { openBolt } from '../bolt.ts';
 import { check } from '../check.ts';
 import type { Entry } from '../page.ts';
 import { editBuckets } from './edit.ts';
-import type { NewEntry, PageSink } from './sink.ts';
+import type { NewEntry, PageSink } from './pages.ts';
 import { createBoltWriter } from './writer.ts';
 
 interface MemorySink extends PageSink {

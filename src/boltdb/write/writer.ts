@@ -3,10 +3,8 @@
  * them the file is not a database.
  */
 import type { BucketName } from '../bucket-header.ts';
-import { BIG_ENDIAN, type ByteOrder, LITTLE_ENDIAN } from '../byte-order.ts';
-import { Blocks } from './blocks.ts';
-import { bucketHeader, writeMetaPages } from './page-encoding.ts';
-import type { NewEntry, PageSink } from './sink.ts';
+import { BIG_ENDIAN, type ByteOrder, LITTLE_ENDIAN } from '../meta.ts';
+import { Blocks, bucketHeader, type NewEntry, type PageSink, writeMetaPages } from './pages.ts';
 import { writeSmallBucket, type Pages, type StoredBucket, TreeWriter, writeBuckets, writeError } from './tree-writer.ts';
 
 export interface BoltWriterOptions {

@@ -1,6 +1,6 @@
 /** Types shared by the parts of a restore. Member and cluster IDs are bigints here and lower-case hex in output. */
 import type { RandomAccess } from '../../boltdb/random-access.ts';
-import type { PageSink } from '../../boltdb/write/sink.ts';
+import type { PageSink } from '../../boltdb/write/pages.ts';
 import type { Backup } from '../../catalog/types.ts';
 import type { JobContext } from '../../context.ts';
 import type { NewMember } from '../../etcd/types.ts';

@@ -6,7 +6,7 @@ import type { Bolt } from '../../boltdb/bolt.ts';
 import { readMetas } from '../../boltdb/meta.ts';
 import { leafEntries } from '../../boltdb/page.ts';
 import { readPage } from '../../boltdb/tree.ts';
-import type { NewEntry } from '../../boltdb/write/sink.ts';
+import type { NewEntry } from '../../boltdb/write/pages.ts';
 import { numbersIn } from '../../data-dir/wal.ts';
 import { refused, WardenError } from '../../errors.ts';
 import { displayKey } from '../../inspect/display/text.ts';

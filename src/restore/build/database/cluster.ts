@@ -6,7 +6,7 @@
  * membership.go, cindex.go), 3.4 to 3.7.
  */
 import type { Bolt } from '../../../boltdb/bolt.ts';
-import type { NewEntry } from '../../../boltdb/write/sink.ts';
+import type { NewEntry } from '../../../boltdb/write/pages.ts';
 import { refused } from '../../../errors.ts';
 import { notEtcd } from '../../../mvcc/errors.ts';
 import type { Head } from '../../../mvcc/head.ts';

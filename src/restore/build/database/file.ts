@@ -3,7 +3,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { diskError } from '../../../archive/disk-errors.ts';
 import { outOfFile } from '../../../archive/file-access.ts';
-import type { ByteOrder } from '../../../boltdb/byte-order.ts';
+import type { ByteOrder } from '../../../boltdb/meta.ts';
 import type { RandomAccess } from '../../../boltdb/random-access.ts';
 import type { EditSink } from '../../../boltdb/write/edit.ts';
 import { asError, WardenError } from '../../../errors.ts';
