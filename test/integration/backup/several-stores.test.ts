@@ -118,6 +118,8 @@ describe('a backup that finds the disk missing while the bucket hangs', () => {
     });
     await instance.backup();
     renameSync(instance.disk, `${instance.disk}-away`);
+    // The request for the lifecycle rules precedes the listing.
+    if (phase === 'listing') ownProxy.fail({ verb: 'Other', times: Infinity, action: 'stall' });
     const stall = ownProxy.fail({ ...rule, times: Infinity, action: 'stall' });
     const backup = instance.backup({ deadline: new Date().toISOString() });
     await until(() => stall.hits > 0, 'the bucket gets no request');
@@ -213,7 +215,8 @@ describe('one of two stores is unavailable', () => {
       message: expect.stringMatching(/no store accepted the backup: disk: .*; s3: /),
     });
     expect(instance.progress.map(({ step }) => step)).not.toContain('stream');
-    expect(new Set(proxy.requests.slice(before).map(({ verb }) => verb))).toEqual(new Set(['List']));
+    const besidesRules = proxy.requests.slice(before).filter(({ path }) => !path.includes('?lifecycle'));
+    expect(new Set(besidesRules.map(({ verb }) => verb))).toEqual(new Set(['List']));
     expect(readFileSync(instance.disk, 'utf8')).toBe('a file where a directory should be');
     expect(existsSync(join(directory, 'state', 'spool'))).toBe(false);
   });
