@@ -4,7 +4,7 @@ import { seeded } from '../../test/support/random.ts';
 import { checkContinuity } from './continuity.ts';
 import { encodeKeyValue, type KeyValue } from './key-value.ts';
 import { encodeRevision, parseRevision } from './revision.ts';
-import type { RawRecord } from './record-source.ts';
+import type { RawRecord } from './records.ts';
 
 function put(main: number, key: string, create: number, version: number, changes: Partial<KeyValue> = {}, sub = 0): RawRecord {
   const record = {

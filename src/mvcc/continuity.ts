@@ -7,13 +7,13 @@
  * deletion follows an existing key. At or below the compact revision, a key has one record, or several during a
  * compaction. Those records are checked only individually, and as the base for later changes.
  */
-import { digestKey } from './digest.ts';
+import { digestKey } from './key-table.ts';
 import { historyBroken } from './errors.ts';
 import { createKeyFold, type FoldRules } from './key-fold.ts';
 import { type KeyValue, parseKeyValue } from './key-value.ts';
 import { isTombstone, mainOf, subOf } from './revision.ts';
-import type { RecordSource } from './record-source.ts';
-import type { DigestOptions } from './survivors.ts';
+import type { RecordSource } from './records.ts';
+import type { DigestOptions } from './state.ts';
 
 /**
  * Reads all records, in two passes if the database was compacted. Error messages never show keys, which may be

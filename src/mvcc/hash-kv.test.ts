@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { memoryScratch, type ModelHistory, naiveHashKv, randomHistory, sourceOf } from '../../test/support/database/history.ts';
 import { type Random, seeded } from '../../test/support/random.ts';
-import { digestKey, type KeyDigest } from './digest.ts';
+import { digestKey, type KeyDigest } from './key-table.ts';
 import { hashKv } from './hash-kv.ts';
 import { encodeKeyValue } from './key-value.ts';
 import { encodeRevision } from './revision.ts';
-import type { RawRecord } from './record-source.ts';
+import type { RawRecord } from './records.ts';
 
 const compactions = ['none', 'finished', 'unfinished'] as const;
 

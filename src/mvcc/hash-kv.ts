@@ -11,8 +11,8 @@
 import { WardenError } from '../errors.ts';
 import { createRunningSum, type RunningSum } from './crc32c/crc32c.ts';
 import { isTombstone, mainOf } from './revision.ts';
-import type { RecordSource } from './record-source.ts';
-import { type DigestOptions, findSurvivors, type Survivors } from './survivors.ts';
+import type { RecordSource } from './records.ts';
+import { type DigestOptions, findSurvivors, type Survivors } from './state.ts';
 
 export interface HashKvOptions extends DigestOptions {
   /** R: at most the last revision of the source. */

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { memoryScratch } from '../../test/support/database/history.ts';
 import { seeded } from '../../test/support/random.ts';
-import { digestKey } from './digest.ts';
+import { digestKey, KeyTable } from './key-table.ts';
 import { createKeyFold, type FoldRules } from './key-fold.ts';
-import { KeyTable } from './key-table.ts';
 
 function digest(text: string, seed = 0): [number, number] {
   const out = new Uint32Array(2);

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { boltFile, type Entries, inMemory } from '../../test/support/database/bolt-file.ts';
 import { openBolt } from '../boltdb/bolt.ts';
-import { openRecords } from './records.ts';
+import { openRecords, type RecordSource } from './records.ts';
 import { encodeRevision, isRevision, isTombstone, mainOf } from './revision.ts';
-import type { RecordSource } from './record-source.ts';
 
 const revision = (main: number, sub = 0, tombstone = false): Buffer => encodeRevision({ main: BigInt(main), sub: BigInt(sub), tombstone });
 

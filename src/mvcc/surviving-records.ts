@@ -3,7 +3,7 @@ import type { Bolt, SurvivingPage } from '../boltdb/bolt.ts';
 import { recordProblem } from './continuity.ts';
 import { notEtcd } from './errors.ts';
 import { type KeyValue, parseKeyValue } from './key-value.ts';
-import type { RawRecord, RecordSource } from './record-source.ts';
+import type { RawRecord, RecordSource } from './records.ts';
 import { encodeRevision, isRevision, isTombstone, mainOf, subOf } from './revision.ts';
 
 /** A range of revisions in which records are missing. */

@@ -18,7 +18,7 @@ import { differenceIn } from '../format/history-comparison.ts';
 import { graphOf } from '../format/succession-graph.ts';
 import { decodeSuccessions, mergeSuccessions, type Succession } from '../format/succession.ts';
 import { readStoredMembers, type StoredMember } from '../mvcc/members.ts';
-import { readNewestValue } from '../mvcc/newest-value.ts';
+import { readNewestValue } from '../mvcc/records.ts';
 import { settingOf } from '../platform/settings.ts';
 import { parseInitialCluster } from '../restore/build/identity.ts';
 import { type DataDirectory, endsBefore, inspectMemberData } from '../restore/from-member/inspect.ts';

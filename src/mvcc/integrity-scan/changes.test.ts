@@ -6,7 +6,7 @@ import { scatter } from '../../../test/support/database/bolt-scatter.ts';
 import { hashKv } from '../hash-kv.ts';
 import { encodeKeyValue } from '../key-value.ts';
 import { encodeRevision } from '../revision.ts';
-import type { RawRecord } from '../record-source.ts';
+import type { RawRecord } from '../records.ts';
 import { createIntegrityScan } from './integrity-scan.ts';
 
 const { signal } = new AbortController();

@@ -1,16 +1,16 @@
-/**
- * Finds the records that are the last change of a live key, and checks that the changes above the compact revision are
- * continuous. Only keys that changed after the last finished compaction are tracked, because a compaction leaves at
- * most one record per key.
- */
+/** Finds the records that are the last change of a live key, and checks that the history is continuous. */
 import { createKeyFold, type KeyFold } from '../key-fold.ts';
 import type { Scratch } from '../scratch.ts';
 import { RECORD, TOMBSTONE_BIT } from './leaf-reader.ts';
 import type { OrderedLeaves } from './leaf-table.ts';
 import { type PassInput, visitRecords } from './record-pass.ts';
 
+// § Finds the records that are the last change of a live key, and checks that the changes above the compact revision are
+// continuous. Only keys that changed after the last finished compaction are tracked, because a compaction leaves at
+// most one record per key.
+
 /** Larger key tables spill to scratch files. This size holds 390,000 keys that changed since the last compaction. */
-export const FOLD_BYTES = 16 * 2 ** 20;
+const FOLD_BYTES = 16 * 2 ** 20;
 
 /**
  * Columns per key: its last record above the floor (counted from 1), the data of that record, and
@@ -35,7 +35,7 @@ const BASE_SEEN = 8;
 /** The version of a deletion. */
 const DELETED = -1;
 
-export interface ChangesInput extends OrderedLeaves, PassInput {
+interface ChangesInput extends OrderedLeaves, PassInput {
   /** The last finished compaction: each key has at most one record at or below it. */
   readonly floor: number;
   readonly compactRevision: number;
@@ -54,7 +54,7 @@ export interface LiveRecords {
 }
 
 /** One bit for each record. */
-export class LiveRecordSet implements LiveRecords {
+class LiveRecordSet implements LiveRecords {
   liveCount = 0;
   readonly #bits: Uint8Array;
 
@@ -197,4 +197,81 @@ function follows(version: number, created: number, before: number, createdBefore
   if (version === DELETED) return before !== DELETED;
   if (version === 1) return before === DELETED;
   return before !== DELETED && version === (before + 1) % 2 ** 32 && created === createdBefore;
+}
+
+// § Finds the records that are the last change of a live key, like changes.ts, but without the continuity check. Only
+// keys that were changed or deleted after their creation are tracked.
+
+const ROW_UPDATE = 0;
+const ROW_LOOKUP = 1;
+
+/** Use this only for a database that was never compacted. */
+export async function findLiveRecords(input: Omit<ChangesInput, 'floor' | 'compactRevision' | 'keys'>): Promise<LiveRecords> {
+  const { leaves, records, order } = input;
+  const survivors = new LiveRecordSet(records.count);
+
+  // Per key: the position in the history of its last record that is not a creation.
+  const fold = createKeyFold(
+    {
+      columns: 1,
+      words: true,
+      apply(table, high, low, rowKind, position, record) {
+        if (rowKind === ROW_UPDATE) {
+          // Two steps, because `claim` may replace `values`.
+          const slot = table.claim(high, low);
+          table.values[slot] = position;
+          return;
+        }
+        const slot = table.find(high, low);
+        if (slot === -1 || table.values[slot]! <= position) survivors.add(record);
+      },
+    },
+    { scratch: input.scratch, limitBytes: input.foldBytes ?? FOLD_BYTES },
+  );
+
+  async function pass(
+    isWanted: (leaf: number) => boolean,
+    visit: (words: Uint32Array, at: number, record: number, position: number) => void,
+  ): Promise<void> {
+    let position = 0;
+    function count(leaf: number): boolean {
+      if (isWanted(leaf)) return true;
+      position += leaves.size(leaf);
+      return false;
+    }
+    await visitRecords(
+      input,
+      order,
+      count,
+      (words, at, record) => visit(words, at, record, (position += 1)),
+      () => fold.settle(),
+    );
+  }
+
+  let updates = 0;
+  try {
+    await pass(
+      (leaf) => leaves.creations(leaf) < leaves.size(leaf),
+      (words, at, _, position) => {
+        if ((words[at + RECORD.mainHigh]! & TOMBSTONE_BIT) === 0 && words[at + RECORD.version] === 1) return;
+        updates += 1;
+        fold.push(words[at + RECORD.high]! | 0, words[at + RECORD.low]! | 0, ROW_UPDATE, position);
+      },
+    );
+    await pass(
+      (leaf) => {
+        if (updates > 0) return true;
+        for (let i = 0; i < leaves.size(leaf); i += 1) survivors.add(leaves.record(leaf) + i);
+        return false;
+      },
+      (words, at, record, position) => {
+        if ((words[at + RECORD.mainHigh]! & TOMBSTONE_BIT) === 0)
+          fold.push(words[at + RECORD.high]! | 0, words[at + RECORD.low]! | 0, ROW_LOOKUP, position, record);
+      },
+    );
+    await fold.finish();
+  } finally {
+    await fold.close();
+  }
+  return survivors;
 }

@@ -1,23 +1,27 @@
-/** The integrity scan of a snapshot: a pass in file order, then the tree, then the changes of each key. types.ts defines the contract. */
+/** The integrity scan of a snapshot: a pass in file order, then the tree, then the changes. */
 import { type Bolt, openBolt } from '../../boltdb/bolt.ts';
 import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { checkContinuity } from '../continuity.ts';
+import { updateCrc32c } from '../crc32c/crc32c.ts';
+import { combineCrc32c } from '../crc32c/tables.ts';
+import { hashKv } from '../hash-kv.ts';
 import { type Head, readHead } from '../head.ts';
-import { openRecords } from '../records.ts';
+import { keyOf } from '../key-value.ts';
+import { isKubernetesKey } from '../kubernetes.ts';
+import { openRecords, type RecordSource } from '../records.ts';
 import { mainOf, subOf } from '../revision.ts';
 import type { Scratch } from '../scratch.ts';
-import { scanByTreeWalk } from './tree-walk-scan.ts';
-import { BranchCache } from './branch-cache.ts';
-import { foldChanges, type LiveRecords } from './changes.ts';
-import { sumLeaves } from './hash-leaves.ts';
-import { LeafReader } from './leaf-reader.ts';
-import type { LeafTable } from './leaf-table.ts';
+import { countKeys, type DigestOptions } from '../state.ts';
+import { findLiveRecords, foldChanges, type LiveRecords } from './changes.ts';
+import { orderLeaves, withCachedBranches } from './leaf-order.ts';
+import { LeafReader, RECORD, RECORD_WORDS, TOMBSTONE_BIT } from './leaf-reader.ts';
+import type { LeafTable, OrderedLeaves } from './leaf-table.ts';
+import { BranchCache, type LeafListener, PageScanner } from './page-scanner.ts';
 import { RecordTable } from './record-table.ts';
 import { rereadLeaves } from './reread.ts';
-import { type LeafListener, PageScanner } from './page-scanner.ts';
-import { findLiveRecords } from './live-records.ts';
-import { orderLeaves, withCachedBranches } from './leaf-order.ts';
 import type { IntegrityScan, IntegrityScanResult, ReportedTree } from './types.ts';
+
+// § The integrity scan of a snapshot: a pass in file order, then the tree, then the changes of each key. types.ts defines the contract.
 
 /**
  * In a store that is never compacted, all records are history. Above this many records, the per-key continuity check is
@@ -203,4 +207,98 @@ function totalsOf(leaves: LeafTable, order: Uint32Array, floor: number): Totals 
     encryptedAtRest ||= leaves.encryptedAtRest(leaf);
   }
   return { recordCount, inHistory, keyCount, kubernetes, encryptedAtRest };
+}
+
+// § Scans a snapshot by walking all records in key order. This is slower for most files, but also handles revisions beyond 2^53.
+
+/** @throws WardenError `not-etcd`, `history-broken`, `bolt-damaged` */
+async function scanByTreeWalk(
+  db: Bolt,
+  head: Head,
+  options: DigestOptions & { readonly signal: AbortSignal },
+): Promise<IntegrityScanResult> {
+  const source = await openRecords(db, options.signal);
+  const recordCount = await checkContinuity(source, head.compactRevision, options);
+  const { revision, compactionFinished } = head;
+  const kubernetes = await hasKubernetesKeys(source, options.signal);
+  return {
+    head,
+    recordCount,
+    keyCount: await countKeys(source, head, revision, options),
+    kubernetes,
+    encryptedAtRest: kubernetes,
+    hashKv: (compacted, signal) =>
+      hashKv(source, {
+        ...options,
+        revision: compacted > revision ? compacted : revision,
+        compactRevision: compacted,
+        compactionFinished,
+        signal,
+      }),
+  };
+}
+
+async function hasKubernetesKeys(source: RecordSource, signal: AbortSignal): Promise<boolean> {
+  for await (const batch of source.records({ signal }))
+    for (const { value } of batch) {
+      const key = keyOf(value);
+      if (isKubernetesKey(key, 0, key.length)) return true;
+    }
+  return false;
+}
+
+// § Computes HashKV (hash-kv.ts) from the checksums of leaves, and from those of single records where
+// only some records of a leaf count.
+
+export interface SumInput extends OrderedLeaves {
+  readonly records: RecordTable;
+  readonly compacted: number;
+  /** Undefined when all records are above `compacted`, or nothing was compacted. */
+  readonly survivors: LiveRecords | undefined;
+  readonly signal: AbortSignal;
+}
+
+async function sumLeaves({ leaves, records, order, compacted, survivors, signal }: SumInput): Promise<number> {
+  let sum = updateCrc32c(0, Buffer.from('key'));
+  for (const leaf of order) {
+    const filtered = survivors !== undefined && leaves.firstMain(leaf) <= compacted && !allSurvive(leaves, leaf, compacted, survivors);
+    if (!filtered) {
+      sum = combineCrc32c(sum, leaves.crc(leaf), leaves.length(leaf));
+      continue;
+    }
+    signal.throwIfAborted();
+    const first = leaves.record(leaf);
+    const size = leaves.size(leaf);
+    const held = records.held(first);
+    const inMemory = held !== undefined && first + size <= held.first + held.words.length / RECORD_WORDS;
+    const words = inMemory ? held.words : await records.read(first, size);
+    const from = inMemory ? first - held.first : 0;
+    let before = 0;
+    for (let i = 0; i < size; i += 1) {
+      const at = (from + i) * RECORD_WORDS;
+      const crc = words[at + RECORD.crc]!;
+      const length = words[at + RECORD.length]!;
+      // `crc` is cumulative from the start of the leaf. Combining it with the previous value yields the CRC of this record alone.
+      if (isHashed(words, at, first + i, compacted, survivors)) sum = combineCrc32c(sum, combineCrc32c(before, crc, length), length);
+      before = crc;
+    }
+  }
+  return sum;
+}
+
+function allSurvive(leaves: LeafTable, leaf: number, compacted: number, survivors: LiveRecords): boolean {
+  if (leaves.lastMain(leaf) > compacted || leaves.tombstones(leaf) > 0) return false;
+  const first = leaves.record(leaf);
+  for (let i = leaves.size(leaf) - 1; i >= 0; i -= 1) if (!survivors.survives(first + i)) return false;
+  return true;
+}
+
+function isHashed(words: Uint32Array, at: number, record: number, compacted: number, survivors: LiveRecords): boolean {
+  const mainHigh = words[at + RECORD.mainHigh]!;
+  const main = (mainHigh & ~TOMBSTONE_BIT) * 2 ** 32 + words[at + RECORD.mainLow]!;
+  if (main > compacted) return true;
+  const tombstone = (mainHigh & TOMBSTONE_BIT) !== 0;
+  // When no key exists, etcd only leaves out tombstones at the compact revision.
+  if (survivors.liveCount === 0) return main < compacted || !tombstone;
+  return survivors.survives(record);
 }

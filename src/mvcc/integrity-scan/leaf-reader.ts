@@ -3,7 +3,7 @@
  * database, twice per backup.
  */
 import { BUCKET_FLAG, ELEMENT_LENGTH, HEADER_LENGTH, LEAF } from '../../boltdb/page.ts';
-import { digestBytes } from '../digest.ts';
+import { digestBytes } from '../key-table.ts';
 import { isKubernetesKey, isEncryptedAtRest } from '../kubernetes.ts';
 
 /** The fields stored for each record, as 32-bit words. */

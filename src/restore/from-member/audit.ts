@@ -4,13 +4,11 @@
  */
 import type { Bolt } from '../../boltdb/bolt.ts';
 import { updateCrc32c } from '../../mvcc/crc32c/crc32c.ts';
-import { digestKey } from '../../mvcc/digest.ts';
+import { digestKey, KeyTable } from '../../mvcc/key-table.ts';
 import { historyBroken } from '../../mvcc/errors.ts';
-import { KeyTable } from '../../mvcc/key-table.ts';
 import { type KeyValue, parseKeyValue } from '../../mvcc/key-value.ts';
 import { readLeaseIds } from '../../mvcc/leases.ts';
-import type { RecordSource } from '../../mvcc/record-source.ts';
-import { openRecords } from '../../mvcc/records.ts';
+import { openRecords, type RecordSource } from '../../mvcc/records.ts';
 import { isTombstone } from '../../mvcc/revision.ts';
 import type { SnapshotSummary } from '../build/snapshot-source.ts';
 import type { LogCoverage } from './compare-records.ts';

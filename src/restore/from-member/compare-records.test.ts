@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RecordSource } from '../../mvcc/record-source.ts';
+import type { RecordSource } from '../../mvcc/records.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import { compareRecords, type LogCoverage, NO_RECORDS } from './compare-records.ts';
 

@@ -1,7 +1,7 @@
 /** Compares the records of a member's database with those of a backup, revision by revision. */
 import { displayKey } from '../../inspect/display/text.ts';
 import { keyOf } from '../../mvcc/key-value.ts';
-import type { RawRecord, RecordSource } from '../../mvcc/record-source.ts';
+import type { RawRecord, RecordSource } from '../../mvcc/records.ts';
 import { isTombstone, mainOf } from '../../mvcc/revision.ts';
 import type { RecordSummary, ValueCheck } from './reconstruction.ts';
 

@@ -5,7 +5,7 @@
 import { encodeKeyValue, type KeyValue } from '../../../src/mvcc/key-value.ts';
 import { encodeRevision, parseRevision } from '../../../src/mvcc/revision.ts';
 import type { Scratch } from '../../../src/mvcc/scratch.ts';
-import type { RawRecord, RecordSource } from '../../../src/mvcc/record-source.ts';
+import type { RawRecord, RecordSource } from '../../../src/mvcc/records.ts';
 import type { Random } from '../random.ts';
 
 /** One change in the model. */

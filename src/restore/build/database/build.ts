@@ -11,7 +11,7 @@ import { readNearestFreeBytes } from '../../../disk/free-space.ts';
 import { refused, WardenError } from '../../../errors.ts';
 import { displayKey } from '../../../inspect/display/text.ts';
 import { inspectScratch } from '../../../inspect/scratch.ts';
-import { copyBucket } from '../../../mvcc/copy-bucket.ts';
+import { copyBucket } from '../../../mvcc/records.ts';
 import { writeLeases } from '../../../mvcc/leases.ts';
 import type { Scratch, ScratchFile } from '../../../mvcc/scratch.ts';
 import { release } from '../../../store/release-buffer.ts';

@@ -7,9 +7,8 @@ import type { ScannedLeaf, LeafGroup } from '../../../mvcc/integrity-scan/types.
 import { keyOf, parseKeyValue } from '../../../mvcc/key-value.ts';
 import { isKubernetesKey } from '../../../mvcc/kubernetes.ts';
 import { readLeaseIds } from '../../../mvcc/leases.ts';
-import { openRecords } from '../../../mvcc/records.ts';
+import { openRecords, type RawRecord } from '../../../mvcc/records.ts';
 import { isTombstone, mainOf } from '../../../mvcc/revision.ts';
-import type { RawRecord } from '../../../mvcc/record-source.ts';
 import { liveRecords, requireRevision } from '../../../mvcc/state.ts';
 import { release } from '../../../store/release-buffer.ts';
 import { INITIALIZE, isLeaderKey, isSystemIdentifier, KeySample, MAX_LEADER_KEYS, prefixBefore } from './omitted-keys.ts';

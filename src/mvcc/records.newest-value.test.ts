@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { boltFile, inMemory } from '../../test/support/database/bolt-file.ts';
 import { type Change, recordsOf } from '../../test/support/database/records.ts';
 import { openBolt } from '../boltdb/bolt.ts';
-import { readNewestValue } from './newest-value.ts';
+import { readNewestValue } from './records.ts';
 
 const { signal } = new AbortController();
 const KEY = Buffer.from('/wanted');
