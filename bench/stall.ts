@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hex } from '../src/etcd/ids.ts';
 import { MemberClient } from '../src/etcd/client/member-client.ts';
 import type { MemberStatus } from '../src/etcd/types.ts';
-import { requestHashesByPlan } from '../src/verify/proof/hash-requests.ts';
+import { requestHashesByPlan } from '../src/verify/proof/verdict.ts';
 import { planProof } from '../src/verify/proof/policy.ts';
 import { silentLogger } from '../src/telemetry/logger.ts';
 import { startCluster, type Cluster } from '../test/support/etcd/cluster.ts';

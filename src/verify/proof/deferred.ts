@@ -26,11 +26,8 @@ import { statusesOf } from '../../etcd/cluster/cluster-view.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Store } from '../../store/types.ts';
 import { scanCopy } from '../reread.ts';
-import { requestHashesByPlan, type HashRequestOptions } from './hash-requests.ts';
-import { provableBackups } from './history.ts';
-import { subjectOf } from './local.ts';
-import { prepareProofPlan } from './prepare-plan.ts';
-import { evaluateProof, type Verdict } from './verdict.ts';
+import { evaluateProof, type HashRequestOptions, requestHashesByPlan, subjectOf, type Verdict } from './verdict.ts';
+import { prepareProofPlan, provableBackups } from './history.ts';
 import { identifyOwnerByProbe, type ProbedCluster } from '../../changes/probe-owner.ts';
 
 export interface ProveResult {

@@ -1,15 +1,22 @@
-/**
- * Derives the proof history from the stored backups: which members were queried, how long they took, which members
- * disagree, and which backups have no proof yet.
- */
+/** Derives the proof history from the stored backups, and plans the next proof from it. */
 import { backupsFor } from '../../catalog/choice.ts';
 import { hasCompleteCopy } from '../../catalog/copies.ts';
+import { currentDisagreement } from '../../catalog/majority.ts';
 import type { Backup, Catalog } from '../../catalog/types.ts';
+import { windowAt } from '../../config/time-window.ts';
+import type { ClusterConfig } from '../../config/types.ts';
+import type { JobContext } from '../../context.ts';
 import { errorDetails } from '../../errors.ts';
+import { withMember } from '../../etcd/client/member-client.ts';
+import { namesIn, sideOf, statusesOf } from '../../etcd/cluster/cluster-view.ts';
+import type { ClusterAccess, ClusterView, MemberStatus } from '../../etcd/types.ts';
 import type { Manifest } from '../../format/types.ts';
 import { requireKnownSchema, type Versioned } from '../../mvcc/schema.ts';
-import type { PastProof } from './policy.ts';
-import { currentDisagreement } from '../../catalog/majority.ts';
+import { maximum } from '../../util/arrays.ts';
+import { type PastProof, planProof, type ProofPlan } from './policy.ts';
+
+// § Derives the proof history from the stored backups: which members were queried, how long they took, which members
+// disagree, and which backups have no proof yet.
 
 export interface ProofHistory {
   /** Oldest first. */
@@ -85,5 +92,73 @@ export function unprovableSchema(found: Versioned): { readonly code: string; rea
   } catch (error) {
     const { code, message } = errorDetails(error);
     return { code, reason: message };
+  }
+}
+
+// § Plans a proof from the current state of the members and from earlier proofs.
+
+export interface PlanContext {
+  readonly cluster: ClusterConfig;
+  readonly access: ClusterAccess;
+  readonly view: ClusterView;
+  readonly catalog: Catalog;
+  readonly generationId: string | undefined;
+  /** The number of keys, or the input for an estimate if they have not been counted yet. */
+  readonly keys: number | KeyEstimate;
+  /** The name of the member that streamed the snapshot. */
+  readonly source?: string | undefined;
+  readonly context: JobContext;
+}
+
+/** @throws only when the signal aborts */
+export async function prepareProofPlan({
+  cluster,
+  access,
+  view,
+  catalog,
+  generationId,
+  keys,
+  source,
+  context,
+}: PlanContext): Promise<ProofPlan> {
+  // On another side, the same revision stands for different data, or does not exist.
+  const otherSides = view.divergence?.filter((side) => source !== undefined && !namesIn(side).includes(source));
+  const members = view.members.filter(({ id }) => sideOf(otherSides, id) === undefined);
+  const statuses = await refreshStatuses(access, { ...view, members }, context.signal);
+  const { proofs, sinceMs, disagreement } = proofHistory(catalog, generationId);
+  const inUse = maximum([0, ...statuses.map(({ dbSizeInUse }) => dbSizeInUse)]);
+  const nowMs = context.now().getTime();
+  return planProof({
+    statuses,
+    keyCount: typeof keys === 'number' ? keys : expectedKeys(catalog, generationId, keys, inUse),
+    history: proofs,
+    sinceMs,
+    disagreeing: disagreement?.members ?? [],
+    source,
+    config: cluster.proof,
+    nowMs,
+    inWindow: windowAt(cluster.proof.window, nowMs).open,
+  });
+}
+
+/**
+ * Queries the members again, because one may have gone down or become the leader since.
+ * @throws only when the signal aborts
+ */
+export async function refreshStatuses(access: ClusterAccess, view: ClusterView, signal: AbortSignal): Promise<MemberStatus[]> {
+  const fresh = await Promise.all(statusesOf(view).map((status) => refreshStatus(access, status, signal)));
+  return fresh.flat();
+}
+
+async function refreshStatus(access: ClusterAccess, known: MemberStatus, signal: AbortSignal): Promise<MemberStatus[]> {
+  // Another member may respond at this address.
+  if (known.balanced === true) return [known];
+  try {
+    const status = await withMember(access, known.endpoint, (client) => client.status(signal));
+    // Only the member list has the name.
+    return status.memberId === known.memberId && status.clusterId === known.clusterId ? [{ ...status, name: known.name }] : [];
+  } catch {
+    signal.throwIfAborted();
+    return [];
   }
 }

@@ -1,20 +1,28 @@
-/**
- * Compares a snapshot with the hashes that members report. A single mismatch raises no alarm: the local hash is
- * recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
- * comparison confirms it. The data of a majority of the voters is taken as correct.
- */
+/** Computes HashKV of a snapshot, requests it from members, and compares the two. */
+import { openBolt } from '../../boltdb/bolt.ts';
+import type { RandomAccess } from '../../boltdb/random-access.ts';
 import { differenceNote } from '../../catalog/majority.ts';
-import { WardenError } from '../../errors.ts';
+import type { JobContext } from '../../context.ts';
+import { asError, errorDetails, WardenError } from '../../errors.ts';
 import { compactedTo, compareHashes } from '../../etcd/hashkv/hash-comparison.ts';
+import { fetchMemberHash, hashTimeoutMs } from '../../etcd/hashkv/member-hash.ts';
 import { hex } from '../../etcd/ids.ts';
-import { hashTimeoutMs } from '../../etcd/hashkv/member-hash.ts';
 import { bugAffecting } from '../../etcd/known-bugs.ts';
+import type { ClusterAccess, ClusterView, MemberHash } from '../../etcd/types.ts';
+import type { BackupWarning } from '../../format/backup-warnings.ts';
 import type { Manifest, Proof } from '../../format/types.ts';
+import { hashKv } from '../../mvcc/hash-kv.ts';
+import { readHead } from '../../mvcc/head.ts';
+import type { IntegrityScanResult } from '../../mvcc/integrity-scan/types.ts';
+import { openRecords } from '../../mvcc/records.ts';
+import type { Scratch } from '../../mvcc/scratch.ts';
 import { maximum } from '../../util/arrays.ts';
 import { plural } from '../../util/plural.ts';
-import { requestMemberHash, type HashResponse, type HashResults, type HashFailure, type HashRequestOptions } from './hash-requests.ts';
-import type { ProofPlan } from './policy.ts';
-import type { BackupWarning } from '../../format/backup-warnings.ts';
+import type { ProofPlan, Prover } from './policy.ts';
+
+// § Compares a snapshot with the hashes that members report. A single mismatch raises no alarm: the local hash is
+// recomputed with a different seed, and then other members are queried. Members count as disagreeing only if a second
+// comparison confirms it. The data of a majority of the voters is taken as correct.
 
 /** HashKV of the file at its own revision, for a member with this compact revision. */
 export interface LocalHash {
@@ -231,4 +239,125 @@ function unprovedReasonOf(failures: readonly HashFailure[]): NonNullable<Verdict
   const failure = failures.find(({ code }) => code === 'revision-compacted' || code === 'permission-denied') ?? failures.at(-1);
   if (failure === undefined) throw new WardenError('failed', 'no member was queried and none has failed');
   return { code: failure.code, reason: failure.message };
+}
+
+// § Computes HashKV of the snapshot itself, for comparison with the hashes that members report.
+
+const SECOND_SEED = 0x5eed2;
+
+export function subjectOf(
+  scanResult: IntegrityScanResult,
+  file: RandomAccess,
+  scratch: Scratch,
+  { members, voters: allVoters }: ClusterView,
+  source: string | undefined,
+): ProofSubject {
+  const { revision, compactRevision } = scanResult.head;
+  const voters = members.filter(({ askedAt, learner }) => askedAt !== undefined && !learner).length;
+  return { revision, compactRevision, voters, allVoters, source, local: localHashOf(scanResult, file, scratch) };
+}
+
+export function localHashOf(scanResult: IntegrityScanResult, file: RandomAccess, scratch: Scratch): LocalHash {
+  return {
+    hash: memoized((compact, signal) => scanResult.hashKv(compact, signal)),
+    recompute: memoized((compact, signal) => hashRecords(file, compact, scratch, signal)),
+  };
+}
+
+/** Re-reads all records. An interrupted compaction can leave more records than the file's metadata indicates. */
+async function hashRecords(file: RandomAccess, compactRevision: bigint, scratch: Scratch, signal: AbortSignal): Promise<number> {
+  const db = await openBolt(file, signal);
+  const { revision } = await readHead(db, signal);
+  return hashKv(await openRecords(db, signal), { revision, compactRevision, scratch, seed: SECOND_SEED, signal });
+}
+
+/** Computes the hash only once for all members with the same compact revision. */
+function memoized(compute: LocalHash['hash']): LocalHash['hash'] {
+  const known = new Map<bigint, Promise<number>>();
+  return (compactRevision, signal) => {
+    const found = known.get(compactRevision) ?? compute(compactRevision, signal);
+    known.set(compactRevision, found);
+    return found;
+  };
+}
+
+// § Requests HashKV from members, one at a time. HashKV blocks writes on the member, so two concurrent requests could
+// cost the cluster its quorum.
+
+interface HashResponse {
+  readonly prover: Prover;
+  readonly hash: MemberHash;
+}
+
+interface HashFailure {
+  readonly prover: Prover;
+  /** `lagging`, or the code of the error. */
+  readonly code: string;
+  readonly message: string;
+}
+
+export interface HashRequestOptions {
+  readonly access: ClusterAccess;
+  /** The timeout for one response, in ms. */
+  readonly timeoutMs: number;
+  readonly context: Pick<JobContext, 'signal' | 'logger' | 'progress'>;
+}
+
+export interface HashResults {
+  readonly responses: readonly HashResponse[];
+  readonly failures: readonly HashFailure[];
+  /** Query no further member: one may still be hashing, or all would reject the request for the same reason. */
+  readonly stopped: boolean;
+}
+
+export const NO_HASH_RESULTS: HashResults = { responses: [], failures: [], stopped: false };
+
+/** Every member would reject the request with these errors. */
+const CLUSTER_WIDE_ERROR_CODES: ReadonlySet<string> = new Set([
+  'revision-compacted',
+  'permission-denied',
+  'login-failed',
+  'login-needs-quorum',
+]);
+
+/**
+ * Queries members in plan order until one has responded. Members that are due are queried regardless.
+ * @throws only when the signal aborts
+ */
+export async function requestHashesByPlan(
+  plan: Extract<ProofPlan, { kind: 'ask' }>,
+  revision: bigint,
+  options: HashRequestOptions,
+): Promise<HashResults> {
+  let results = NO_HASH_RESULTS;
+  for (const prover of plan.order) {
+    if (results.stopped) break;
+    if (results.responses.length > 0 && !plan.due.has(prover.label)) continue;
+    results = mergeResults(results, await requestMemberHash(prover, revision, options));
+  }
+  return results;
+}
+
+async function requestMemberHash(prover: Prover, revision: bigint, options: HashRequestOptions): Promise<HashResults> {
+  const { signal, logger } = options.context;
+  const { label, predictedMs, status } = prover;
+  const timeoutMs = Math.min(options.timeoutMs, hashTimeoutMs(predictedMs));
+  try {
+    const hash = await fetchMemberHash(options.access, status, { label, revision, predictedMs, timeoutMs, step: 'prove' }, options.context);
+    logger.info(
+      { member: label, role: status.role, revision: String(revision), tookMs: Math.round(hash.tookMs), predictedMs },
+      'a member computed its hash',
+    );
+    return { ...NO_HASH_RESULTS, responses: [{ prover, hash }] };
+  } catch (error) {
+    signal.throwIfAborted();
+    const { code, message } = errorDetails(error);
+    logger.warn({ member: label, code, error: asError(error) }, 'failed to get the hash of a member');
+    const failure = { prover, code: code === 'revision-future' ? 'lagging' : code, message };
+    return { responses: [], failures: [failure], stopped: code === 'timeout' || CLUSTER_WIDE_ERROR_CODES.has(code) };
+  }
+}
+
+export function mergeResults(a: HashResults, b: HashResults): HashResults {
+  return { responses: [...a.responses, ...b.responses], failures: [...a.failures, ...b.failures], stopped: a.stopped || b.stopped };
 }

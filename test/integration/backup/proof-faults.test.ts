@@ -4,10 +4,16 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { ProofConfig } from '../../../src/config/types.ts';
 import type { ClusterAccess, MemberStatus } from '../../../src/etcd/types.ts';
 import { MemberClient } from '../../../src/etcd/client/member-client.ts';
-import { requestHashesByPlan, type HashResults, type HashRequestOptions } from '../../../src/verify/proof/hash-requests.ts';
+import {
+  evaluateProof,
+  type HashRequestOptions,
+  type HashResults,
+  type LocalHash,
+  requestHashesByPlan,
+  type Verdict,
+} from '../../../src/verify/proof/verdict.ts';
 import { planProof, type ProofPlan } from '../../../src/verify/proof/policy.ts';
-import { refreshStatuses } from '../../../src/verify/proof/prepare-plan.ts';
-import { evaluateProof, type LocalHash, type Verdict } from '../../../src/verify/proof/verdict.ts';
+import { refreshStatuses } from '../../../src/verify/proof/history.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { GrpcFailure, startFakeMember, type FakeMember } from '../../support/etcd/fake-member.ts';
 import { encode, integer } from '../../support/etcd/protobuf.ts';

@@ -13,12 +13,17 @@ import { hex } from '../../../etcd/ids.ts';
 import type { ClusterAccess, ClusterView, MemberStatus } from '../../../etcd/types.ts';
 import type { IntegrityScanResult } from '../../../mvcc/integrity-scan/types.ts';
 import type { Head } from '../../../mvcc/head.ts';
-import { requestHashesByPlan, NO_HASH_RESULTS, type HashResults } from '../../../verify/proof/hash-requests.ts';
-import { proofHistory, unprovableSchema, type KeyEstimate } from '../../../verify/proof/history.ts';
-import { subjectOf } from '../../../verify/proof/local.ts';
-import { prepareProofPlan } from '../../../verify/proof/prepare-plan.ts';
+import {
+  evaluateProof,
+  type HashResults,
+  NO_HASH_RESULTS,
+  type ProofSubject,
+  requestHashesByPlan,
+  subjectOf,
+  type Verdict,
+} from '../../../verify/proof/verdict.ts';
+import { type KeyEstimate, prepareProofPlan, proofHistory, unprovableSchema } from '../../../verify/proof/history.ts';
 import { labelOf, type ProofPlan } from '../../../verify/proof/policy.ts';
-import { evaluateProof, type ProofSubject, type Verdict } from '../../../verify/proof/verdict.ts';
 import { maximum } from '../../../util/arrays.ts';
 import type { AttemptResult } from './attempt.ts';
 

@@ -7,7 +7,7 @@ import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
-import { localHashOf } from './local.ts';
+import { localHashOf } from './verdict.ts';
 
 const signal = new AbortController().signal;
 const noScratch: Scratch = { create: () => Promise.reject(new Error('the test data needs no scratch file')) };
