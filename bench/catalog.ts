@@ -5,7 +5,7 @@ import { encodeCheck } from '../src/format/facts.ts';
 import { newId } from '../src/format/ids.ts';
 import { encodeManifest } from '../src/format/manifest.ts';
 import { checkKey, dataKey, indexKey, manifestKey } from '../src/format/object-keys.ts';
-import type { Signer } from '../src/format/sshsig.ts';
+import type { Signer } from '../src/format/signatures.ts';
 import type { Manifest } from '../src/format/types.ts';
 import { sampleCheck, seededBytes } from '../test/support/backups/manifests.ts';
 import { backupIn } from '../test/support/backups/many-clusters.ts';

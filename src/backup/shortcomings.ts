@@ -2,9 +2,8 @@
 import { plural } from '../util/plural.ts';
 import type { BackupResult } from './backup.ts';
 import type { PruneResult } from './cleanup/prune.ts';
-import { shortfallsOf } from '../format/backup-warnings.ts';
+import { NO_QUORUM_WARNING, shortfallsOf } from '../format/backup-warnings.ts';
 import { ERRORS } from '../errors.ts';
-import { NO_QUORUM_WARNING } from '../format/no-quorum.ts';
 
 /** What a stored backup lacks, apart from copies. */
 export interface Shortfall {

@@ -24,7 +24,7 @@ import { writeBackup } from '../../test/support/backups/many-clusters.ts';
 import { trustedSigner, untrustedSigner } from '../../test/support/backups/signing-keys.ts';
 import type { Config, LocalStoreConfig } from '../config/types.ts';
 import { encodeManifest, serialize } from '../format/manifest.ts';
-import { signJson } from '../format/signed-json.ts';
+import { signJson } from '../format/signatures.ts';
 import type { Manifest } from '../format/types.ts';
 import { openLocalStore } from '../store/local/store.ts';
 import { fileCache } from './cache.ts';

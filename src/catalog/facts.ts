@@ -4,7 +4,7 @@ import { encodeAcceptance, encodeCheck, FACT_SCHEMA } from '../format/facts.ts';
 import { IMPORTED_GENERATION, type RandomBytes } from '../format/ids.ts';
 import { acceptanceKey, checkKey, checksPrefix, parseKey } from '../format/object-keys.ts';
 import type { RestoreRecord } from '../format/restore-record.ts';
-import type { Signer } from '../format/sshsig.ts';
+import type { Signer } from '../format/signatures.ts';
 import type { Acceptance, StoredCheck } from '../format/types.ts';
 import { queryStores } from '../store/grace-period.ts';
 import { maximum } from '../util/arrays.ts';

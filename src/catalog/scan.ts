@@ -4,7 +4,7 @@ import { asError, WardenError } from '../errors.ts';
 import { ACCEPTANCE_MAX_BYTES, decodeAcceptance, decodeCheck, FACT_MAX_BYTES } from '../format/facts.ts';
 import { type DecodedManifest, decodeManifest, MANIFEST_READ_BYTES, serialize } from '../format/manifest.ts';
 import { clusterPrefix, manifestKey, type ParsedKey, parseKey } from '../format/object-keys.ts';
-import { signerOfJson } from '../format/signed-json.ts';
+import { signerOfJson } from '../format/signatures.ts';
 import type { Acceptance, Manifest, StoredCheck, StoreIdentity } from '../format/types.ts';
 import { readBudget } from '../store/read/budget.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';

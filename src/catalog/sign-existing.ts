@@ -3,7 +3,7 @@ import { isAccepted, isClone } from './generations/states.ts';
 import { WardenError } from '../errors.ts';
 import { FACT_MAX_BYTES, MAX_OBJECTS } from '../format/facts.ts';
 import { checksPrefix, parseKey } from '../format/object-keys.ts';
-import type { Signer } from '../format/sshsig.ts';
+import type { Signer } from '../format/signatures.ts';
 import type { Store } from '../store/types.ts';
 import { assembleCatalog } from './assemble.ts';
 import { type FactContext, type FactOutcome, writeGenerationFact, writeCheck } from './facts.ts';

@@ -5,7 +5,7 @@ import { sampleManifest, seededBytes, sampleRestore } from '../../test/support/b
 import { memoryStore, type MemoryStore } from '../../test/support/stores/memory-store.ts';
 import { trustedSigner, untrustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { encodeManifest } from '../format/manifest.ts';
-import type { Signer } from '../format/sshsig.ts';
+import type { Signer } from '../format/signatures.ts';
 import type { Manifest } from '../format/types.ts';
 import { writeGenerationFact, writeCheck, type FactContext } from './facts.ts';
 import { drillsOn } from '../verify/drill-summary.ts';

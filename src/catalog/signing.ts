@@ -7,7 +7,7 @@ import type { JobContext } from '../context.ts';
 import { refused, usageError, WardenError } from '../errors.ts';
 import { isIdPrefix } from '../format/ids.ts';
 import { manifestKey, parseKey } from '../format/object-keys.ts';
-import { createSigner, type Signer } from '../format/sshsig.ts';
+import { createSigner, type Signer } from '../format/signatures.ts';
 import type { Acceptance, Manifest } from '../format/types.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { toolName } from '../version.ts';

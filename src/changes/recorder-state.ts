@@ -12,7 +12,7 @@ import { changesRoot } from '../config/scratch-directory.ts';
 import { shortDigestOf, storeIdsOf } from '../config/store-locations.ts';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { replaceSmallFile } from '../disk/small-file.ts';
-import { fromStoredNames, toStoredNames, type WithStoredNames } from '../format/stored-names.ts';
+import { fromStoredNames, toStoredNames, type WithStoredNames } from '../format/stored-texts.ts';
 import { compareBigints } from '../util/values.ts';
 import type { BreakReason } from './recorder/recording-report.ts';
 

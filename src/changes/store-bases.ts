@@ -9,7 +9,7 @@ import { mayBeCopied } from '../catalog/plain-data.ts';
 import { isEncrypted } from '../catalog/safeguards.ts';
 import type { Backup, Catalog, Trust } from '../catalog/types.ts';
 import { timeOfId } from '../format/ids.ts';
-import { namedSignerOf } from '../format/sshsig.ts';
+import { namedSignerOf } from '../format/signatures.ts';
 import { type BaseBackup, basesToAdd } from '../retention/base-backups.ts';
 import { firstRevision, recoveryWindow, type RecoveryWindow, revisionClock, type WindowLimit } from './recovery-window.ts';
 import { type KeptChanges, windowStart } from './retention.ts';

@@ -1,12 +1,11 @@
 /** Encodes and decodes checks of backups and facts about generations. They are immutable, and the newest of a kind wins. */
 import { WardenError } from '../errors.ts';
-import { MAX_FINGERPRINTS } from './fingerprint.ts';
+import { MAX_FINGERPRINTS } from './history-comparison.ts';
 import { parseKey } from './object-keys.ts';
 import { parseJson, readProof, serialize, sanitizeText } from './manifest.ts';
 import { readEmbeddedRecord } from './restore-record.ts';
-import { signJson } from './signed-json.ts';
+import { type Signer, signJson } from './signatures.ts';
 import { readEmbeddedSuccession } from './succession.ts';
-import type { Signer } from './sshsig.ts';
 import {
   decimal,
   fingerprint,

@@ -1,7 +1,7 @@
-/**
- * The result of comparing two histories of etcd, such as a backup and a running cluster. Equal IDs and revisions prove
- * little, so the comparisons read records, keys or the raft log. Each caller decides what `unknown` means for it.
- */
+/** The fingerprints of records, and the result of comparing two histories of etcd by them. */
+
+// § The result of comparing two histories of etcd, such as a backup and a running cluster. Equal IDs and revisions prove
+// little, so the comparisons read records, keys or the raft log. Each caller decides what `unknown` means for it.
 
 export type HistoryComparison =
   /** One history continues the other: something matches, and nothing differs. */
@@ -36,4 +36,25 @@ export function differenceIn(comparison: HistoryComparison): string | undefined 
 /** Whether everything that both histories still have is equal. That may be nothing. */
 export function isUncontradicted(comparison: HistoryComparison): boolean {
   return comparison.kind === 'same' || (comparison.kind === 'unknown' && comparison.cause === 'no-overlap');
+}
+
+/** Identifies one record and holds 16 bits of its hash. src/catalog/history/fingerprints.ts explains how it is used. */
+export interface Fingerprint {
+  readonly main: bigint;
+  readonly sub: bigint;
+  readonly digest: string;
+}
+
+/** The limit applies to each manifest. */
+export const MAX_FINGERPRINTS = 48;
+
+const PATTERN = /^(\d{1,19})\.(\d{1,19}):([0-9a-f]{4})$/;
+
+export function parseFingerprint(text: string): Fingerprint | undefined {
+  const [, main, sub, digest] = PATTERN.exec(text) ?? [];
+  return main === undefined || sub === undefined || digest === undefined ? undefined : { main: BigInt(main), sub: BigInt(sub), digest };
+}
+
+export function formatFingerprint({ main, sub, digest }: Fingerprint): string {
+  return `${main}.${sub}:${digest}`;
 }

@@ -4,7 +4,7 @@
  * written, and which ones docs/reference/formats.md must list.
  */
 import { WardenError } from '../errors.ts';
-import { parseFingerprint } from './fingerprint.ts';
+import { parseFingerprint } from './history-comparison.ts';
 import { isDecimal, NAME } from './object-keys.ts';
 import { isId, isGenerationId } from './ids.ts';
 

@@ -4,7 +4,7 @@
  */
 import { WardenError } from '../errors.ts';
 import { plural } from '../util/plural.ts';
-import { MAX_FINGERPRINTS } from './fingerprint.ts';
+import { MAX_FINGERPRINTS } from './history-comparison.ts';
 import { timeOfId } from './ids.ts';
 import { manifestKey } from './object-keys.ts';
 import {
@@ -30,8 +30,7 @@ import {
   time,
   type Fields,
 } from './json-readers.ts';
-import { signJson } from './signed-json.ts';
-import type { Signer } from './sshsig.ts';
+import { type Signer, signJson } from './signatures.ts';
 import {
   type ComparedFile,
   HISTORY_RELATIONS,
@@ -41,8 +40,7 @@ import {
   type NeededKey,
   type Proof,
 } from './types.ts';
-import { isShortfall } from './backup-warnings.ts';
-import { RESTORE_LOST_WARNING } from './restore-lost.ts';
+import { isShortfall, RESTORE_LOST_WARNING } from './backup-warnings.ts';
 
 export const MANIFEST_MAX_BYTES = 8192;
 

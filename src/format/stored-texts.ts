@@ -1,8 +1,8 @@
-/**
- * Texts that are stored, and parsed when they are read. They are part of the stored formats (docs/reference/formats.md), so do not reword
- * any string in this file. No other module may depend on the wording of a stored text. Pure.
- */
+/** Texts and names that are stored, and parsed when they are read. */
 import type { Manifest } from './types.ts';
+
+// § Texts that are stored, and parsed when they are read. They are part of the stored formats (docs/reference/formats.md), so do not reword
+// any string in this file. No other module may depend on the wording of a stored text. Pure.
 
 const BACKUP_PURPOSE = 'backup of ';
 
@@ -46,4 +46,23 @@ const DISAGREEMENT = 'members disagree, so one of them is corrupt: ';
 export function parseLegacyDisagreement(suspect: string): readonly string[] | undefined {
   if (!suspect.startsWith(DISAGREEMENT)) return undefined;
   return [...suspect.slice(DISAGREEMENT.length).matchAll(/(?:^|; )(.+?) has other data than /g)].map(([, name = '']) => name);
+}
+
+// § Stored objects call the ID of a generation `lineage`. These functions convert between that name and `generationId`.
+
+interface OfGeneration {
+  readonly generationId: string | undefined;
+}
+
+export type WithStoredNames<T extends OfGeneration> = Omit<T, 'generationId'> & { readonly lineage: T['generationId'] };
+
+export function toStoredNames<T extends OfGeneration>({ generationId, ...rest }: T): WithStoredNames<T> {
+  return { lineage: generationId, ...rest };
+}
+
+export function fromStoredNames<T extends { readonly lineage: string }>({
+  lineage,
+  ...rest
+}: T): Omit<T, 'lineage'> & { readonly generationId: string } {
+  return { generationId: lineage, ...rest };
 }

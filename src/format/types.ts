@@ -136,7 +136,7 @@ export interface Manifest {
   readonly kubernetes?: KubernetesNeeds;
   /** Why the content is suspect, such as a CORRUPT alarm during the backup. */
   readonly suspect?: string;
-  /** See src/format/signed-json.ts. */
+  /** See src/format/signatures.ts. */
   readonly signature?: string;
 }
 

@@ -14,7 +14,7 @@ import { compareFingerprints, saltOf, takeFingerprints } from '../catalog/histor
 import type { Catalog } from '../catalog/types.ts';
 import type { JobContext } from '../context.ts';
 import type { ClusterAccess } from '../etcd/types.ts';
-import { parseFingerprint } from '../format/fingerprint.ts';
+import { parseFingerprint } from '../format/history-comparison.ts';
 import { type Head, readHead } from '../mvcc/head.ts';
 import { readRecords } from '../platform/attempts/read.ts';
 import { findHostUrl, withDockerFacts } from '../platform/instances/docker-facts.ts';

@@ -10,8 +10,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { isId, stampOf, timeOfStamp } from '../format/ids.ts';
 import * as json from '../format/json-readers.ts';
 import { RUNS_DIRECTORY } from '../format/object-keys.ts';
-import { signerOfJson, signJson } from '../format/signed-json.ts';
-import type { Signer } from '../format/sshsig.ts';
+import { type Signer, signerOfJson, signJson } from '../format/signatures.ts';
 import type { BackupRun, CheckRun, CopyRun, Pause, Run, RunSchedule, StoreOutcome } from './types.ts';
 
 const SCHEMA = 1;

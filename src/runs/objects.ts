@@ -1,7 +1,7 @@
 /** Lists and reads the objects of the record in one store. */
 import { asError, errorDetails } from '../errors.ts';
 import type { Trust } from '../catalog/types.ts';
-import { signerOfJson } from '../format/signed-json.ts';
+import { signerOfJson } from '../format/signatures.ts';
 import { readBudget } from '../store/read/budget.ts';
 import { Semaphore } from '../util/semaphore.ts';
 import type { ObjectInfo, Store } from '../store/types.ts';

@@ -7,7 +7,7 @@ import { temporaryDirectory } from '../../test/support/watchdog.ts';
 import { parsePrivateKey } from '../config/formats/signing-keys.ts';
 import type { Config } from '../config/types.ts';
 import { WardenError } from '../errors.ts';
-import { createSigner, type Signer } from '../format/sshsig.ts';
+import { createSigner, type Signer } from '../format/signatures.ts';
 import { appendOnly } from '../store/append-only.ts';
 import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';

@@ -7,7 +7,7 @@ import { loadSignerIfReadable, settingsOf, trustOf } from '../catalog/signing.ts
 import type { JobContext } from '../context.ts';
 import { asError } from '../errors.ts';
 import { newSuffix } from '../format/ids.ts';
-import type { Signer } from '../format/sshsig.ts';
+import type { Signer } from '../format/signatures.ts';
 import type { Store } from '../store/types.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { maximum } from '../util/arrays.ts';

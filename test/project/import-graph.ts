@@ -65,7 +65,7 @@ const PLAIN_FILES = new Set([
   'util/script.ts',
   'step.ts',
   'format/claim.ts',
-  'format/fingerprint.ts',
+  'format/history-comparison.ts',
   'restore/loss/account/account.ts',
   'restore/loss/account/types.ts',
   'format/history-comparison.ts',

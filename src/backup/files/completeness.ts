@@ -2,7 +2,7 @@
 import { lstat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { FILE_SETS } from '../../config/formats/file-sets.ts';
-import type { FilesGap } from '../../format/files-gap.ts';
+import type { FilesGap } from '../../format/backup-warnings.ts';
 import type { FlagFile } from '../../platform/instances/api-server.ts';
 import { sandboxOf } from '../../platform/sandbox.ts';
 import { abortAfter } from '../../util/timeouts.ts';

@@ -17,7 +17,7 @@ import { runGaps } from '../../config/formats/cron.ts';
 import type { ClusterConfig, RetentionConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { errorDetails } from '../../errors.ts';
-import { type FilesGap, filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
+import { type FilesGap, filesGapOf, isShortfall, staleFilesOf } from '../../format/backup-warnings.ts';
 import type { KubernetesNeeds, Manifest } from '../../format/types.ts';
 import { describePolicy } from '../../retention/rules.ts';
 import { policyOn } from '../../retention/apply.ts';
@@ -39,7 +39,6 @@ import { runAdvisory, uncheckedOf } from '../advisory.ts';
 import { withoutBan } from '../../catalog/plain-data.ts';
 import { isEncrypted } from '../../catalog/safeguards.ts';
 import { type SkippedPlainData, skippedPlainDataOf } from '../transfer/plain-copies.ts';
-import { isShortfall } from '../../format/backup-warnings.ts';
 import { type Rejections, rejectionsOf } from './rejections.ts';
 
 /** Times are in ms since the epoch. */

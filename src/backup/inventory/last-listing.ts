@@ -10,7 +10,7 @@ import type { ClusterConfig, Config } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { decimal, id, integer, lineage, list, oneOf, onlyTrue, optional, record, text } from '../../format/json-readers.ts';
-import { fromStoredNames, toStoredNames, type WithStoredNames } from '../../format/stored-names.ts';
+import { fromStoredNames, toStoredNames, type WithStoredNames } from '../../format/stored-texts.ts';
 import { type StateFile, stateFile } from '../../disk/state-file.ts';
 import type { StoreContents, StoreLoss } from './losses.ts';
 

@@ -9,7 +9,7 @@ import { type LastRecorded, readLastRecorded } from '../../changes/last-recorded
 import { asError } from '../../errors.ts';
 import { isMajorityDown } from '../../etcd/cluster/voters.ts';
 import { hex } from '../../etcd/ids.ts';
-import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
+import { RESTORE_LOST_WARNING } from '../../format/backup-warnings.ts';
 import { findLocalDataDirs, findSharedDeviceWarning, type LocalDataDir } from '../../platform/shared-device.ts';
 import { command } from '../../util/quote.ts';
 import type { Advice } from '../advisory.ts';

@@ -4,7 +4,7 @@ import { lapsesOf } from '../../catalog/safeguards.ts';
 import { loadSigner } from '../../catalog/signing.ts';
 import { hostFileNoteOf } from '../../config/load/default-file.ts';
 import { asError } from '../../errors.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { SnapshotRun } from './backup-run.ts';
 import { backupsOfCluster } from '../../catalog/generations/owner.ts';

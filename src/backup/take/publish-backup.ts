@@ -7,7 +7,7 @@ import type { NewFact } from '../../catalog/generations/facts.ts';
 import { factsOfBackup } from '../../catalog/generations/assignment.ts';
 import { writeGenerationFact } from '../../catalog/facts.ts';
 import { hex } from '../../etcd/ids.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import type { Manifest } from '../../format/types.ts';
 import { targetStoresOf } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';

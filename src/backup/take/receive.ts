@@ -3,7 +3,7 @@ import type { LastRecorded } from '../../changes/last-recorded.ts';
 import { asError, WardenError } from '../../errors.ts';
 import { chooseMembers } from '../../etcd/cluster/snapshot-candidates.ts';
 import type { Candidate } from '../../etcd/types.ts';
-import { NO_QUORUM_WARNING } from '../../format/no-quorum.ts';
+import { NO_QUORUM_WARNING } from '../../format/backup-warnings.ts';
 import { memberText } from '../../util/names.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { memberFailureOf } from './snapshot/attempt.ts';

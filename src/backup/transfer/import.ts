@@ -19,7 +19,7 @@ import { refused } from '../../errors.ts';
 import { IMPORTED_GENERATION, newId } from '../../format/ids.ts';
 import { dataKey } from '../../format/object-keys.ts';
 import { sanitizeText } from '../../format/manifest.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import { MANIFEST_SCHEMA, type Manifest } from '../../format/types.ts';
 import { RecordCollector } from '../../inspect/index/collect.ts';
 import { openSnapshotFile, requireFile } from '../../inspect/snapshot-file.ts';

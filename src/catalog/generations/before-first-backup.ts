@@ -1,5 +1,5 @@
 /** The time between the restore or acceptance of a cluster and its first backup. Pure. */
-import { hasLostRestoredData } from '../../format/restore-lost.ts';
+import { hasLostRestoredData } from '../../format/backup-warnings.ts';
 import type { RestoreRecord, Succession } from '../../format/types.ts';
 import { command } from '../../util/quote.ts';
 import { backupsFor } from '../choice.ts';

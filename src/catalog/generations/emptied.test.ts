@@ -3,7 +3,7 @@ import { seedAcceptance, seedBackup } from '../../../test/support/backups/backup
 import { GENERATION_ONE, GENERATION_TWO, type ManifestFields, sampleRestore } from '../../../test/support/backups/manifests.ts';
 import { sampleSuccession } from '../../../test/support/backups/successions.ts';
 import { memoryStore } from '../../../test/support/stores/memory-store.ts';
-import { RESTORE_LOST_WARNING } from '../../format/restore-lost.ts';
+import { RESTORE_LOST_WARNING } from '../../format/backup-warnings.ts';
 import { findBackup } from '../find.ts';
 import { readCatalog } from '../load.ts';
 import { requireLatestWithData } from './emptied.ts';

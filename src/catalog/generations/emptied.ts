@@ -3,7 +3,7 @@
  * but restoring it brings nothing back.
  */
 import { refused } from '../../errors.ts';
-import { hasLostRestoredData } from '../../format/restore-lost.ts';
+import { hasLostRestoredData } from '../../format/backup-warnings.ts';
 import type { Manifest } from '../../format/types.ts';
 import { count } from '../../util/plural.ts';
 import { command } from '../../util/quote.ts';

@@ -2,7 +2,7 @@
  * A restored member that loses its disk starts empty with the token of the restore, and so with its cluster ID. The
  * first backup therefore compares its snapshot with what the restore has recorded.
  */
-import { hasLostRestoredData } from '../../format/restore-lost.ts';
+import { hasLostRestoredData } from '../../format/backup-warnings.ts';
 import { compareBigints } from '../../util/values.ts';
 import type { Backup, Catalog } from '../types.ts';
 import { firstBackupsOf, pendingAnnouncementOf } from './announcements.ts';

@@ -4,7 +4,7 @@ import { seeded } from '../../../test/support/random.ts';
 import { randomHistory, recordsOf, type Change } from '../../../test/support/database/records.ts';
 import { sampleManifest } from '../../../test/support/backups/manifests.ts';
 import { type Bucket, openBolt } from '../../boltdb/bolt.ts';
-import { MAX_FINGERPRINTS } from '../../format/fingerprint.ts';
+import { MAX_FINGERPRINTS } from '../../format/history-comparison.ts';
 import { compareFingerprints, compareManifests, takeFingerprints } from './fingerprints.ts';
 
 const { signal } = new AbortController();

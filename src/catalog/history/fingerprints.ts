@@ -10,8 +10,15 @@
 import { createHash } from 'node:crypto';
 import type { Bucket } from '../../boltdb/bolt.ts';
 import type { Entry } from '../../boltdb/page.ts';
-import { formatFingerprint, type Fingerprint, MAX_FINGERPRINTS, parseFingerprint } from '../../format/fingerprint.ts';
-import { type HistoryComparison, SAME_HISTORY, unknownBecause } from '../../format/history-comparison.ts';
+import {
+  type Fingerprint,
+  formatFingerprint,
+  type HistoryComparison,
+  MAX_FINGERPRINTS,
+  parseFingerprint,
+  SAME_HISTORY,
+  unknownBecause,
+} from '../../format/history-comparison.ts';
 import type { Manifest } from '../../format/types.ts';
 import type { Head } from '../../mvcc/head.ts';
 import { encodeRevision, isRevision, mainOf, subOf } from '../../mvcc/revision.ts';

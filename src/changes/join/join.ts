@@ -15,7 +15,7 @@ import type { Trust } from '../../catalog/types.ts';
 import type { ClusterConfig, StoreConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { asError, WardenError } from '../../errors.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store, StoreNote } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';

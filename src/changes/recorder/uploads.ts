@@ -15,7 +15,7 @@ import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
 import { withoutHeadroom } from '../../disk/headroom.ts';
 import { asError, WardenError } from '../../errors.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import { withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import type { Logger } from '../../telemetry/logger.ts';

@@ -5,7 +5,7 @@
  */
 import { fingerprintOf } from '../../catalog/history/fingerprints.ts';
 import { WardenError } from '../../errors.ts';
-import { parseFingerprint } from '../../format/fingerprint.ts';
+import { parseFingerprint } from '../../format/history-comparison.ts';
 import { tryParseJson } from '../../util/fallback.ts';
 
 export interface SegmentHeader {

@@ -8,7 +8,7 @@ import { GENERATION_ONE, GENERATION_TWO, seededBytes } from '../../../test/suppo
 import { memoryStore, type MemoryStore } from '../../../test/support/stores/memory-store.ts';
 import { RoundTrips } from '../../../test/support/stores/round-trips.ts';
 import { trustedSigner, untrustedSigner } from '../../../test/support/backups/signing-keys.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import { encodeRevision } from '../../mvcc/revision.ts';
 import type { Store } from '../../store/types.ts';
 import { silentLogger } from '../../telemetry/logger.ts';

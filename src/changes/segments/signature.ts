@@ -8,7 +8,7 @@ import { decodeStream } from '../../archive/decode.ts';
 import type { OpenOptions } from '../../archive/open.ts';
 import type { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { WardenError } from '../../errors.ts';
-import { signedBy, type Signer } from '../../format/sshsig.ts';
+import { signedBy, type Signer } from '../../format/signatures.ts';
 import { mainOf } from '../../mvcc/revision.ts';
 import type { Store } from '../../store/types.ts';
 import { encodeEnd, encodeSignature, entryAt, PREFIX, revisionLengthAt, type SegmentHeader, completeEntries } from './frames.ts';

@@ -2,7 +2,7 @@
 import type { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { saltOf } from '../../catalog/history/fingerprints.ts';
 import type { WardenError } from '../../errors.ts';
-import type { Signer } from '../../format/sshsig.ts';
+import type { Signer } from '../../format/signatures.ts';
 import { mainOf, subOf } from '../../mvcc/revision.ts';
 import {
   damaged,

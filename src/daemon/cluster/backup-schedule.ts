@@ -4,7 +4,7 @@ import type { BackupResult } from '../../backup/backup.ts';
 import { isSuccess, type Shortfall } from '../../backup/shortcomings.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import { asError, WardenError, type ErrorCode } from '../../errors.ts';
-import { filesGapOf, staleFilesOf } from '../../format/files-gap.ts';
+import { filesGapOf, isShortfall, shortfallsOf, staleFilesOf } from '../../format/backup-warnings.ts';
 import { sendHeartbeat } from '../../notify/heartbeat.ts';
 import { LOG_MESSAGES } from '../../telemetry/logger.ts';
 import type { PostBackupTasks } from './post-backup/tasks.ts';
@@ -15,7 +15,6 @@ import { isActive } from './leader-election.ts';
 import { recordBackup, recordFailure } from './job-metrics.ts';
 import { clockIsSet, decideSlot, EMPTY_SLOT_STATE, slotsOf, withoutSlot, type Decision, type SlotState, type Slots } from './slots.ts';
 import type { StateFile } from '../../disk/state-file.ts';
-import { isShortfall, shortfallsOf } from '../../format/backup-warnings.ts';
 import type { RunNote } from './run-notes.ts';
 
 export interface ScheduleContext extends ClusterContext {

@@ -12,7 +12,7 @@ import { asError } from '../../errors.ts';
 import { hex } from '../../etcd/ids.ts';
 import { openMaintenanceClient } from '../../etcd/kv/maintenance-client.ts';
 import type { ClusterView } from '../../etcd/types.ts';
-import { noQuorumWarningOf } from '../../format/no-quorum.ts';
+import { noQuorumWarningOf } from '../../format/backup-warnings.ts';
 import { DEFAULT_REVISION_BUMP } from '../../restore/build/database/revision-bump.ts';
 import { compareRunningCluster, withStoredData } from '../../restore/loss/acceptance.ts';
 import { lastRevisionOf, openBackupsOf, type StoredData } from '../../restore/loss/stored.ts';

@@ -9,7 +9,7 @@ import { firstRevision } from '../../changes/recovery-window.ts';
 import { readSegmentBlocks } from '../../changes/segments/read-segments.ts';
 import { scratchDirectory } from '../../config/scratch-directory.ts';
 import { WardenError } from '../../errors.ts';
-import { parseFingerprint } from '../../format/fingerprint.ts';
+import { parseFingerprint } from '../../format/history-comparison.ts';
 import { inspectScratch } from '../../inspect/scratch.ts';
 import { hashKv } from '../../mvcc/hash-kv.ts';
 import { openRecords } from '../../mvcc/records.ts';

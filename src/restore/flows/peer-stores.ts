@@ -5,7 +5,7 @@ import { findCredentialPath, UNIT_CREDENTIALS } from '../../config/load/secret.t
 import { envNameOfFlag } from '../../config/options/option.ts';
 import { FROM_ENVIRONMENT, type NamedSecret } from '../../config/store-secrets.ts';
 import type { ClusterConfig, Secret } from '../../config/types.ts';
-import { namedSignerOf } from '../../format/sshsig.ts';
+import { namedSignerOf } from '../../format/signatures.ts';
 import { givenFlags } from '../../suggest/given-flags.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { withQueryPlaceholders } from '../../util/net/mask-query.ts';

@@ -11,7 +11,7 @@ import { writeCheck } from '../../../src/catalog/facts.ts';
 import { listSegments, type Segment } from '../../../src/changes/segments/segments.ts';
 import { readSignedDigest } from '../../../src/changes/segments/signature.ts';
 import { runCli } from '../../support/run-cli.ts';
-import { signerOfJson } from '../../../src/format/signed-json.ts';
+import { signerOfJson } from '../../../src/format/signatures.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import { openLocalStore } from '../../../src/store/local/store.ts';
 import { splitCommand } from '../../../src/suggest/complete.ts';

@@ -5,7 +5,7 @@ import { encodeHash, encodeHeader, encodeLease, encodeTime, SEGMENT_SCHEMA } fro
 import { segmentKey } from '../../../src/changes/segments/segments.ts';
 import { SegmentWriter } from '../../../src/changes/segments/signature.ts';
 import { withMember } from '../../../src/etcd/client/member-client.ts';
-import type { Signer } from '../../../src/format/sshsig.ts';
+import type { Signer } from '../../../src/format/signatures.ts';
 import type { ClusterAccess } from '../../../src/etcd/types.ts';
 import { watchMember } from '../../../src/etcd/client/watch.ts';
 import { seededBytes } from './manifests.ts';

@@ -1,6 +1,6 @@
 /** Entries and objects of the record of runs. */
 import { stampOf } from '../../../src/format/ids.ts';
-import type { Signer } from '../../../src/format/sshsig.ts';
+import type { Signer } from '../../../src/format/signatures.ts';
 import { batchKey, encodeBatch } from '../../../src/runs/format.ts';
 import type { BackupRun, Run } from '../../../src/runs/types.ts';
 

@@ -1,6 +1,6 @@
 /** Keys and signatures for tests only, generated with ssh-keygen (OpenSSH 9.2) and openssl 3.0. */
 import { parsePrivateKey } from '../../../src/config/formats/signing-keys.ts';
-import { createSigner } from '../../../src/format/sshsig.ts';
+import { createSigner } from '../../../src/format/signatures.ts';
 
 export const OPENSSH_KEY = `-----BEGIN OPENSSH PRIVATE KEY-----
 b3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAABAAAAMwAAAAtzc2gtZW

@@ -7,7 +7,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { parsePrivateKey } from '../../../src/config/formats/signing-keys.ts';
-import { createSigner } from '../../../src/format/sshsig.ts';
+import { createSigner } from '../../../src/format/signatures.ts';
 import { type Cluster, startCluster } from '../../../test/support/etcd/cluster.ts';
 import { writeCertificates } from '../../../test/support/network/certificates.ts';
 import { startReceiver } from '../../../test/support/network/receiver.ts';

@@ -6,7 +6,7 @@ import { crashPoint } from '../../../util/runtime/crash-points.ts';
 import { asError, errorDetails } from '../../../errors.ts';
 import { manifestKey } from '../../../format/object-keys.ts';
 import { encodeManifest } from '../../../format/manifest.ts';
-import type { Signer } from '../../../format/sshsig.ts';
+import type { Signer } from '../../../format/signatures.ts';
 import type { Manifest } from '../../../format/types.ts';
 import { waitForStores } from '../../../store/grace-period.ts';
 import type { Store } from '../../../store/types.ts';

@@ -1,5 +1,5 @@
 /** Compares the journal of a StatefulSet with what its volumes have now, and orders the steps that are left. */
-import { parseFingerprint } from '../../../format/fingerprint.ts';
+import { parseFingerprint } from '../../../format/history-comparison.ts';
 import type { DataSource } from '../../../restore/candidates/types.ts';
 import { pushAll } from '../../../util/arrays.ts';
 import type { PodRebuildStepName, PodStopName, PodUndoStepName } from '../types.ts';

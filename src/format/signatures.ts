@@ -1,9 +1,36 @@
-/**
- * Signatures in the format of `ssh-keygen -Y sign` (OpenSSH's PROTOCOL.sshsig), always with ed25519 and
- * SHA-512. The base64 text without its armor fits on one line of JSON.
- */
-import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
+/** Signs stored JSON in the format of `ssh-keygen -Y sign`. */
+import { createHash, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import { ED25519, publicKeyLine, RAW_KEY_LENGTH, SPKI_PREFIX, sshNumber, sshStrings } from '../util/ssh-fields.ts';
+
+// § Signs stored JSON. The signature covers the object's bytes without the one line that holds the
+// signature, so `grep -v` and `ssh-keygen -Y verify` can check it (docs/reference/formats.md).
+
+/** Only this exact line may be excluded. Anything else on the line would be unsigned content. */
+const SIGNATURE_LINE = /^ {2}"signature": "([A-Za-z0-9+/=]+)",?\n/m;
+
+/** The placeholder has the length of a signature, so signing does not change the size of the object. */
+const PLACEHOLDER = 'A'.repeat(244);
+
+/** @param encode serializes the object with this signature */
+export function signJson(encode: (signature: string) => Buffer, signer: Signer): Buffer {
+  // Latin-1 preserves every byte.
+  const draft = encode(PLACEHOLDER).toString('latin1');
+  return Buffer.from(draft.replace(`"${PLACEHOLDER}"`, `"${signer.sign(digestOf(draft))}"`), 'latin1');
+}
+
+/** @returns the public key that signed the object; undefined if it has no valid signature */
+export function signerOfJson(bytes: Buffer): string | undefined {
+  const text = bytes.toString('latin1');
+  const signature = SIGNATURE_LINE.exec(text)?.[1];
+  return signature === undefined ? undefined : signedBy(signature, digestOf(text));
+}
+
+function digestOf(text: string): Buffer {
+  return createHash('sha512').update(text.replace(SIGNATURE_LINE, ''), 'latin1').digest();
+}
+
+// § Signatures in the format of `ssh-keygen -Y sign` (OpenSSH's PROTOCOL.sshsig), always with ed25519 and
+// SHA-512. The base64 text without its armor fits on one line of JSON.
 
 /** Distinguishes these signatures from signatures that the same key makes for other purposes. */
 export const NAMESPACE = 'etcd-warden';

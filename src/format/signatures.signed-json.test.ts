@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { sampleManifest } from '../../test/support/backups/manifests.ts';
 import { trustedSigner } from '../../test/support/backups/signing-keys.ts';
 import { decodeManifest, encodeManifest, MANIFEST_MAX_BYTES } from './manifest.ts';
-import { signerOfJson } from './signed-json.ts';
+import { signerOfJson } from './signatures.ts';
 
 const manifest = sampleManifest({ label: 'before the upgrade – größer', suspect: 'x' });
 const signed = encodeManifest(manifest, trustedSigner);

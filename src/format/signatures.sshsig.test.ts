@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { FILE_SIGNATURE, OPENSSH_PUBLIC, trustedSigner, SIGNATURE } from '../../test/support/backups/signing-keys.ts';
-import { signedBy } from './sshsig.ts';
+import { signedBy } from './signatures.ts';
 
 const digest = createHash('sha512').update('hello\n').digest();
 
