@@ -14,7 +14,7 @@ import type { StoredMember } from '../../mvcc/members.ts';
 import { listClientUrls } from '../../platform/instances/connection.ts';
 import { usualCertificatesOf } from '../../platform/instances/launch.ts';
 import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
-import { needsClientCertificate, rehearseHandshake } from '../../platform/start/tls.ts';
+import { needsClientCertificate, rehearseHandshake } from '../../platform/start/handshake.ts';
 import { orUndefined } from '../../util/fallback.ts';
 import { succeeds } from '../../util/waiting.ts';
 

@@ -9,7 +9,7 @@ import type { EtcdInstance, Launch } from '../../platform/instances/types.ts';
 import { configuredQuotaOf, knownQuotaOf } from '../../platform/quota-setting.ts';
 import { settingOf } from '../../platform/settings.ts';
 import { readStartFacts } from '../../platform/start/facts.ts';
-import { needsClientCertificate, rehearseHandshake } from '../../platform/start/tls.ts';
+import { needsClientCertificate, rehearseHandshake } from '../../platform/start/handshake.ts';
 import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletFacts, readKubeletSockets } from '../../platform/start/kubelet.ts';
 import { findStartObstacles } from '../../platform/start/obstacles.ts';

@@ -15,7 +15,7 @@ import { isScript } from '../instances/units.ts';
 import { settingOf } from '../settings.ts';
 import { unknownIn } from '../statefulset/unknown-values.ts';
 import { readDirectoryFacts } from './storage.ts';
-import { readTlsFileFacts } from './tls.ts';
+import { readTlsFileFacts } from './tls-files.ts';
 import { isDeniedToUser, type Properties, runTool, showUnits, startsAtBoot } from './tools.ts';
 import type { Account, BinaryFacts, DirectoryFacts, ListenerFacts, StartFacts, StartSubject, UnitFacts } from './types.ts';
 

@@ -25,7 +25,8 @@ import { listMaskedUnits, readEtcdVersion, readStartFacts } from '../../platform
 import { ensureImages } from '../../platform/start/images.ts';
 import { readKubeletFacts } from '../../platform/start/kubelet.ts';
 import { findStartObstacles, kubeletObstacles } from '../../platform/start/obstacles.ts';
-import { readTlsFile, rehearseHandshake } from '../../platform/start/tls.ts';
+import { rehearseHandshake } from '../../platform/start/handshake.ts';
+import { readTlsFile } from '../../platform/start/tls-files.ts';
 import type { StartObstacleCode } from '../../platform/start/types.ts';
 import { CONTROL_PLANE } from '../../platform/static-pods.ts';
 import { command } from '../../util/quote.ts';
