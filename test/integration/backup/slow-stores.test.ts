@@ -30,6 +30,7 @@ const ALL_S3_OPERATIONS: readonly S3Operation[] = [
   'Delete',
   'Abort',
   'ListUploads',
+  'Other',
 ];
 
 /** A backup of `small` needs one PUT. A backup of `large`, whose values are incompressible, needs a multipart upload. */
