@@ -13,7 +13,7 @@ import { chooseTemporaryDirectory } from '../util/link-warnings.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
 import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
 import { closeOnDisk, withDiskTimeout } from '../disk/disk-timeout.ts';
-import { type GrowthGuard, guardGrowth } from '../disk/headroom.ts';
+import { type GrowthGuard, guardGrowth } from '../disk/free-space.ts';
 import { release } from '../store/release-buffer.ts';
 import { temporaryName } from '../disk/temporary-files.ts';
 import { diskError } from './disk-errors.ts';

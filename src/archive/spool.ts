@@ -10,7 +10,7 @@ import { asError, WardenError } from '../errors.ts';
 import { copyOwner } from '../util/owner.ts';
 import { makePrivate } from '../store/local/network-share.ts';
 import { closeFile, closeOnDisk, syncTimeoutOf, withDiskTimeout } from '../disk/disk-timeout.ts';
-import { type GrowthGuard, guardGrowth } from '../disk/headroom.ts';
+import { type GrowthGuard, guardGrowth } from '../disk/free-space.ts';
 import { removeTemporaryFile, trackTemporaryFile } from '../disk/own-files.ts';
 import type { GrowingFile } from '../store/types.ts';
 import { Checksums, type ChecksumResult } from './checksums.ts';

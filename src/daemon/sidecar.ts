@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterConfig, Config } from '../config/types.ts';
 import { exists } from '../data-dir/files.ts';
-import { writeAtomically } from '../disk/atomic-write.ts';
+import { writeAtomically } from '../disk/small-file.ts';
 import { syncDirectory } from '../disk/directories.ts';
 import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';

@@ -10,8 +10,7 @@ import { removeTree } from '../disk/directories.ts';
 import { warnOfRefusedLink } from '../util/link-warnings.ts';
 import { mayFollow, refuseUntrustedLinks, STICKY } from '../util/links.ts';
 import { makeOwnedDirectory } from '../util/owner.ts';
-import { readFreeBytes } from '../disk/free-space.ts';
-import { requireHeadroom } from '../disk/headroom.ts';
+import { readFreeBytes, requireHeadroom } from '../disk/free-space.ts';
 import { isAbandoned, temporaryName } from '../disk/temporary-files.ts';
 import { createPrivateDirectory, type PrivateDirectory } from './private-directory.ts';
 

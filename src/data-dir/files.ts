@@ -3,7 +3,7 @@ import type { Stats } from 'node:fs';
 import { access, constants, copyFile, lchown, lstat, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { diskError } from '../archive/disk-errors.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../disk/small-file.ts';
 import { copySelinuxLabel } from '../disk/selinux-label.ts';
 import { asError } from '../errors.ts';
 import { errnoOf, ignoreErrno, isErrno } from '../util/errno.ts';

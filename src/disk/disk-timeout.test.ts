@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { listAwaitedStores } from './awaited-stores.ts';
-import { withWorkingStores } from './working-stores.ts';
 import {
   closeOnDisk,
   markDisksHung,
-  withDiskTimeout,
   registerDisk,
   registerResolvedPath,
   serializeDiskCalls,
   syncTimeoutOf,
+  withDiskTimeout,
+  withWorkingStores,
 } from './disk-timeout.ts';
 
 const NEVER = (): Promise<never> => new Promise(() => {});

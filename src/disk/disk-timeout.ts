@@ -1,13 +1,14 @@
-/**
- * Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. No signal interrupts a call that is
- * blocked in the kernel: it keeps one of the four pool threads that Node uses for file I/O, DNS lookups and
- * compression. While one call hangs, further calls to its disk are therefore rejected.
- */
+/** Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { dirname } from 'node:path';
+import { WardenError } from '../errors.ts';
+import { Semaphore } from '../util/semaphore.ts';
+import { formatDurationShort } from '../util/units.ts';
 import { awaitStore } from './awaited-stores.ts';
-import { currentWorkingStores } from './working-stores.ts';
-import { type CallLimit, type Closable, type Disk, DiskCall, hungDiskError, isHung } from './disk-call.ts';
-import { ThreadLimit } from './thread-limit.ts';
+
+// § Applies timeouts to calls to an unresponsive disk, such as a hung NFS mount. No signal interrupts a call that is
+// blocked in the kernel: it keeps one of the four pool threads that Node uses for file I/O, DNS lookups and
+// compression. While one call hangs, further calls to its disk are therefore rejected.
 
 /** A sync is slow while other processes write. The kernel also reports a hung task after this time. */
 const DISK_TIMEOUT_MS = 2 * 60_000;
@@ -166,4 +167,224 @@ function diskOf(path: string): Disk {
   const directory = dirname(path);
   registerDisk(directory);
   return disks.get(directory)!;
+}
+
+// § Tracks one call to a disk, from its wait for a thread until it returns. Its caller may stop waiting long before that.
+
+/** After an abort, a call gets this long to clean up. */
+const ABORT_GRACE_MS = 2_000;
+
+interface Closable {
+  readonly close: () => Promise<void>;
+}
+
+interface Disk {
+  readonly directory: string;
+  /** The name of the store in this directory. */
+  store?: string | undefined;
+  /** The calls whose timeout is running, each with its start on the monotonic clock. */
+  readonly running: Map<DiskCall, number>;
+  /** The files that could not be closed while the disk hung. */
+  readonly unclosed: Closable[];
+  /** The calls whose callers are still waiting. */
+  readonly awaited: Set<DiskCall>;
+  /** The number of hung calls whose callers have stopped waiting. */
+  hanging: number;
+  /** A time on the monotonic clock. */
+  notBeforeMs: number;
+  /** Only stores have it. */
+  threads?: ThreadLimit;
+}
+
+function isHung({ hanging, notBeforeMs }: Disk): boolean {
+  return hanging > 0 || performance.now() < notBeforeMs;
+}
+
+interface CallLimit {
+  readonly timeoutMs: number;
+  /** Is called at the timeout. It may return a longer one, which counts from the start of the call. */
+  readonly extend?: (() => number | undefined) | undefined;
+}
+
+class DiskCall {
+  readonly #disk: Disk;
+  readonly #extend: CallLimit['extend'];
+  #timeoutMs: number;
+  readonly #signal: AbortSignal | undefined;
+  readonly #end = Promise.withResolvers<void>();
+  readonly #rejectCaller: (error: Error) => void;
+  /** The caller has stopped waiting. */
+  #isAbandoned = false;
+  #isHanging = false;
+  #graceTimer: NodeJS.Timeout | undefined;
+  #timeoutTimer: NodeJS.Timeout | undefined;
+
+  /** @param rejectCaller is called if the caller must not wait any longer */
+  constructor(disk: Disk, { timeoutMs, extend }: CallLimit, signal: AbortSignal | undefined, rejectCaller: (error: Error) => void) {
+    this.#disk = disk;
+    this.#timeoutMs = timeoutMs;
+    this.#extend = extend;
+    this.#signal = signal;
+    this.#rejectCaller = rejectCaller;
+    disk.awaited.add(this);
+    signal?.addEventListener('abort', this.#startGracePeriod, { once: true });
+    if (this.isAborted) this.#startGracePeriod();
+  }
+
+  get hasTimeout(): boolean {
+    return this.#timeoutMs !== Infinity;
+  }
+
+  get isAborted(): boolean {
+    return this.#signal?.aborted === true;
+  }
+
+  /** Resolves when the call has returned or timed out. */
+  get ended(): Promise<void> {
+    return this.#end.promise;
+  }
+
+  /** Starts the timeout and the work, unless the caller or the disk was lost while the call waited for its turn. */
+  begin<T>(work: () => Promise<T>): Promise<T> {
+    const disk = this.#disk;
+    if (this.#isAbandoned || isHung(disk)) return Promise.reject(hungDiskError(disk.directory));
+    if (this.hasTimeout) {
+      this.#timeoutTimer = setTimeout(this.#onTimeout, this.#timeoutMs);
+      disk.running.set(this, performance.now());
+    }
+    return work();
+  }
+
+  /** Treats the call as timed out. Its disk counts as hung until the call returns. */
+  markHung(): void {
+    if (this.#isHanging) return;
+    const disk = this.#disk;
+    this.#isHanging = true;
+    disk.hanging += 1;
+    this.#abandon(hungDiskError(disk.directory, this.#timeoutMs));
+    this.#stopTimeout();
+    // Queued calls would otherwise wait for as long as the disk hangs.
+    if (disk.threads !== undefined) for (const other of disk.awaited) other.markHung();
+  }
+
+  /** Records that the call has returned. @param result undefined if it has failed */
+  finish(result?: unknown): void {
+    const disk = this.#disk;
+    if (this.#isHanging) disk.hanging -= 1;
+    if (!isHung(disk)) disk.unclosed.splice(0).forEach(closeLate);
+    this.#stopListening();
+    this.#stopTimeout();
+    if (this.#isAbandoned) closeLate(result);
+  }
+
+  readonly #onTimeout = (): void => {
+    const longerMs = this.#isAbandoned ? undefined : this.#extend?.();
+    if (longerMs === undefined || longerMs <= this.#timeoutMs) {
+      this.markHung();
+      return;
+    }
+    this.#timeoutTimer = setTimeout(() => this.markHung(), longerMs - this.#timeoutMs);
+    this.#timeoutMs = longerMs;
+  };
+
+  readonly #startGracePeriod = (): void => {
+    this.#graceTimer = setTimeout(() => this.#abandon(this.#signal?.reason as Error), ABORT_GRACE_MS);
+  };
+
+  /** The timeout keeps running, because the call may still turn out to hang. */
+  #abandon(error: Error): void {
+    this.#isAbandoned = true;
+    this.#stopListening();
+    this.#timeoutTimer?.unref();
+    this.#rejectCaller(error);
+  }
+
+  #stopListening(): void {
+    clearTimeout(this.#graceTimer);
+    this.#signal?.removeEventListener('abort', this.#startGracePeriod);
+    this.#disk.awaited.delete(this);
+  }
+
+  #stopTimeout(): void {
+    clearTimeout(this.#timeoutTimer);
+    this.#disk.running.delete(this);
+    this.#end.resolve();
+  }
+}
+
+function hungDiskError(directory: string, forMs?: number): WardenError {
+  const duration = forMs === undefined || forMs === Infinity ? '' : ` for ${formatDurationShort(forMs)}`;
+  return new WardenError('disk-failed', `the disk of ${directory} has not responded${duration}`, {
+    hint: 'check the disk or the file server, and the kernel log; processes that are blocked on it cannot be killed',
+  });
+}
+
+/** Closes a file that was opened after the caller stopped waiting. */
+function closeLate(value: unknown): void {
+  if (typeof value === 'object' && value !== null && 'close' in value && typeof value.close === 'function')
+    void Promise.resolve((value.close as () => unknown)()).catch(() => undefined);
+}
+
+// § Limits the calls to one disk. It may hang at any moment, and must then leave a pool thread for the other stores.
+
+interface Slot {
+  readonly limit: ThreadLimit;
+  /** Work that a call has started may outlast it. */
+  isHeld: boolean;
+}
+
+const currentSlot = new AsyncLocalStorage<Slot>();
+
+class ThreadLimit {
+  readonly #semaphore: Semaphore;
+
+  constructor(maxCalls: number) {
+    this.#semaphore = new Semaphore(maxCalls);
+  }
+
+  /** A nested call uses the slot of the call that waits for it. */
+  run<T>(call: () => Promise<T>): Promise<T> {
+    const outer = currentSlot.getStore();
+    if (outer?.limit === this && outer.isHeld) return call();
+    return this.#semaphore.run(async () => {
+      const slot = { limit: this, isHeld: true };
+      try {
+        return await currentSlot.run(slot, call);
+      } finally {
+        slot.isHeld = false;
+      }
+    });
+  }
+}
+
+// § Tracks which stores can still take a running backup. Giving up on a slow store helps only while another one works.
+
+export class WorkingStores {
+  readonly #listCandidates: () => readonly string[];
+  readonly #failed = new Set<string>();
+
+  /** @param listCandidates returns the names of the stores that the backup has not dropped */
+  constructor(listCandidates: () => readonly string[]) {
+    this.#listCandidates = listCandidates;
+  }
+
+  recordFailure(store: string): void {
+    this.#failed.add(store);
+  }
+
+  isLast(store: string): boolean {
+    return this.#listCandidates().every((name) => name === store || this.#failed.has(name));
+  }
+}
+
+const current = new AsyncLocalStorage<WorkingStores>();
+
+/** Runs one attempt of a backup. */
+export function withWorkingStores<T>(listCandidates: () => readonly string[], attempt: () => T): T {
+  return current.run(new WorkingStores(listCandidates), attempt);
+}
+
+/** Returns undefined outside a backup. */
+export function currentWorkingStores(): WorkingStores | undefined {
+  return current.getStore();
 }

@@ -1,5 +1,6 @@
-/** Reads and replaces small files outside the stores, such as those in the state directory. Root applies the link rule. */
-import { constants, readFile, rm } from 'node:fs/promises';
+/** Reads and replaces small files outside the stores, such as those in the state directory. */
+import { randomBytes } from 'node:crypto';
+import { chmod, constants, link, lstat, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ignoreErrno } from '../util/errno.ts';
 import { withHeldDirectory } from '../util/held-directory.ts';
@@ -7,8 +8,10 @@ import { warnOfRefusedLink } from '../util/link-warnings.ts';
 import { isRoot, resolveTrusted } from '../util/links.ts';
 import { copyOwner, makeOwnedDirectory } from '../util/owner.ts';
 import { Semaphore } from '../util/semaphore.ts';
-import { writeAtomically, writeWithMode } from './atomic-write.ts';
+import { syncDirectory } from './directories.ts';
 import { withDiskTimeout } from './disk-timeout.ts';
+
+// § Reads and replaces small files outside the stores, such as those in the state directory. Root applies the link rule.
 
 /** These files are caches. The daemon continues without them if their disk hangs. */
 const IO_TIMEOUT_MS = 20_000;
@@ -66,4 +69,54 @@ export async function replaceFile(
     await copyOwner(dirname(path), temporary);
   };
   await writeAtomically(path, write, { synced });
+}
+
+// § Writes a file outside the stores so that it has either its old or its new content, whenever the process ends.
+
+export interface AtomicOptions {
+  /** If false, the file may be empty or old after a power loss. */
+  readonly synced?: boolean;
+  /** Fail with EEXIST instead of replacing a file. */
+  readonly exclusive?: boolean;
+}
+
+/** @param write creates a file or a symlink at the path that it gets */
+export async function writeAtomically(
+  path: string,
+  write: (temporary: string) => Promise<unknown>,
+  { synced = true, exclusive = false }: AtomicOptions = {},
+): Promise<void> {
+  // The name is hidden, because the kubelet would run any other file among its manifests.
+  const temporary = join(dirname(path), `.${basename(path)}.${randomBytes(6).toString('hex')}.next`);
+  try {
+    await write(temporary);
+    if (synced && (await lstat(temporary)).isFile()) {
+      const file = await open(temporary);
+      try {
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+    }
+    await (exclusive ? link : rename)(temporary, path);
+  } finally {
+    await rm(temporary, { force: true }).catch(() => undefined); // The first error tells more.
+  }
+  if (synced) await syncDirectory(dirname(path));
+}
+
+/** Creates a file whose mode does not depend on the umask. */
+export async function writeWithMode(path: string, content: string | Uint8Array, mode: number): Promise<void> {
+  await writeFile(path, content, { flag: 'wx', mode });
+  // Some file systems have no modes, and a private file needs no correction.
+  if (mode !== 0o600) await chmod(path, mode);
+}
+
+/** Creates a directory that survives a power loss. Every user may enter the parents that it creates, whatever the umask. */
+export async function makeDirectory(path: string, mode = 0o755): Promise<void> {
+  if ((await lstat(path).catch(() => undefined)) !== undefined) return;
+  await makeDirectory(dirname(path));
+  await mkdir(path, { mode, recursive: true });
+  await chmod(path, mode);
+  await syncDirectory(dirname(path));
 }

@@ -9,7 +9,7 @@ import { backUpTo } from '../backup/without-daemon.ts';
 import { credentialStorePath } from '../config/load/secret.ts';
 import type { JobContext } from '../context.ts';
 import { changeOwner, type Owner } from '../data-dir/files.ts';
-import { makeDirectory } from '../disk/atomic-write.ts';
+import { makeDirectory } from '../disk/small-file.ts';
 import { syncDirectory } from '../disk/directories.ts';
 import { asError } from '../errors.ts';
 import { accessOf } from '../etcd/client/access.ts';

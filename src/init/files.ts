@@ -2,7 +2,7 @@
 import { lstat, readFile, readlink, symlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { WardenError } from '../errors.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../disk/small-file.ts';
 import { command } from '../util/quote.ts';
 import { succeeds } from '../util/waiting.ts';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { changeOwner, type Owner } from '../data-dir/files.ts';
 import { asError, WardenError } from '../errors.ts';
 import { TEMPORARY_DIRECTORY } from '../store/keys.ts';
-import { makeDirectory } from '../disk/atomic-write.ts';
+import { makeDirectory } from '../disk/small-file.ts';
 import { localError } from '../store/local/errors.ts';
 import { ignoreErrno } from '../util/errno.ts';
 import { refuseUntrustedLinks, UntrustedLinkError } from '../util/links.ts';

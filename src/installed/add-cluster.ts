@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { chown, realpath, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { realFiles } from '../config/load/file-access.ts';
-import { writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
+import { writeAtomically, writeWithMode } from '../disk/small-file.ts';
 import { asError, refused, WardenError } from '../errors.ts';
 import { type InitResult, prepareDirectories, takeFirstBackup } from '../init/apply.ts';
 import { createFile, exists } from '../init/files.ts';

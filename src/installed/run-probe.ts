@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeWithMode } from '../disk/atomic-write.ts';
+import { writeWithMode } from '../disk/small-file.ts';
 import { asError, type ErrorDetails } from '../errors.ts';
 import { listServices } from '../init/installed-service.ts';
 import { credentialsDirectoryOf } from '../init/unit-environment.ts';

@@ -6,7 +6,7 @@ import { mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { exists, findUnusedName, keepCopy, moveFile, writeEdit } from '../data-dir/files.ts';
 import { stampOf } from '../data-dir/moved-away.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../disk/atomic-write.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../disk/small-file.ts';
 import { asError, WardenError } from '../errors.ts';
 import type { Succession } from '../format/succession.ts';
 import type { RestoreRecord } from '../format/types.ts';

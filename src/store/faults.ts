@@ -2,7 +2,7 @@
 import { WardenError, type ErrorCode } from '../errors.ts';
 import type { Route } from './http-agent.ts';
 import { proxyFailureOf, proxyFaultText, type ProxyDetails } from './proxy-faults.ts';
-import { StoreFull } from '../disk/store-full.ts';
+import { StoreFull } from '../disk/free-space.ts';
 import { withoutNodeAdvice } from '../util/net/tls-faults.ts';
 import { parseRetryAfter } from '../util/net/retry-after.ts';
 

@@ -11,7 +11,7 @@ import { memoryStore, type MemoryStore } from '../../../test/support/stores/memo
 import { withOwner } from '../../catalog/generations/owner.ts';
 import { readCatalog } from '../../catalog/load.ts';
 import { removeBackup } from '../../catalog/removal/remove.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { StoreFull } from '../../disk/free-space.ts';
 import { silentLogger } from '../../telemetry/logger.ts';
 import { freeUpSpace } from './free-space.ts';
 

@@ -13,7 +13,7 @@ import type { JobContext } from '../../context.ts';
 import { isEmptyPolicy } from '../../retention/rules.ts';
 import { expendableBackups, policyOn } from '../../retention/apply.ts';
 import type { RetentionVerdict } from '../../retention/types.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { StoreFull } from '../../disk/free-space.ts';
 import type { Store } from '../../store/types.ts';
 import { verifyCopy } from '../../verify/verify.ts';
 import { askOwner, type CheckedClearance } from './ask-owner.ts';

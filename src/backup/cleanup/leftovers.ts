@@ -4,7 +4,7 @@ import type { JobContext } from '../../context.ts';
 import { asError } from '../../errors.ts';
 import { sweepDrills } from '../../data-dir/drill-directory.ts';
 import { withDiskTimeout } from '../../disk/disk-timeout.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { StoreFull } from '../../disk/free-space.ts';
 import { readTemporaryBytes, sweepSpools } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { pushAll } from '../../util/arrays.ts';

@@ -8,7 +8,7 @@ import { GENERATION_TWO } from '../../../test/support/backups/manifests.ts';
 import { BACKUP_BYTES, twoStores } from '../../../test/support/backups/two-stores.ts';
 import { readTrustedCatalog } from '../../catalog/load.ts';
 import { filesKey } from '../../format/object-keys.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { StoreFull } from '../../disk/free-space.ts';
 import { inventoryOf, reviewLimits } from '../inventory/inventory.ts';
 import { tryCopy } from '../transfer/copy.ts';
 import { missingOn, pendingCopiesFor } from '../transfer/missing.ts';

@@ -1,8 +1,7 @@
 /** Checks that a backup has space. Makes room by removing leftovers and, if the request allows it, backups that retention can spare. */
 import { asError, WardenError } from '../../errors.ts';
 import { withBackupHeadroom } from '../../platform/headroom/rule.ts';
-import { type MeasuredDisk, measureDisk, withoutHeadroom } from '../../disk/headroom.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { type MeasuredDisk, measureDisk, StoreFull, withoutHeadroom } from '../../disk/free-space.ts';
 import type { Store } from '../../store/types.ts';
 import { maximum } from '../../util/arrays.ts';
 import { succeeds } from '../../util/waiting.ts';

@@ -23,7 +23,7 @@ import { decodeManifest, encodeManifest, MANIFEST_READ_BYTES } from '../../forma
 import type { Manifest } from '../../format/types.ts';
 import { recordCopy } from '../../runs/write.ts';
 import { command } from '../../util/quote.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { StoreFull } from '../../disk/free-space.ts';
 import { withStores } from '../../store/stores.ts';
 import { temporaryName } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';

@@ -30,7 +30,7 @@ import { readStoredMembers } from '../../mvcc/members.ts';
 import { requireKnownSchema } from '../../mvcc/schema.ts';
 import type { Scratch } from '../../mvcc/scratch.ts';
 import { withNextBackupHeadroom } from '../../platform/headroom/rule.ts';
-import { withoutHeadroom } from '../../disk/headroom.ts';
+import { withoutHeadroom } from '../../disk/free-space.ts';
 import { temporaryName } from '../../disk/temporary-files.ts';
 import type { Store } from '../../store/types.ts';
 import { type PlainFile, readSnapshot } from '../../verify/read-snapshot.ts';

@@ -14,7 +14,7 @@ import { refuseUntrustedLinks, UntrustedLinkError } from '../../util/links.ts';
 import { mountOf, readMounts } from '../../util/mounts.ts';
 import { serializeDiskCalls } from '../../disk/disk-timeout.ts';
 import { Semaphore, semaphoresByName } from '../../util/semaphore.ts';
-import { requireHeadroom } from '../../disk/headroom.ts';
+import { requireHeadroom } from '../../disk/free-space.ts';
 import { clusterOf, withStores } from '../../store/stores.ts';
 import type { Store } from '../../store/types.ts';
 import { abortAfter } from '../../util/timeouts.ts';

@@ -8,7 +8,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { diskError } from '../../archive/disk-errors.ts';
-import { type GrowthGuard, guardGrowth } from '../../disk/headroom.ts';
+import { type GrowthGuard, guardGrowth } from '../../disk/free-space.ts';
 import { asError } from '../../errors.ts';
 import { newSuffix } from '../../format/ids.ts';
 import type { Logger } from '../../telemetry/logger.ts';

@@ -13,7 +13,7 @@ import { type Gate, openGate, readGate } from '../../catalog/encryption-gate.ts'
 import type { Catalog } from '../../catalog/types.ts';
 import type { ClusterConfig } from '../../config/types.ts';
 import type { JobContext } from '../../context.ts';
-import { withoutHeadroom } from '../../disk/headroom.ts';
+import { withoutHeadroom } from '../../disk/free-space.ts';
 import { asError, WardenError } from '../../errors.ts';
 import type { Signer } from '../../format/signatures.ts';
 import { withStores } from '../../store/stores.ts';

@@ -1,5 +1,5 @@
 /** Ends a recovery whose process is gone, after a restore has replaced the data that it worked on. */
-import { writeAtomically, writeWithMode } from '../../disk/atomic-write.ts';
+import { writeAtomically, writeWithMode } from '../../disk/small-file.ts';
 import { unitService } from '../service/systemd.ts';
 import { type JournalHead, journalPathOf, type OpenJournal } from './journals.ts';
 

@@ -7,7 +7,7 @@ import { findDiskPath } from '../../data-dir/disk.ts';
 import { maximum } from '../../util/arrays.ts';
 import { isWithin, type Mount, mountOf, readMounts } from '../../util/mounts.ts';
 import { tracePath } from '../../util/path-trace.ts';
-import type { MeasuredDisk } from '../../disk/headroom.ts';
+import type { MeasuredDisk } from '../../disk/free-space.ts';
 import { abortAfter } from '../../util/timeouts.ts';
 import type { EtcdInstance } from '../instances/types.ts';
 import { findDiskPaths, observeInstances } from '../record/observe.ts';

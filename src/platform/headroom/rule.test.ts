@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { Config } from '../../config/types.ts';
-import { type DiskUse, findHeadroom } from '../../disk/headroom.ts';
+import { type DiskUse, findHeadroom } from '../../disk/free-space.ts';
 import { findDiskUsers } from './disk-users.ts';
 import { withBackupHeadroom } from './rule.ts';
 import type { Kubelet } from './size.ts';

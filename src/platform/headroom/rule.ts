@@ -1,7 +1,7 @@
 /** Applies the headroom of this host's disks to the work for one cluster. */
 import { join } from 'node:path';
 import type { Config } from '../../config/types.ts';
-import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../disk/headroom.ts';
+import { type DiskUse, type Headroom, type MeasuredDisk, withHeadroomRule } from '../../disk/free-space.ts';
 import { readSmallFile, replaceSmallFile } from '../../disk/small-file.ts';
 import {
   backupHeadroomOf,

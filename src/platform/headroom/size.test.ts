@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { DiskUse } from '../../disk/headroom.ts';
+import type { DiskUse } from '../../disk/free-space.ts';
 import { backupHeadroomOf, type DiskUsers, headroomOf, type Kubelet } from './size.ts';
 
 const GB = 1e9;

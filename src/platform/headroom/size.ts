@@ -1,5 +1,5 @@
 /** Decides how much of a disk must stay free for etcd and the kubelet. Pure. */
-import type { DiskUse, Headroom, MeasuredDisk } from '../../disk/headroom.ts';
+import type { DiskUse, Headroom, MeasuredDisk } from '../../disk/free-space.ts';
 
 /** Who else needs the disk. */
 export interface DiskUsers {

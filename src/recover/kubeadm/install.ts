@@ -7,7 +7,7 @@ import { copyFile, lstat, mkdir, readFile, readlink, rm, symlink } from 'node:fs
 import { dirname, join } from 'node:path';
 import { diskError } from '../../archive/disk-errors.ts';
 import { exists } from '../../platform/instances/files.ts';
-import { makeDirectory, writeAtomically, writeWithMode } from '../../disk/atomic-write.ts';
+import { makeDirectory, writeAtomically, writeWithMode } from '../../disk/small-file.ts';
 import { syncDirectory } from '../../disk/directories.ts';
 
 export type PlannedFile =

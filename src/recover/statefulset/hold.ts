@@ -6,7 +6,7 @@ import { exists, moveFile } from '../../data-dir/files.ts';
 import { stampOf } from '../../data-dir/moved-away.ts';
 import { databaseOf, HOLD_TARGET, isHoldLink } from '../../data-dir/paths.ts';
 import { Renames } from '../../data-dir/renames.ts';
-import { writeAtomically } from '../../disk/atomic-write.ts';
+import { writeAtomically } from '../../disk/small-file.ts';
 import { syncDirectory } from '../../disk/directories.ts';
 import { WardenError } from '../../errors.ts';
 import { probeCluster } from '../../etcd/cluster/probe.ts';

@@ -1,9 +1,8 @@
 /** Translates operating system errors into errors that users understand. */
 import { asError, type ErrorCode, WardenError } from '../../errors.ts';
-import { StoreFull } from '../../disk/store-full.ts';
+import { readNearestFreeBytes, StoreFull } from '../../disk/free-space.ts';
 import { errnoMessageOf, errnoOf, isErrno, isSystemError } from '../../util/errno.ts';
 import { deniedHintOf, readDenial } from './denied-hint.ts';
-import { readNearestFreeBytes } from '../../disk/free-space.ts';
 import { isImageInPod } from '../../util/container.ts';
 import { READ_ONLY_POD_HINT } from '../../util/pod-hints.ts';
 

@@ -12,7 +12,7 @@ import { temporaryName } from '../../disk/temporary-files.ts';
 import type { StoredObject, UploadOptions } from '../types.ts';
 import { orAbort, createRateLimiter } from '../../util/waiting.ts';
 import { resolveObjectPath } from './directories.ts';
-import { guardGrowth, requireHeadroom } from '../../disk/headroom.ts';
+import { guardGrowth, requireHeadroom } from '../../disk/free-space.ts';
 import { forgetTemporaryFile, removeTemporaryFile, trackTemporaryFile } from '../../disk/own-files.ts';
 import { publish } from './publish.ts';
 import { makePrivate } from './network-share.ts';

@@ -8,7 +8,7 @@ import type { ClusterConfig, StoreConfig } from '../../../src/config/types.ts';
 import { WardenError } from '../../../src/errors.ts';
 import type { Manifest } from '../../../src/format/types.ts';
 import type { RetentionPolicy } from '../../../src/retention/types.ts';
-import { StoreFull } from '../../../src/disk/store-full.ts';
+import { StoreFull } from '../../../src/disk/free-space.ts';
 import { silentLogger } from '../../../src/telemetry/logger.ts';
 import { clusterConfig, daemonConfig } from '../daemon-fakes.ts';
 import { memoryStore, type MemoryStore } from '../stores/memory-store.ts';

@@ -2,7 +2,7 @@
 import type { Catalog } from '../../../catalog/types.ts';
 import type { JobContext } from '../../../context.ts';
 import { asError, errorDetails, mayPass, WardenError } from '../../../errors.ts';
-import { StoreFull } from '../../../disk/store-full.ts';
+import { StoreFull } from '../../../disk/free-space.ts';
 import { waitForStores } from '../../../store/grace-period.ts';
 import { pollForRecovery, RECOVERY_POLL_MS } from '../../../store/recovery.ts';
 import type { Store } from '../../../store/types.ts';

@@ -4,7 +4,7 @@ import { meanGapMs } from '../../../config/formats/cron.ts';
 import { keptCountOf } from '../../../retention/forecast.ts';
 import { describePolicy, isEmptyPolicy } from '../../../retention/rules.ts';
 import { policyOn } from '../../../retention/apply.ts';
-import { describeHeadroom, findHeadroom, type MeasuredDisk } from '../../../disk/headroom.ts';
+import { describeHeadroom, findHeadroom, type MeasuredDisk } from '../../../disk/free-space.ts';
 import type { Store } from '../../../store/types.ts';
 import { formatBytes, HOUR_MS } from '../../../util/units.ts';
 import { neededBytes } from './spool-directory.ts';

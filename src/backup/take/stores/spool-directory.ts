@@ -4,9 +4,8 @@ import type { JobContext } from '../../../context.ts';
 import { asError, WardenError } from '../../../errors.ts';
 import { chooseTemporaryDirectory } from '../../../util/link-warnings.ts';
 import { makeOwnedDirectory } from '../../../util/owner.ts';
-import { readFreeBytes } from '../../../disk/free-space.ts';
+import { readFreeBytes, requireHeadroom } from '../../../disk/free-space.ts';
 import { withDiskTimeout } from '../../../disk/disk-timeout.ts';
-import { requireHeadroom } from '../../../disk/headroom.ts';
 import type { Store } from '../../../store/types.ts';
 
 /**

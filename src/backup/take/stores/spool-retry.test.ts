@@ -3,7 +3,7 @@ import { memoryStore } from '../../../../test/support/stores/memory-store.ts';
 import type { Config } from '../../../config/types.ts';
 import { type ErrorCode, errorDetails, WardenError } from '../../../errors.ts';
 import type { GrowingFile } from '../../../store/types.ts';
-import { currentWorkingStores } from '../../../disk/working-stores.ts';
+import { currentWorkingStores } from '../../../disk/disk-timeout.ts';
 import { silentLogger } from '../../../telemetry/logger.ts';
 import { AllStoresFailed, Destinations } from './destinations.ts';
 import { retryAfterSpoolFailure } from './spool-retry.ts';

@@ -1,7 +1,7 @@
 /** All stores read the spool. If it lies in a store that fails, the others lose the backup too, so it is taken again. */
 import { type ErrorCode, WardenError } from '../../../errors.ts';
 import type { Store } from '../../../store/types.ts';
-import { withWorkingStores } from '../../../disk/working-stores.ts';
+import { withWorkingStores } from '../../../disk/disk-timeout.ts';
 import { AllStoresFailed, type Destinations } from './destinations.ts';
 
 /** The codes of a spool that cannot be written or read. */

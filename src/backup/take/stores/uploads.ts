@@ -2,7 +2,7 @@
 import type { ProgressEvent } from '../../../context.ts';
 import { asError, errorDetails, type ErrorDetails } from '../../../errors.ts';
 import type { GrowingFile, Store, StoredObject, UploadOptions } from '../../../store/types.ts';
-import { currentWorkingStores } from '../../../disk/working-stores.ts';
+import { currentWorkingStores } from '../../../disk/disk-timeout.ts';
 import type { Logger } from '../../../telemetry/logger.ts';
 
 export const PROGRESS_INTERVAL_MS = 100;
